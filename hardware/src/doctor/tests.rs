@@ -151,6 +151,11 @@ fn each_fault_affects_only_its_own_part() {
         (|f| f.peers[0].round_trip = None, &[(Network, Warning)]),
         (|f| f.peers[0].round_trip = Some(900 * MS), &[(Network, Warning)]),
         (|f| f.peers.clear(), &[]),
+        (|f| f.machine.readings.wifi_clients = Some(1), &[]),
+        (
+            |f| f.machine.readings.wifi_clients = Some(20),
+            &[(Network, Warning)],
+        ),
         (|f| f.machine.readings.links[0].up = false, &[]),
         (
             |f| (f.machine.readings.links[0].up, f.peers[0].round_trip) = (false, None),
@@ -274,7 +279,9 @@ fn a_report_omits_serial_numbers_kernel_arguments_and_credentials_in_errors() {
     let error = "proxyconnect http://anna:hunter2@proxy.example:3128 failed: dial tcp 192.168.7.9:3128, \
                  via (192.168.7.1) [fe80::7] with TOKEN=hunter2 anna:hunter2\x1b: connection refused";
     let docker = Some(DockerTest::Unreachable(Foreign::new(error)));
-    let report = report(&Facts { docker, ..healthy() });
+    let mut facts = Facts { docker, ..healthy() };
+    facts.machine.readings.address_in_use = Some([192, 168, 7, 20].into());
+    let report = report(&facts);
     let everything = format!("{report}{report:?}");
     for private in [
         "hunter2",

@@ -8,6 +8,7 @@ mod services;
 use api::{
     Message,
     doctor::{Check, Part, Report, Verdict},
+    message,
     sensors::Severity,
 };
 
@@ -82,7 +83,21 @@ pub fn report(facts: &Facts) -> Report {
                 Severity::Serious => Verdict::Failed,
                 Severity::Warning | Severity::Notice => Verdict::Warning,
             };
-            findings.problem(verdict, problem.sentence.clone(), problem.cure.clone());
+            let (sentence, fix) = (problem.sentence.clone(), problem.cure.clone());
+            match problem.code {
+                // Every access point has this limit.
+                Code::AccessPointLimit => findings.note(sentence),
+                // The usual sentence contains the address.
+                Code::AddressInUse => findings.problem(
+                    verdict,
+                    message!(
+                        "doctor.address-in-use",
+                        "Another device is using this Pi's fixed address."
+                    ),
+                    fix,
+                ),
+                _ => findings.problem(verdict, sentence, fix),
+            }
         }
         let (measured, measured_i18n) = Message::join(" ", findings.measured).into_parts();
         let (fix, fix_i18n) = Message::join(" ", findings.fixes).into_parts();
@@ -153,7 +168,11 @@ fn part_of(code: Code) -> Part {
         | Code::CardWorn
         | Code::CardSlow
         | Code::CardBusy => Part::Card,
-        Code::NetworkSlow | Code::WifiWeak => Part::Network,
+        Code::NetworkSlow
+        | Code::WifiWeak
+        | Code::AccessPointLimit
+        | Code::AccessPointFull
+        | Code::AddressInUse => Part::Network,
         Code::ClockNotSet => Part::Clock,
         Code::MemoryLimitsOff => Part::MemoryLimits,
         _ => Part::Board,
