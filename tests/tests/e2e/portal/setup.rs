@@ -7,7 +7,10 @@ use std::{
     process::Command,
 };
 
-use appliance::apply::{self, Found, Said};
+use appliance::{
+    apply::{self, Found, Said},
+    card::Certificate,
+};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tests::{
@@ -227,6 +230,93 @@ fn the_setup_page_opens_an_existing_file_without_losing_settings() {
         laptop.load(bytes, "#load-problem", problem);
     }
     assert_eq!(laptop.browser.console(), [""; 0]);
+}
+
+/// Values for the school network fields, both valid and invalid.
+#[rustfmt::skip] // One line for each setting.
+const NETWORK_VALUES: [(&str, &[&str]); 7] = [
+    ("time_servers", &["ntp.example.org", "10.0.0.1", "fd00::1", "10.0.0", "ntp..example.org", "ntp://example.org"]),
+    ("address", &["10.1.0.9/16", "10.1.0.9", "10.1.0.0/16", "10.1.255.255/16", "10.1.0.9/31", "10.1.0.09/16", "127.0.0.9/8", "224.0.0.9/24"]),
+    ("gateway", &["10.1.0.1", "router"]),
+    ("dns_servers", &["10.1.0.1", "fd00::1", "10.1.0.256", "dns.example.org"]),
+    ("proxy", &["proxy:3128", "http://a:p@ss/@proxy:80/", "http://[fd00::1]:8080", "proxy", "https://proxy:443", "http://proxy:0", "http://proxy:80/proxy.pac"]),
+    ("proxy_exceptions", &["example.org"]),
+    ("proxy_ca", &["school.crt", "system", "../school.crt", "-----BEGIN CERTIFICATE-----AAAA-----END CERTIFICATE-----"]),
+];
+
+#[test]
+fn the_setup_page_checks_school_network_settings_as_a_card_does() {
+    let laptop = Laptop::start();
+    let browser = &laptop.browser;
+    laptop.open_setup_page();
+    laptop.paste("bramble", "class-4b");
+    browser.click("#school summary");
+    assert_eq!(browser.barriers(), [""; 0]);
+    for (field, values) in NETWORK_VALUES {
+        for value in values {
+            let expected = parse(&format!("[card]\n{field} = {}", json!(value)));
+            laptop.paste(field, value);
+            if expected
+                .complaints
+                .iter()
+                .all(|problem| problem.contains("copy it to the card"))
+            {
+                assert_eq!(
+                    parse(&laptop.download("#download")).card.network,
+                    expected.card.network
+                );
+            } else {
+                browser.click("#download");
+                assert_eq!(browser.value("document.activeElement.name"), field, "{value}");
+            }
+        }
+        laptop.paste(field, "");
+    }
+
+    let certificate = rcgen::generate_simple_self_signed(["radius.example.org".to_owned()])
+        .unwrap()
+        .cert;
+    let path = laptop.path("school.cer");
+    fs::write(&path, certificate.der()).unwrap();
+    for field in ["ca", "proxy_ca"] {
+        browser.type_into(&format!("#{field}-file"), path.to_str().unwrap());
+        browser.wait(field, &format!("document.querySelector('[name={field}]').value"));
+    }
+    for (field, text) in [
+        ("ssid", "School"),
+        ("password", "kurz ä"),
+        ("country", "DE"),
+        ("identity", "SCHOOL\\pi"),
+        ("server_name", "radius.example.org"),
+        ("method", "ttls-pap"),
+        (
+            "addresses",
+            "pi-7f2a 10.1.0.8/16\nDC-A6-32-01-02-03 = 10.1.0.9/16\n",
+        ),
+        ("gateway", "10.1.0.1"),
+        ("proxy", "proxy:3128"),
+        ("proxy_exceptions", "*.example.org, 203.0.113.0/24"),
+    ] {
+        laptop.paste(field, text);
+    }
+    let file = laptop.download("#download");
+    let card = read(&file).card;
+    let enterprise = card.wifi[0].enterprise.as_ref().unwrap();
+    assert_eq!(enterprise.identity, "SCHOOL\\pi");
+    assert_eq!(
+        Certificate::from_bytes(certificate.der()).as_ref(),
+        Ok(&enterprise.ca)
+    );
+    assert_eq!(card.network.proxy_ca.as_ref(), Some(&enterprise.ca));
+    assert_eq!(
+        (card.network.addresses.len(), card.network.proxy_exceptions.len()),
+        (2, 2)
+    );
+
+    browser.reload();
+    browser.click("#existing summary");
+    laptop.load(file.as_bytes(), "#loaded", "Opened");
+    assert_eq!(read(&laptop.download("#download")).card, card);
 }
 
 #[test]
