@@ -7,20 +7,21 @@ const WORTH_IT: u32 = 64 * 2048;
 const ENTRIES: usize = 446;
 const ENTRY: usize = 16;
 
-/// The first sector with the third partition grown to a card of `sectors` sectors, or `None` when there is nothing to
-/// gain or it is not a table of ours.
+/// The number of the data partition, which is the last of the four.
+pub const PARTITION: usize = 4;
+
+/// Returns the first sector with the data partition grown to fill a card of `sectors` sectors, or `None` if there is
+/// nothing to gain or the table is not ours.
 pub fn grown(first_sector: &[u8; 512], sectors: u64) -> Option<[u8; 512]> {
     if first_sector[510..] != [0x55, 0xaa] {
         return None;
     }
-    let number = |at: usize| {
-        let bytes = first_sector.get(at..at + 4)?;
-        Some(u32::from_le_bytes(bytes.try_into().ok()?))
-    };
-    let last = ENTRIES + 2 * ENTRY;
+    let number = |at: usize| Some(u32::from_le_bytes(*first_sector[at..].first_chunk()?));
+    let last = ENTRIES + (PARTITION - 1) * ENTRY;
     let (start, length) = (number(last + 8)?, number(last + 12)?);
-    // The fourth entry must be unused.
-    if start == 0 || number(last + ENTRY + 12)? != 0 {
+    // Growing must not overwrite a partition that someone has moved behind it.
+    let mut others = (ENTRIES..last).step_by(ENTRY);
+    if others.any(|entry| number(entry + 8) >= Some(start)) {
         return None;
     }
     // The table counts to 2 TiB; whole MiB only.
@@ -41,8 +42,8 @@ mod tests {
     fn table(start: u32, length: u32) -> [u8; 512] {
         let mut table = [0; 512];
         table[510..].copy_from_slice(&[0x55, 0xaa]);
-        table[ENTRIES + 2 * ENTRY + 8..][..4].copy_from_slice(&start.to_le_bytes());
-        table[ENTRIES + 2 * ENTRY + 12..][..4].copy_from_slice(&length.to_le_bytes());
+        table[ENTRIES + 3 * ENTRY + 8..][..4].copy_from_slice(&start.to_le_bytes());
+        table[ENTRIES + 3 * ENTRY + 12..][..4].copy_from_slice(&length.to_le_bytes());
         table
     }
 
@@ -55,9 +56,9 @@ mod tests {
 
     #[test]
     fn tables_that_are_not_ours_stay_as_they_are() {
-        let mut four = table(1_000_000, 200_000);
-        four[ENTRIES + 3 * ENTRY + 12] = 1;
-        assert_eq!(grown(&four, 31_116_288), None);
+        let mut rearranged = table(1_000_000, 200_000);
+        rearranged[ENTRIES + 8..][..4].copy_from_slice(&2_000_000_u32.to_le_bytes());
+        assert_eq!(grown(&rearranged, 31_116_288), None);
         assert_eq!(grown(&[0; 512], 31_116_288), None);
         assert_eq!(grown(&table(1_000_000, 200_000), 1_000), None);
     }

@@ -188,7 +188,15 @@ fn fill_card() -> io::Result<()> {
         file.sync_all()?;
     }
     // Also when the table was right: a power cut may have come between the two steps.
-    run("partx", &["--update", "--nr", "3", &format!("/dev/{disk}")])?;
+    run(
+        "partx",
+        &[
+            "--update",
+            "--nr",
+            &grow::PARTITION.to_string(),
+            &format!("/dev/{disk}"),
+        ],
+    )?;
     run("resize2fs", &[&format!("/dev/{}", name(&partition))])
 }
 

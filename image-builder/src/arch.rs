@@ -2,12 +2,39 @@
 
 use clap::ValueEnum;
 
-use crate::base::pi_2_b;
+use crate::boot::pi_2_b;
+
+/// One of an image's kernels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kernel {
+    /// Debian's stable kernel, for all boards up to the Pi 4.
+    Main,
+    /// The newer kernel from Debian's backports, which the Pi 5 needs.
+    Pi5,
+}
+
+impl Kernel {
+    /// Its name in the cache.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Main => "main",
+            Self::Pi5 => "pi5",
+        }
+    }
+
+    /// The suffix of its files in a slot's folder.
+    pub fn suffix(self) -> &'static str {
+        match self {
+            Self::Main => "",
+            Self::Pi5 => "-pi5",
+        }
+    }
+}
 
 /// A kind of processor, and with it an image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Arch {
-    /// 64-bit: Pi 3, 4, 400, Zero 2 W and 2 B v1.2
+    /// 64-bit: Pi 3, 4, 400, 5, Zero 2 W and 2 B v1.2
     Arm64,
     /// 32-bit: Pi 2 B v1.1
     Armhf,
@@ -30,11 +57,19 @@ impl Arch {
         }
     }
 
-    /// Debian's kernel package.
-    pub fn kernel(self) -> &'static str {
+    /// The suffix of Debian's kernel packages.
+    pub fn kernel_flavour(self) -> &'static str {
         match self {
-            Self::Arm64 => "linux-image-arm64",
-            Self::Armhf => "linux-image-armmp",
+            Self::Arm64 => "arm64",
+            Self::Armhf => "armmp",
+        }
+    }
+
+    /// The kernels in its image.
+    pub fn kernels(self) -> &'static [Kernel] {
+        match self {
+            Self::Arm64 => &[Kernel::Main, Kernel::Pi5],
+            Self::Armhf => &[Kernel::Main],
         }
     }
 
@@ -57,12 +92,12 @@ impl Arch {
     /// The boards, in words.
     pub fn boards(self) -> &'static str {
         match self {
-            Self::Arm64 => "Raspberry Pi 3, 4, 400, Zero 2 W and 2 B v1.2",
+            Self::Arm64 => "Raspberry Pi 3, 4, 400, 5, Zero 2 W and 2 B v1.2",
             Self::Armhf => "Raspberry Pi 2 B v1.1 (can share a bramble with 64-bit boards)",
         }
     }
 
-    /// The boards' device trees, without which they do not start.
+    /// The device trees of the boards that run the main kernel.
     pub fn trees(self) -> &'static [&'static str] {
         match self {
             Self::Arm64 => &[
@@ -78,13 +113,13 @@ impl Arch {
         }
     }
 
-    /// The architecture of a kernel, by the name of Debian's file.
+    /// Returns the architecture of a kernel on a card without slots, from the name of Debian's file.
     pub fn of_kernel(name: &str) -> Option<Self> {
         let name = name.strip_prefix("vmlinuz-")?;
         Self::value_variants()
             .iter()
             .copied()
-            .find(|arch| name.ends_with(arch.kernel().trim_start_matches("linux-image")))
+            .find(|arch| name.ends_with(arch.kernel_flavour()))
     }
 
     /// Raspberry Pi Imager's names for the boards, and for this processor.

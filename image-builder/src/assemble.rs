@@ -4,14 +4,16 @@ use std::{
     fs::{self, File},
     io::{self, Write},
     os::unix::fs::{MetadataExt, PermissionsExt, symlink},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use anyhow::{Context, Result};
 
 use crate::{
-    ext4, fat,
+    arch::Arch,
+    boot, ext4, fat,
     layout::{self, MIB},
+    overlay, squashfs,
     stamp::{self, Stamp},
     tools,
     tree::{Entry, Tree},
@@ -30,36 +32,70 @@ const PER_FOLDER: u64 = 4096;
 /// The cure for a defective system.
 pub const MADE_ANEW: &str = "if this is a cached Debian system, rebuild it with --fresh";
 
-/// Makes the image `out` from the tar file `base` and `overlay`, with `work` as an empty folder to work in. `version`
-/// is written into it.
+/// The choices for assembling an image.
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// The architecture.
+    pub arch: Arch,
+    /// The size of each system slot, in MiB.
+    pub slot_mib: u32,
+    /// Whether to compress the system quickly rather than well.
+    pub quick: bool,
+}
+
+/// The packages in an image, for its bill of materials.
+#[derive(Debug)]
+pub struct Contents {
+    /// The packages, in the format of dpkg's status file.
+    pub packages: String,
+    /// The system's `/etc/os-release`.
+    pub os_release: String,
+}
+
+/// Builds the image `out` from the tar files `layers` and `overlay`, working in the empty folder `work`.
 ///
 /// # Errors
 /// When something does not fit or a tool fails.
-pub fn assemble(base: &Path, overlay: &Tree, version: &str, work: &Path, out: &Path) -> Result<()> {
+pub fn assemble(
+    layers: &[PathBuf],
+    overlay: &Tree,
+    options: Options,
+    work: &Path,
+    out: &Path,
+) -> Result<Contents> {
+    let version = env!("CARGO_PKG_VERSION");
     let root = work.join("root");
     // Modes are set explicitly, whatever the umask: the same inputs give the same image.
     folder(&root, FOLDER)?;
-    let mut tar = tools::command("tar");
-    tar.args([
-        "--extract",
-        "--numeric-owner",
-        "--same-owner",
-        "--preserve-permissions",
-    ])
-    .args([
-        "--xattrs",
-        "--xattrs-include=*",
-        "--exclude=./dev/*",
-        "--exclude=dev/*",
-        "--file",
-    ])
-    .arg(base)
-    .arg("--directory")
-    .arg(&root);
-    tools::run(&mut tar).with_context(|| format!("{} cannot be unpacked; {MADE_ANEW}", base.display()))?;
+    for layer in layers {
+        let mut tar = tools::command("tar");
+        tar.args([
+            "--extract",
+            "--numeric-owner",
+            "--same-owner",
+            "--preserve-permissions",
+        ])
+        .args([
+            "--xattrs",
+            "--xattrs-include=*",
+            "--exclude=./dev/*",
+            "--exclude=dev/*",
+        ])
+        .arg("--file")
+        .arg(layer)
+        .arg("--directory")
+        .arg(&root);
+        tools::run(&mut tar)
+            .with_context(|| format!("{} cannot be unpacked; {MADE_ANEW}", layer.display()))?;
+    }
     lay_over(overlay, &root)?;
+    let read = |path| fs::read_to_string(root.join(path)).unwrap_or_default();
+    let mut contents = Contents {
+        packages: read("var/lib/dpkg/status"),
+        os_release: read("etc/os-release"),
+    };
 
-    // The two file systems are filled from folders of their own.
+    // Each file system is filled from its own folder.
     let var = work.join("var");
     if root.join("var").exists() {
         fs::rename(root.join("var"), &var)?;
@@ -72,25 +108,30 @@ pub fn assemble(base: &Path, overlay: &Tree, version: &str, work: &Path, out: &P
         .with_context(|| format!("the system has no boot/firmware; {MADE_ANEW}"))?;
     folder(&root.join("boot/firmware"), FOLDER)?;
 
-    // The root is never written, so little spare space is needed; /var fills the card at the first start.
-    let parts = layout::plan(room(&root, 10)? + 24 * MIB, room(&var, 10)? + 64 * MIB);
+    contents.packages += &boot::fill(options.arch, version, &root, &boot)?;
+
+    // /var grows to fill the card at the first start. mke2fs wants it to be over twice as large as its journal.
+    let var_size = room(&var, 10)? + (2 * ext4::JOURNAL_MIB + 16) * MIB;
+    let parts = layout::plan(u64::from(options.slot_mib) * MIB, var_size);
     let mut image = File::options()
         .write(true)
         .create(true)
         .truncate(true)
         .open(out)?;
-    image.set_len(parts[2].end())?;
+    image.set_len(parts[3].end())?;
     image.write_all(&layout::table(&parts))?;
     drop(image);
-    ext4::make(out, parts[1], &root, "bramble-root", 2)?;
-    ext4::make(out, parts[2], &var, "bramble-var", 3)?;
+    squashfs::make(out, parts[1], &root, options.quick)?;
+    ext4::make(out, parts[3], &var, "bramble-var", 4)?;
     let stamp = Stamp {
         version: version.to_owned(),
-        system: ext4::sum(out, parts[1])?,
+        system: squashfs::sum(&File::open(out)?, parts[1])?,
+        arch: Some(options.arch),
+        has_update_key: Some(overlay.0.contains_key(overlay::UPDATE_KEY)),
     };
     fs::write(boot.join(stamp::NAME), stamp.to_string())?;
     fat::make(out, parts[0], &boot).context("cannot write the boot files to the first partition")?;
-    Ok(())
+    Ok(contents)
 }
 
 /// Puts the overlay's entries below `root`.

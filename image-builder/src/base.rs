@@ -1,7 +1,5 @@
-//! The Debian system of an image: made by mmdebstrap, and cached by the hash of its inputs.
-
-pub mod pi_2_b;
-mod voltage;
+//! The parts of an image that come from Debian: the system and its kernels. Each is a tar file that mmdebstrap builds,
+//! cached by the hash of its inputs, so that changing one does not rebuild the others.
 
 use std::{
     fs,
@@ -14,7 +12,7 @@ use api::text::hex;
 use sha2::{Digest, Sha256};
 
 use crate::{
-    arch::Arch,
+    arch::{Arch, Kernel},
     making,
     tools::{self, Tool},
 };
@@ -37,7 +35,10 @@ pub fn epoch_date() -> String {
 const MIRROR: &str = "http://deb.debian.org/debian";
 const SECURITY: &str = "http://deb.debian.org/debian-security";
 
-/// Packages besides the essential ones. Each is there for a reason, and none installs merely recommended ones.
+/// The release that provides the Pi's firmware. The version in [`SUITE`] is older than the newest Pi 4 boards.
+const FIRMWARE_SUITE: &str = "forky";
+
+/// The packages besides the essential ones. Recommended packages are not installed.
 const PACKAGES: &[&str] = &[
     // the system
     "systemd-sysv",
@@ -50,10 +51,8 @@ const PACKAGES: &[&str] = &[
     "login",
     "procps",
     "tzdata",
-    // boot
-    "initramfs-tools",
-    "zstd",
-    "raspi-firmware",
+    // the initramfs
+    "busybox-static",
     // network
     "firmware-brcm80211",
     "wireless-regdb",
@@ -67,150 +66,169 @@ const PACKAGES: &[&str] = &[
     "docker.io",
     "docker-cli",
     "iptables",
-    // Not only its parts: with this package, Debian compiles the whole standard library, which a read-only card could not do later.
+    // With this package, Debian compiles the whole standard library, which a read-only card could not do later.
     "python3",
     // the card
     "e2fsprogs",
     "dosfstools",
 ];
 
-/// Rules for dpkg: mostly files of packages that no Pi reads. Device trees of other makers' boards alone are 55 MB.
+/// Options for dpkg. Most exclude files that no Pi reads.
 const DPKG_RULES: &[&str] = &[
-    // Settings that exist before their package are ours, and dpkg cannot ask anyone.
+    // Keep the configuration files that exist before their package, because nobody can answer dpkg's questions.
     "force-confold",
-    // An interrupted build starts again from the beginning; see AFTER.
+    // An interrupted build starts again from the beginning.
     "force-unsafe-io",
     "path-exclude=/usr/share/man/*",
     "path-exclude=/usr/share/locale/*",
     "path-exclude=/usr/share/info/*",
     "path-exclude=/usr/share/doc/*",
     "path-include=/usr/share/doc/*/copyright",
-    "path-exclude=/usr/lib/linux-image-*/*",
-    "path-include=/usr/lib/linux-image-*/broadcom/*",
-    "path-include=/usr/lib/linux-image-*/bcm27*",
-    "path-include=/usr/lib/linux-image-*/bcm28*",
     // Names and quirks of devices for PCs.
     "path-exclude=/usr/lib/udev/hwdb.d/*",
-    // Firmware of Wi-Fi chips that no Pi has.
+    // Firmware for Wi-Fi chips that no Pi has.
     "path-exclude=/usr/lib/firmware/brcm/*",
     "path-include=/usr/lib/firmware/brcm/brcmfmac434*",
     "path-exclude=/usr/lib/firmware/cypress/*",
     "path-include=/usr/lib/firmware/cypress/cyfmac434*",
-    // Boot files for cameras or debuggers; with 16 MB of memory for graphics others are used.
+    // Firmware for cameras and debuggers, which needs more than 16 MB of graphics memory.
     "path-exclude=/usr/lib/raspi-firmware/*_x.*",
     "path-exclude=/usr/lib/raspi-firmware/*4x.*",
     "path-exclude=/usr/lib/raspi-firmware/*db.*",
-    // Older containerds' programs that start containers.
+    // Shims for older versions of containerd.
     "path-exclude=/usr/bin/containerd-shim",
     "path-exclude=/usr/bin/containerd-shim-runc-v1",
     "path-exclude=/usr/bin/containerd-stress",
 ];
 
-/// Before the packages: a small initramfs, made once at the end instead of twice. A Pi 4 finds its card only with the
-/// two regulators that power it, `fixed` and `gpio_regulator`. No Pi restarts without `bcm2835_wdt`: one that did not
-/// find its root would hang until somebody pulls its plug. The virtio modules let the same image start in an emulator.
-/// As their files already exist, no ssh keys are made, which takes minutes under emulation and would give all cards the
-/// same ones. Nor does debconf preconfigure packages, which takes a minute under emulation.
-const BEFORE: &str = r#"set -e
-mkdir -p "$1/etc/initramfs-tools/conf.d" "$1/etc/default" "$1/usr/sbin"
-printf 'MODULES=list\nCOMPRESS=zstd\nCOMPRESSLEVEL=9\n' >"$1/etc/initramfs-tools/conf.d/bramble"
-printf '%s\n' ext4 vfat mmc_block bcm2835 bcm2835_dma sdhci_iproc fixed gpio_regulator bcm2835_wdt pcie_brcmstb reset_raspberrypi \
-  xhci_pci dwc2 usb_storage uas sd_mod virtio_mmio virtio_pci virtio_blk >"$1/etc/initramfs-tools/modules"
-printf '%s\n' "$FIRMWARE" >"$1/etc/default/raspi-firmware"
-printf '%s\n' "$FIRMWARE_CUSTOM" >"$1/etc/default/raspi-firmware-custom"
-printf '%s\n' "$CMDLINE" >"$1/etc/default/raspi-extra-cmdline"
-chroot "$1" dpkg-divert --local --rename --divert /usr/sbin/update-initramfs.real --add /usr/sbin/update-initramfs
-ln -s /bin/true "$1/usr/sbin/update-initramfs"
-mv "$1/etc/apt/apt.conf.d/70debconf" "$1/etc/apt/70debconf"
-mkdir -p "$1/etc/ssh"
-touch "$1/etc/ssh/ssh_host_rsa_key" "$1/etc/ssh/ssh_host_ecdsa_key" "$1/etc/ssh/ssh_host_ed25519_key""#;
-
-/// After the packages. Kernel and initramfs were copied to the first partition, from which a Pi starts: their originals
-/// would only waste space in the root. On a Pi, dpkg writes safely again.
-const AFTER: &str = r#"set -e
-rm "$1/usr/sbin/update-initramfs"
-chroot "$1" dpkg-divert --local --rename --remove /usr/sbin/update-initramfs
-chroot "$1" update-initramfs -c -k all
-mv "$1/etc/apt/70debconf" "$1/etc/apt/apt.conf.d/70debconf"
-sed -i /force-unsafe-io/d "$1/etc/dpkg/dpkg.cfg.d/99mmdebstrap"
-rm -f "$1"/boot/vmlinuz-* "$1"/boot/initrd.img-* "$1"/boot/System.map-*
-rm -f "$1"/etc/ssh/ssh_host_* "$1/etc/hostname" "$1/etc/resolv.conf" "$1"/var/log/*.log "$1"/var/log/apt/*"#;
-
-/// The inputs of a base.
+/// One cached part of an image.
 #[derive(Clone, Debug)]
-pub struct Base {
-    /// Its processor.
+pub struct Layer {
+    /// The architecture.
     pub arch: Arch,
-    /// Contents of `/etc/default/raspi-firmware`, `-custom` and `raspi-extra-cmdline`, which the kernel's installation reads.
-    pub firmware: [String; 3],
+    /// The kernel in this layer, or `None` for the system.
+    pub kernel: Option<Kernel>,
     /// Whether to include Debian's updates since the release.
     pub updates: bool,
 }
 
-impl Base {
-    /// The tools that mmdebstrap needs here.
+impl Layer {
+    /// Returns the layers of an image, in the order in which they are unpacked.
+    pub fn all(arch: Arch, updates: bool) -> Vec<Self> {
+        let kernels = arch.kernels().iter().copied().map(Some);
+        let layers = [None].into_iter().chain(kernels);
+        layers
+            .map(|kernel| Self {
+                arch,
+                kernel,
+                updates,
+            })
+            .collect()
+    }
+
+    /// Returns the programs that are needed to build it.
     pub fn tools(&self) -> Vec<Tool> {
-        let mut tools = vec![
+        vec![
             ("mmdebstrap", "mmdebstrap"),
             (self.arch.emulator(), "qemu-user-static"),
             ("arch-test", "arch-test"),
-        ];
-        if self.arch == Arch::Arm64 {
-            tools.push(pi_2_b::TOOL);
-        }
-        tools
+            ("depmod", "kmod"),
+        ]
     }
 
-    /// The arguments of mmdebstrap, for a result at `out`.
-    pub fn arguments(&self, out: &str) -> Vec<String> {
-        let mut packages = PACKAGES.to_vec();
-        packages.push(self.arch.kernel());
+    fn name(&self) -> String {
+        self.kernel.map_or_else(
+            || "system".to_owned(),
+            |kernel| format!("kernel-{}", kernel.name()),
+        )
+    }
+
+    /// Returns mmdebstrap's arguments for writing the layer to `out`.
+    fn arguments(&self, out: &str) -> Vec<String> {
         let mut arguments = vec![
-            "--variant=apt".to_owned(),
-            "--format=tar".to_owned(),
             format!("--arch={}", self.arch.name()),
-            "--components=main,non-free-firmware".to_owned(),
             "--aptopt=APT::Install-Recommends \"false\"".to_owned(),
-            format!("--include={}", packages.join(",")),
-            format!("--essential-hook={BEFORE}"),
-            format!("--customize-hook={}", voltage::HOOK),
-            format!("--customize-hook={AFTER}"),
         ];
-        if self.arch == Arch::Arm64 {
-            arguments.push(format!("--customize-hook={}", pi_2_b::HOOK));
-        }
-        arguments.extend(DPKG_RULES.iter().map(|rule| format!("--dpkgopt={rule}")));
-        arguments.extend([SUITE.to_owned(), out.to_owned()]);
         let components = "main non-free-firmware";
-        arguments.push(format!("deb {MIRROR} {SUITE} {components}"));
+        let mut sources = vec![format!("deb {MIRROR} {SUITE} {components}")];
         if self.updates {
-            arguments.push(format!("deb {MIRROR} {SUITE}-updates {components}"));
-            arguments.push(format!("deb {SECURITY} {SUITE}-security {components}"));
+            sources.push(format!("deb {MIRROR} {SUITE}-updates {components}"));
+            sources.push(format!("deb {SECURITY} {SUITE}-security {components}"));
         }
+        match self.kernel {
+            None => {
+                arguments.extend([
+                    "--variant=apt".to_owned(),
+                    "--format=tar".to_owned(),
+                    format!("--aptopt=APT::Default-Release \"/^{SUITE}(|-security|-updates)$/\""),
+                    format!("--include={},raspi-firmware/{FIRMWARE_SUITE}", PACKAGES.join(",")),
+                    format!("--essential-hook={}", include_str!("base/system-before.sh")),
+                    format!("--customize-hook={}", include_str!("base/system-after.sh")),
+                ]);
+                arguments.extend(DPKG_RULES.iter().map(|rule| format!("--dpkgopt={rule}")));
+                arguments.extend([SUITE.to_owned(), out.to_owned()]);
+                sources.push(format!("deb {MIRROR} {FIRMWARE_SUITE} non-free-firmware"));
+            }
+            Some(kernel) => {
+                let (flavour, mut suite) = (self.arch.kernel_flavour(), String::new());
+                if kernel == Kernel::Pi5 {
+                    suite = format!("/{SUITE}-backports");
+                    sources.push(format!("deb {MIRROR} {SUITE}-backports main"));
+                }
+                // The hook writes the layer. tiny-initramfs is the smallest package that the kernel's accepts.
+                arguments.extend([
+                    "--variant=extract".to_owned(),
+                    "--format=null".to_owned(),
+                    "--include=?essential".to_owned(),
+                    "--include=make,mawk,binutils,tiny-initramfs".to_owned(),
+                    format!(
+                        "--include=linux-image-{flavour}{suite},linux-headers-{flavour}{suite},linux-source{suite}"
+                    ),
+                    format!("--extract-hook={}", include_str!("base/kernel.sh")),
+                    SUITE.to_owned(),
+                    "-".to_owned(),
+                ]);
+            }
+        }
+        arguments.extend(sources);
         arguments
     }
 
-    /// The name of the base, derived from all its inputs: equal inputs, equal name. Newer packages of the same suite do
-    /// not change it; `--fresh` fetches them.
-    pub fn key(&self) -> String {
+    /// Returns the environment of mmdebstrap and its hooks.
+    fn environment(&self, out: &str) -> Vec<(&'static str, String)> {
+        // This also makes Python's compiled library independent of modification times, which the image replaces.
+        let mut environment = vec![("SOURCE_DATE_EPOCH", EPOCH.to_string())];
+        if self.arch == Arch::Arm64 {
+            // QEMU's default processor has pointer authentication, which makes Debian's programs several times slower.
+            environment.push(("QEMU_CPU", "cortex-a53".to_owned()));
+        }
+        if let Some(kernel) = self.kernel {
+            environment.extend([
+                ("OUT", out.to_owned()),
+                ("NAME", kernel.name().to_owned()),
+                ("TRYBOOT_SOURCE", include_str!("base/tryboot.c").to_owned()),
+            ]);
+        }
+        environment
+    }
+
+    /// Returns the layer's file in `cache`. Its name depends on all inputs except the versions of Debian's packages;
+    /// `--fresh` fetches newer ones.
+    pub fn file(&self, cache: &Path) -> PathBuf {
         let mut hash = Sha256::new();
-        for input in self.arguments("").iter().chain(&self.firmware) {
+        let values = self.environment("").into_iter().map(|(_, value)| value);
+        for input in self.arguments("").into_iter().chain(values) {
             hash.update(input.as_bytes());
             hash.update([0]);
         }
-        hash.update(EPOCH.to_le_bytes());
-        hex(&hash.finalize()[..6])
+        let key = hex(&hash.finalize()[..6]);
+        cache.join(format!("{}-{}-{key}.tar", self.name(), self.arch.name()))
     }
 
-    /// The base's file below `cache`: a tar file.
-    pub fn file(&self, cache: &Path) -> PathBuf {
-        cache.join(format!("base-{}-{}.tar", self.arch.name(), self.key()))
-    }
-
-    /// Checks beforehand whether mmdebstrap can run the system that it makes.
+    /// Checks that this computer can run the layer's programs.
     ///
     /// # Errors
-    /// When this computer does not run its programs: with what helps.
+    /// When it cannot. The error explains how to enable the emulator.
     pub fn runs_here(&self) -> Result<()> {
         let arch = self.arch.name();
         tools::run(tools::command("arch-test").arg(arch)).map(drop).with_context(|| {
@@ -221,27 +239,29 @@ impl Base {
         })
     }
 
-    /// Makes the base in the cache. `say` receives mmdebstrap's progress.
+    /// Builds the layer in the cache, and passes mmdebstrap's progress to `report`.
     ///
     /// # Errors
-    /// When another program makes it at this moment, or mmdebstrap fails: with its last words.
-    pub fn make(&self, cache: &Path, mut say: impl FnMut(&str)) -> Result<()> {
-        let file = self.file(cache);
+    /// When another program is building it, or mmdebstrap fails.
+    pub fn make(&self, cache: &Path, mut report: impl FnMut(&str)) -> Result<()> {
         fs::create_dir_all(cache).with_context(|| format!("cannot create {}", cache.display()))?;
-        // Under another name until it is complete.
+        // The path is absolute because the kernel's hook changes its directory.
+        let file = self.file(&cache.canonicalize()?);
+        // It has a temporary name until it is complete.
         let part = making::file(&file)?;
-        let [firmware, custom, cmdline] = &self.firmware;
+        let out = part.path().to_string_lossy();
         let mut command = tools::command("mmdebstrap");
         command
-            .args(self.arguments(&part.path().to_string_lossy()))
-            // Python, too, compiles its library so that no times matter, which `ext4::make` changes.
-            .env("SOURCE_DATE_EPOCH", EPOCH.to_string())
-            .env("FIRMWARE", firmware)
-            .env("FIRMWARE_CUSTOM", custom)
-            .env("CMDLINE", cmdline);
+            .args(mirror_options())
+            .args(self.arguments(&out))
+            .envs(self.environment(&out));
         tools::follow(&mut command, |line| {
-            if let Some(step) = line.strip_prefix("I: ") {
-                say(step);
+            // mmdebstrap prints each hook's source after the colon.
+            if let Some(step) = line
+                .strip_prefix("I: ")
+                .and_then(|step| step.split(" in shell:").next())
+            {
+                report(&format!("{}: {step}", self.name()));
             }
         })
         .context(
@@ -257,56 +277,43 @@ impl Base {
     }
 }
 
+/// Returns the option that snapshot mirrors need, if this computer's own apt is configured with it. mmdebstrap does not
+/// read that configuration.
+fn mirror_options() -> Option<String> {
+    let mut query = tools::command("apt-config");
+    let setting = tools::run(query.args(["dump", "Acquire::Check-Valid-Until"])).ok()?;
+    Some(format!("--aptopt={}", setting.lines().next()?))
+}
+
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
-    fn base(arch: Arch, firmware: &str) -> Base {
-        Base {
-            arch,
-            firmware: [firmware.to_owned(), String::new(), String::new()],
-            updates: true,
-        }
-    }
-
     #[test]
-    fn both_forms_of_the_time_are_the_same() {
+    fn the_epoch_and_its_date_agree() {
         let epoch = api::Timestamp::from_millis(EPOCH * 1000);
         assert_eq!(epoch.to_rfc3339(), format!("{}T00:00:00Z", epoch_date()));
     }
 
     #[test]
-    fn a_base_is_kept_by_all_that_it_is_made_from() {
-        let one = base(Arch::Arm64, "ROOTPART=a");
-        assert_eq!(one.key(), one.key());
-        assert_ne!(one.key(), base(Arch::Armhf, "ROOTPART=a").key());
-        assert_ne!(one.key(), base(Arch::Arm64, "ROOTPART=b").key());
+    fn layers_with_different_inputs_have_different_files() {
+        let images = [(Arch::Arm64, true), (Arch::Arm64, false), (Arch::Armhf, true)];
+        let layers = images
+            .into_iter()
+            .flat_map(|(arch, updates)| Layer::all(arch, updates));
+        let files: BTreeSet<_> = layers.map(|layer| layer.file(Path::new(""))).collect();
+        assert_eq!(files.len(), 3 + 3 + 2);
     }
 
     #[test]
-    fn what_debian_mended_is_left_out_only_when_asked() {
-        let with = base(Arch::Armhf, "");
-        let without = Base {
-            updates: false,
-            ..with.clone()
-        };
-        let sources = |base: &Base| {
-            let all = base.arguments("");
-            all.iter().filter(|one| one.starts_with("deb ")).count()
-        };
-        assert_eq!((sources(&with), sources(&without)), (3, 1));
-        assert_ne!(with.key(), without.key());
-    }
-
-    #[test]
-    fn each_processor_has_its_own_kernel() {
-        let includes = |arch| {
-            let all = base(arch, "").arguments("out.tar");
-            all.into_iter()
-                .find(|argument| argument.starts_with("--include="))
-                .unwrap()
-        };
-        assert!(includes(Arch::Arm64).ends_with(",linux-image-arm64"));
-        assert!(includes(Arch::Armhf).ends_with(",linux-image-armmp"));
+    fn every_layer_has_security_updates_unless_they_are_turned_off() {
+        for updates in [true, false] {
+            for layer in Layer::all(Arch::Arm64, updates) {
+                let has_security = layer.arguments("").iter().any(|source| source.contains(SECURITY));
+                assert_eq!(has_security, updates, "{layer:?}");
+            }
+        }
     }
 }

@@ -21,13 +21,12 @@ use self::{
 use crate::{
     arch::Arch,
     assemble,
-    base::Base,
+    base::Layer,
     inspect,
     names::file_name,
     overlay::{self, Programs},
     release::{self, Facts, bill, block_map, together},
     tools,
-    tree::{Entry, Tree},
 };
 
 /// The settings of a build.
@@ -49,6 +48,10 @@ pub struct Wanted {
     pub updates: bool,
     /// The URL where the image will be published; without it, Imager gets its path here.
     pub url: Option<String>,
+    /// The size of each system slot, in MiB.
+    pub slot_mib: u32,
+    /// Whether to compress the system quickly rather than well.
+    pub quick: bool,
 }
 
 /// Suffix of the icon beside an image.
@@ -59,17 +62,12 @@ const ICON: &str = ".icon.svg";
 /// # Errors
 /// In words that say what to do.
 pub fn build(wanted: &Wanted) -> Result<()> {
-    let base = Base {
-        arch: wanted.arch,
-        firmware: firmware(&overlay::overlay(wanted.arch, &Programs::default(), "")),
-        updates: wanted.updates,
-    };
+    let layers = Layer::all(wanted.arch, wanted.updates);
+    let is_missing =
+        |layer: &&Layer| wanted.base.is_none() && (wanted.fresh || !layer.file(&wanted.cache).exists());
+    let missing: Vec<&Layer> = layers.iter().filter(is_missing).collect();
     let mut needed = tools::ASSEMBLE.to_vec();
-    let kept = base.file(&wanted.cache);
-    let makes_debian = wanted.base.is_none() && (wanted.fresh || !kept.exists());
-    if makes_debian {
-        needed.extend(base.tools());
-    }
+    needed.extend(missing.first().map(|layer| layer.tools()).unwrap_or_default());
     tools::check(&needed)?;
     output_staging::is_a_name_for_an_image(&wanted.out, wanted.base.as_deref())?;
     release::url(wanted.url.as_deref(), &wanted.out)?;
@@ -79,19 +77,22 @@ pub fn build(wanted: &Wanted) -> Result<()> {
         );
     }
     let programs = programs(&wanted.dist.join(wanted.arch.dist()))?;
-    if makes_debian {
-        base.runs_here()?;
+    if let Some(layer) = missing.first() {
+        layer.runs_here()?;
     }
     // Everything is made in a folder beside the image and gets its name at the end: a build that fails leaves no files,
     // and keeps those of the one before it. The remains of an interrupted build are removed by this one.
     let made = OutputStaging::new(&wanted.out)?;
     let mut steps = Steps::new(if made.packed { 5 } else { 4 });
 
-    steps.next("Debian system (a few minutes, unless it is cached)");
-    if makes_debian {
-        base.make(&wanted.cache, |line| steps.within(line))?;
+    steps.next("Debian system (up to half an hour, unless it is cached)");
+    for layer in missing {
+        layer.make(&wanted.cache, |line| steps.within(line))?;
     }
-    let tar = wanted.base.as_ref().unwrap_or(&kept);
+    let tars = match &wanted.base {
+        Some(base) => vec![base.clone()],
+        None => layers.iter().map(|layer| layer.file(&wanted.cache)).collect(),
+    };
 
     steps.next("card partitions");
     let version = env!("CARGO_PKG_VERSION");
@@ -99,12 +100,12 @@ pub fn build(wanted: &Wanted) -> Result<()> {
     let image = made.folder.path().join(&made.image);
     let work = made.folder.path().join("work");
     fs::create_dir(&work)?;
-    assemble::assemble(tar, &tree, version, &work, &image)?;
-    let of_the_system = |path| fs::read_to_string(work.join(path)).unwrap_or_default();
-    let (status, os_release) = (
-        of_the_system("var/lib/dpkg/status"),
-        of_the_system("root/etc/os-release"),
-    );
+    let options = assemble::Options {
+        arch: wanted.arch,
+        slot_mib: wanted.slot_mib,
+        quick: wanted.quick,
+    };
+    let contents = assemble::assemble(&tars, &tree, options, &work, &image)?;
     fs::remove_dir_all(&work)?;
 
     steps.next("verification");
@@ -130,7 +131,10 @@ pub fn build(wanted: &Wanted) -> Result<()> {
         image: sum.clone(),
         download: sum,
     };
-    made.write(".spdx.json", &pretty(&bill::bill(&facts, &status, &os_release)?)?)?;
+    made.write(
+        ".spdx.json",
+        &pretty(&bill::bill(&facts, &contents.packages, &contents.os_release)?)?,
+    )?;
 
     if made.packed {
         let what = "compression (a few minutes)";
@@ -164,17 +168,12 @@ pub fn build(wanted: &Wanted) -> Result<()> {
         facts.image.0 / 1_000_000,
         wanted.arch.boards()
     ));
+    if programs.update_key.is_none() {
+        say(
+            "Warning: this image has no update key, so its cards will reject all updates. `make image` adds one.",
+        );
+    }
     Ok(())
-}
-
-/// The settings of the package raspi-firmware within an overlay, in the order in which [`Base`] has them.
-fn firmware(tree: &Tree) -> [String; 3] {
-    ["raspi-firmware", "raspi-firmware-custom", "raspi-extra-cmdline"].map(|name| {
-        match tree.0.get(&format!("etc/default/{name}")) {
-            Some(Entry::File(_, content)) => String::from_utf8_lossy(content).trim_end().to_owned(),
-            _ => String::new(),
-        }
-    })
 }
 
 fn programs(folder: &Path) -> Result<Programs> {

@@ -15,6 +15,9 @@ use sha2::{Digest, Sha256};
 
 use crate::{base::EPOCH, layout::Part, tools};
 
+/// The size of the journal.
+pub const JOURNAL_MIB: u64 = 64;
+
 /// Fills one partition with the files of `folder`. The same files give the same bytes.
 ///
 /// # Errors
@@ -29,6 +32,9 @@ pub fn make(image: &Path, part: Part, folder: &Path, label: &str, number: u8) ->
     // Set explicitly, because a file system keeps the ratio of its small beginnings: four times as many inodes would
     // take 3 GB of a 64 GB card.
     .args(["-i", "16384"])
+    // The journal does not grow with the file system. With the default for a small one, unpacking an image would force
+    // constant checkpoints, which delay Raft's writes.
+    .args(["-J", &format!("size={JOURNAL_MIB}")])
     .args(["-O", "^orphan_file,^metadata_csum_seed"])
     .args([
         "-E",

@@ -168,14 +168,20 @@ impl<'a> Fat<'a> {
         Ok(())
     }
 
-    /// Reads a file of the root folder, regardless of the case of its name.
+    /// Reads the file at `path`, regardless of the case of its name.
     ///
     /// # Errors
     /// When it is not there, or damaged.
-    pub fn read(&self, name: &str) -> io::Result<Vec<u8>> {
+    pub fn read(&self, path: &str) -> io::Result<Vec<u8>> {
         let mut tables = self.tables()?;
-        let entry = tables.find(name)?.ok_or(io::ErrorKind::NotFound)?;
-        tables.content(&entry)
+        let entry = match path.contains('/') {
+            true => {
+                let mut files = tables.walk()?.into_iter().filter(|(_, entry)| !entry.is_folder);
+                files.find_map(|(other, entry)| other.eq_ignore_ascii_case(path).then_some(entry))
+            }
+            false => tables.find(path)?,
+        };
+        tables.content(&entry.ok_or(io::ErrorKind::NotFound)?)
     }
 
     /// All files with their sizes, in the order of their paths.

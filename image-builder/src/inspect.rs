@@ -29,12 +29,18 @@ use crate::{
 pub fn inspect(path: &Path) -> Result<String> {
     let image = Image::open(path, false)?;
     let mut text = String::new();
-    // Raspberry Pi OS, as pi-gen makes it, has no separate partition for written data.
-    let system = match image.parts.len() {
-        2 => "system",
-        _ => "system (read only)",
+    let (boot, data) = ("boot and settings (FAT)", "state and functions (grows)");
+    let names: &[&str] = match image.parts.len() {
+        // Raspberry Pi OS, as pi-gen makes it, has no separate partition for written data.
+        2 => &[boot, "system"],
+        3 => &[boot, "system (read only)", data],
+        _ => &[
+            boot,
+            "slot a of the system (read only)",
+            "slot b of the system (read only)",
+            data,
+        ],
     };
-    let names = ["boot and settings (FAT)", system, "state and functions (grows)"];
     for (number, (part, name)) in image.parts.iter().zip(names).enumerate() {
         text += &format!(
             "partition {}  {:>6} MiB  {name}\n",
@@ -59,14 +65,22 @@ pub fn inspect(path: &Path) -> Result<String> {
         let value = value.map_or_else(|| "(default)".to_owned(), printable);
         format!("{name:<14}{value}\n")
     };
-    // Foreign images have neither.
-    if let Some(stamp) = stamp(&fat) {
+    let secret = |there: bool| Some(if there { "set" } else { "none" });
+    // Foreign images have none of these.
+    let stamp = stamp(&fat);
+    if let Some(stamp) = &stamp {
         text += &shown("version", Some(&stamp.version));
     }
-    if let Some(arch) = files.iter().find_map(|(name, _)| Arch::of_kernel(name)) {
+    if let Some(arch) = arch(&fat) {
         text += &shown("for", Some(arch.boards()));
     }
-    let secret = |there: bool| Some(if there { "set" } else { "none" });
+    if let Some(has_key) = stamp.and_then(|stamp| stamp.has_update_key) {
+        let key = match has_key || fat.read("update.pub").is_ok() {
+            true => "set",
+            false => "none: this card rejects all updates; add a key with customise --update-key",
+        };
+        text += &shown("update key", Some(key));
+    }
     text += &shown("bramble", node.bramble.as_deref());
     text += &shown("portal", node.portal.as_deref());
     text += &shown("node name", node.node_name.as_deref());
@@ -145,6 +159,17 @@ fn printable(text: &str) -> String {
 /// The image's stamp, if it has one.
 fn stamp(fat: &Fat<'_>) -> Option<Stamp> {
     Stamp::read(&String::from_utf8_lossy(&fat.read(stamp::NAME).ok()?))
+}
+
+/// Returns the image's architecture, unless it is a foreign image.
+fn arch(fat: &Fat<'_>) -> Option<Arch> {
+    let by_kernel = || {
+        fat.files()
+            .ok()?
+            .iter()
+            .find_map(|(name, _)| Arch::of_kernel(name))
+    };
+    stamp(fat).and_then(|stamp| stamp.arch).or_else(by_kernel)
 }
 
 /// The settings files in the root folder, as a Pi finds them.

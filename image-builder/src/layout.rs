@@ -2,9 +2,9 @@
 //!
 //! | part | file system | mounted | written |
 //! | --- | --- | --- | --- |
-//! | 1, 256 MiB | FAT | `/boot/firmware` | settings by people, the status by the Pi |
-//! | 2 | ext4 | `/`, read only | never |
-//! | 3, to the end of the card | ext4 | `/var` | state of the node, Docker's images |
+//! | 1, 256 MiB | FAT | `/boot/firmware` | settings by people; the status and system updates by the Pi |
+//! | 2 and 3, the system slots | SquashFS | one of them as `/` | the other one by a system update |
+//! | 4, to the end of the card | ext4 | `/var` | the node's state and Docker's images |
 
 /// Bytes of a sector.
 pub const SECTOR: u64 = 512;
@@ -14,7 +14,9 @@ pub const MIB: u64 = 1024 * 1024;
 pub const START: u64 = 4 * MIB;
 /// Bytes of the first partition.
 pub const FAT_BYTES: u64 = 256 * MIB;
-/// Identifies the card, and with -01 to -03 its partitions, from the first start on.
+/// The default size of a system slot, in MiB. It leaves 2 GB free on a 4 GB card.
+pub const SLOT_MIB: u32 = 640;
+/// The disk id of every image. Its partitions' ids end in -01 to -04.
 pub const LABEL_ID: u32 = 0x5049_434c;
 
 /// A part of an image.
@@ -35,28 +37,22 @@ impl Part {
     }
 }
 
-/// The three partitions for a root and a `/var` of these sizes in bytes.
-pub fn plan(root: u64, var: u64) -> [Part; 3] {
-    let fat = Part {
-        kind: 0x0c,
-        start: START,
-        length: FAT_BYTES,
-    };
-    let root = Part {
-        kind: 0x83,
-        start: fat.end(),
-        length: root.next_multiple_of(MIB),
-    };
-    let var = Part {
-        kind: 0x83,
-        start: root.end(),
-        length: var.next_multiple_of(MIB),
-    };
-    [fat, root, var]
+/// Returns the partitions for system slots and a `/var` of these sizes in bytes.
+pub fn plan(slot: u64, var: u64) -> [Part; 4] {
+    let mut next = START;
+    [(0x0c, FAT_BYTES), (0x83, slot), (0x83, slot), (0x83, var)].map(|(kind, length)| {
+        let part = Part {
+            kind,
+            start: next,
+            length: length.next_multiple_of(MIB),
+        };
+        next = part.end();
+        part
+    })
 }
 
 /// The first sector of a card with these partitions.
-pub fn table(parts: &[Part; 3]) -> [u8; 512] {
+pub fn table(parts: &[Part]) -> [u8; 512] {
     let mut sector = [0; 512];
     sector[440..444].copy_from_slice(&LABEL_ID.to_le_bytes());
     for (part, entry) in parts.iter().zip(sector[446..510].chunks_exact_mut(16)) {
@@ -113,7 +109,7 @@ mod tests {
 
     #[test]
     fn no_two_partitions_overlap() {
-        let [fat, root, var] = plan(MIB, MIB);
-        assert!(fat.end() <= root.start && root.end() <= var.start);
+        let parts = plan(MIB + 1, MIB);
+        assert!(parts.windows(2).all(|pair| pair[0].end() <= pair[1].start));
     }
 }

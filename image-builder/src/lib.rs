@@ -2,8 +2,9 @@
 //!
 //! - [`arch`]: maps images to boards, with Debian's names for their parts.
 //! - [`overlay`]: the files that are added to the Debian system: a pure function from settings to files ([`tree`]).
-//! - [`base`]: the Debian system itself, made by mmdebstrap and kept by the hash of its inputs.
-//! - [`layout`], [`fat`], [`ext4`], [`assemble`]: an image file without mounts and without loop devices.
+//! - [`base`]: the Debian system and its kernels, built by mmdebstrap and cached.
+//! - [`boot`]: the files that a board boots from.
+//! - [`layout`], [`fat`], [`squashfs`], [`ext4`], [`assemble`]: an image file without mounts and without loop devices.
 //! - [`release`]: the files beside an image: sums, a manifest for Raspberry Pi Imager, a bill of materials, a block map.
 //! - [`build`]: all of that in order.
 //! - [`customise`], [`inspect`]: writes the settings of a class into an image; shows and checks its content.
@@ -15,6 +16,7 @@
 pub mod arch;
 pub mod assemble;
 pub mod base;
+pub mod boot;
 pub mod build;
 pub mod customise;
 pub mod ext4;
@@ -26,6 +28,7 @@ mod making;
 mod names;
 pub mod overlay;
 pub mod release;
+pub mod squashfs;
 pub mod stamp;
 pub mod tools;
 pub mod tree;

@@ -14,13 +14,13 @@ use image_builder::{
     arch::Arch,
     build::{self, Wanted},
     customise::{self, AdminSignIn, Changes, NetworkChanges},
-    inspect,
+    inspect, layout,
 };
 
 /// Build, customise and check SD card images
 ///
-/// Use arm64 for the Raspberry Pi 3, 4, 400, Zero 2 W and 2 B v1.2, and armhf for the 2 B v1.1. Both can be
-/// used in the same bramble. For the Pi 5, build with pi-gen (pi-gen/README.md).
+/// Use arm64 for the Raspberry Pi 3, 4, 400, 5, Zero 2 W and 2 B v1.2, and armhf for the 2 B v1.1. Both can be
+/// used in the same bramble.
 #[derive(Parser)]
 #[command(name = "bramble-image", version)]
 struct Arguments {
@@ -57,6 +57,13 @@ enum Command {
         /// path]
         #[arg(long, value_name = "URL")]
         url: Option<String>,
+        /// Size of each of the two system slots; a card accepts only system updates that fit
+        #[arg(long, value_name = "MIB", default_value_t = layout::SLOT_MIB)]
+        #[arg(value_parser = clap::value_parser!(u32).range(1..=16384))]
+        slot_size: u32,
+        /// Compress the system quickly, for testing; the image is larger
+        #[arg(long)]
+        quick: bool,
     },
     /// Write a bramble's settings to an image, and create a printable card with its address
     Customise(Box<Customise>),
@@ -166,6 +173,8 @@ fn run(command: Command) -> Result<ExitCode> {
             fresh,
             without_updates,
             url,
+            slot_size,
+            quick,
         } => build::build(&Wanted {
             arch,
             out: out.unwrap_or_else(|| format!("bramble-{}.img.xz", arch.name()).into()),
@@ -175,6 +184,8 @@ fn run(command: Command) -> Result<ExitCode> {
             fresh,
             updates: !without_updates,
             url,
+            slot_mib: slot_size,
+            quick,
         })?,
         Command::Customise(wanted) => customise(*wanted)?,
         Command::Inspect { image } => show(&inspect::inspect(&image)?)?,

@@ -1,6 +1,6 @@
 //! The files that are added to the Debian system. Pure: from settings to files.
 
-use crate::{arch::Arch, base::pi_2_b, layout::LABEL_ID, tree::Tree};
+use crate::{arch::Arch, tree::Tree};
 
 /// The programs of `make dist` that go onto a card.
 #[derive(Clone, Debug, Default)]
@@ -17,16 +17,26 @@ pub struct Programs {
     pub update_key: Option<Vec<u8>>,
 }
 
+/// The path of the public key for updates.
+pub const UPDATE_KEY: &str = "usr/lib/bramble/update.pub";
+
 /// The example settings on every card.
 const SETTINGS: &str = include_str!("../../docs/reference/bramble.toml");
 
 /// The card's own settings, below the node's.
 const CARD_SETTINGS: &str = include_str!("../../docs/reference/card.toml");
 
-/// Options for `cmdline.txt` besides the root and the consoles, which raspi-firmware adds. ssh accepts only the card's
-/// keys.
-pub const CMDLINE: &str = "ro rootfstype=ext4 fsck.repair=yes net.ifnames=0 cgroup_enable=memory systemd.ssh_auto=no panic=10 \
-                           quiet loglevel=4";
+/// The file systems besides the root. The initramfs creates the links in `/dev/bramble`.
+const FSTAB: &str = "\
+# The timeouts allow for slow cards: the node cannot run without /var, and its settings are on the first partition.
+# The node syncs its important data itself; other writes can wait 30 seconds. Zeroing the inode tables would write
+# 1/64 of the card, and their checksums make it unnecessary.
+# A damaged file system is repaired at the next boot. Until then, functions keep running and the node reports
+# the problem. With remount-ro, Linux 6.6 to 6.14 would also refuse reads.
+/dev/bramble/data /var ext4 noatime,commit=30,noinit_itable,errors=continue,x-systemd.device-timeout=5min 0 2
+# This partition is writable only briefly; otherwise computers would offer to repair it after a power cut.
+/dev/bramble/boot /boot/firmware vfat ro,noatime,sync,umask=0077,nofail,x-systemd.device-timeout=3min 0 2
+";
 
 /// All files that make the Debian system of `arch` a bramble node. Paths below `boot/firmware` go into the FAT
 /// partition.
@@ -63,10 +73,11 @@ pub fn overlay(arch: Arch, programs: &Programs, version: &str) -> Tree {
     );
 
     if let Some(key) = &programs.update_key {
-        tree.file("usr/lib/bramble/update.pub", 0o644, key.clone());
+        tree.file(UPDATE_KEY, 0o644, key.clone());
     }
 
-    tree.file("etc/fstab", 0o644, fstab());
+    tree.file("etc/fstab", 0o644, FSTAB);
+    tree.file("usr/lib/modules-load.d/tryboot.conf", 0o644, "tryboot\n");
     tree.file("etc/hostname", 0o644, "bramble\n");
     // Every card gets its own at the first start.
     tree.file("etc/machine-id", 0o444, "");
@@ -80,56 +91,12 @@ pub fn overlay(arch: Arch, programs: &Programs, version: &str) -> Tree {
     tree.file("var/.updated", 0o644, "");
     tree.dir("boot/firmware", 0o755);
     tree.file("boot/firmware/bramble.toml", 0o644, settings());
-    for (path, content) in firmware(arch) {
-        tree.file(path, 0o644, content);
-    }
     tree
 }
 
 /// The settings file on a new card: every setting, all commented out.
 pub fn settings() -> String {
     format!("{SETTINGS}\n{CARD_SETTINGS}")
-}
-
-fn fstab() -> String {
-    let part = |number: u8| format!("PARTUUID={LABEL_ID:08x}-{number:02}");
-    format!(
-        "{} / ext4 ro,noatime 0 1\n# The node syncs its important data itself; other writes can wait 30 \
-         seconds.\n# The timeouts allow for slow cards: the node cannot run without /var, and its settings \
-         are on the first\n# partition.\n\
-         # A damaged file system is repaired at the next boot. Until then, functions keep running and the \
-         node reports\n# the problem. With remount-ro, Linux 6.6 to 6.14 would also refuse reads.\n\
-         # The first partition is writable only briefly; otherwise computers would offer to repair it after \
-         a power cut.\n{} /var ext4 noatime,commit=30,errors=continue,x-systemd.device-timeout=5min 0 2\n\
-         {} /boot/firmware vfat ro,noatime,sync,umask=0077,nofail,x-systemd.device-timeout=3min 0 2\n",
-        part(2),
-        part(3),
-        part(1),
-    )
-}
-
-/// Settings for Debian's package raspi-firmware, which writes `config.txt` and `cmdline.txt` from them at each new kernel.
-fn firmware(arch: Arch) -> [(&'static str, String); 3] {
-    [
-        (
-            "etc/default/raspi-firmware",
-            format!(
-                "ROOTPART=PARTUUID={LABEL_ID:08x}-02\nCONSOLES=\"{},115200 tty1\"\nCMA=0\n",
-                arch.console()
-            ),
-        ),
-        (
-            "etc/default/raspi-firmware-custom",
-            format!(
-                "gpu_mem=16\ndisable_splash=1\nboot_delay=0\n{}",
-                match arch {
-                    Arch::Arm64 => pi_2_b::CONFIG,
-                    Arch::Armhf => "",
-                }
-            ),
-        ),
-        ("etc/default/raspi-extra-cmdline", format!("{CMDLINE}\n")),
-    ]
 }
 
 #[cfg(test)]
@@ -149,27 +116,11 @@ mod tests {
     }
 
     #[test]
-    fn the_root_is_read_only_and_state_is_in_one_place() {
+    fn partitions_are_found_on_the_disk_of_the_root_and_not_by_their_ids() {
         let fstab = text(&made(Arch::Arm64), "etc/fstab");
-        assert!(fstab.contains("PARTUUID=5049434c-02 / ext4 ro,noatime"));
-        assert!(fstab.contains("PARTUUID=5049434c-03 /var ext4 noatime,commit=30,"));
-        assert!(fstab.contains("PARTUUID=5049434c-01 /boot/firmware vfat ro,noatime"));
-        assert!(!fstab.contains("swap"));
-        assert!(
-            fstab.contains("nofail,x-systemd.device-timeout=3min"),
-            "a slow start must not pass by the settings"
-        );
-    }
-
-    #[test]
-    fn an_error_of_the_file_system_stops_nothing_and_is_repaired_at_the_next_start() {
-        let fstab = text(&made(Arch::Arm64), "etc/fstab");
-        let var = fstab.lines().find(|line| line.contains(" /var ")).unwrap();
-        assert!(
-            var.ends_with(",errors=continue,x-systemd.device-timeout=5min 0 2"),
-            "{var}"
-        );
-        assert!(CMDLINE.contains("fsck.repair=yes"));
+        let entries = fstab.lines().filter(|line| !line.starts_with('#'));
+        let devices: Vec<_> = entries.filter_map(|line| line.split(' ').next()).collect();
+        assert_eq!(devices, ["/dev/bramble/data", "/dev/bramble/boot"]);
     }
 
     #[test]

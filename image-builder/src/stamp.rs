@@ -2,6 +2,10 @@
 
 use std::fmt;
 
+use clap::ValueEnum;
+
+use crate::arch::Arch;
+
 /// The name of that file on the first partition.
 pub const NAME: &str = "bramble-image.txt";
 
@@ -10,8 +14,12 @@ pub const NAME: &str = "bramble-image.txt";
 pub struct Stamp {
     /// Version of the program that built it.
     pub version: String,
-    /// The SHA-256 of the second partition's content, which no Pi writes.
+    /// The SHA-256 of the second partition's content, until a system update replaces it.
     pub system: String,
+    /// The architecture. Images of version 0.6 do not state it.
+    pub arch: Option<Arch>,
+    /// Whether the system has a key for verifying updates. Images of version 0.6 do not state it.
+    pub has_update_key: Option<bool>,
 }
 
 impl Stamp {
@@ -24,17 +32,21 @@ impl Stamp {
         Some(Self {
             version: value("version ")?,
             system: value("system-sha256 ")?,
+            arch: value("architecture ").and_then(|name| Arch::from_str(&name, false).ok()),
+            has_update_key: value("update-key ").and_then(|value| value.parse().ok()),
         })
     }
 }
 
 impl fmt::Display for Stamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { version, system } = self;
-        write!(
-            f,
-            "For bramble-image inspect and check. Nothing is set here.\nversion {version}\nsystem-sha256 {system}\n"
-        )
+        writeln!(f, "For bramble-image inspect and check. Nothing is set here.")?;
+        writeln!(f, "version {}\nsystem-sha256 {}", self.version, self.system)?;
+        if let Some(arch) = self.arch {
+            writeln!(f, "architecture {}", arch.name())?;
+        }
+        self.has_update_key
+            .map_or(Ok(()), |has| writeln!(f, "update-key {has}"))
     }
 }
 
@@ -47,6 +59,8 @@ mod tests {
         let stamp = Stamp {
             version: "1.2.3".to_owned(),
             system: "ab".repeat(32),
+            arch: Some(Arch::Armhf),
+            has_update_key: Some(false),
         };
         assert_eq!(Stamp::read(&stamp.to_string()), Some(stamp));
         assert_eq!(Stamp::read("somebody's"), None);

@@ -3,7 +3,7 @@
 use std::{
     collections::VecDeque,
     env,
-    fs::File,
+    fs::{self, File},
     io::{BufRead, BufReader, Read, Write},
     path::{Path, PathBuf},
     process::{Command, Stdio},
@@ -27,6 +27,10 @@ pub const ASSEMBLE: &[Tool] = &[
     ("fsck.vfat", "dosfstools"),
     ("mcopy", "mtools"),
     ("mmd", "mtools"),
+    ("mksquashfs", "squashfs-tools"),
+    ("unsquashfs", "squashfs-tools"),
+    ("dtc", "device-tree-compiler"),
+    ("gzip", "gzip"),
     ("tar", "tar"),
     ("xz", "xz-utils"),
 ];
@@ -76,6 +80,14 @@ pub fn command(name: &str) -> Command {
 /// # Errors
 /// When it cannot be started or fails: with its last words.
 pub fn run(command: &mut Command) -> Result<String> {
+    Ok(String::from_utf8_lossy(&output(command)?).into_owned())
+}
+
+/// Like [`run`], for binary output.
+///
+/// # Errors
+/// When it cannot be started or fails.
+pub fn output(command: &mut Command) -> Result<Vec<u8>> {
     let name = command.get_program().to_string_lossy().into_owned();
     let done = command.output().with_context(|| format!("cannot start {name}"))?;
     if !done.status.success() {
@@ -85,7 +97,16 @@ pub fn run(command: &mut Command) -> Result<String> {
         let last: Vec<&str> = last.into_iter().rev().collect();
         bail!("{name} failed ({}):\n{}", done.status, last.join("\n"));
     }
-    Ok(String::from_utf8_lossy(&done.stdout).into_owned())
+    Ok(done.stdout)
+}
+
+/// Compresses `file` with gzip, keeping its name.
+///
+/// # Errors
+/// When gzip fails, or the file cannot be written.
+pub fn gzip(file: &Path) -> Result<()> {
+    let packed = output(command("gzip").args(["--no-name", "--stdout"]).arg(file))?;
+    Ok(fs::write(file, packed)?)
 }
 
 /// Runs `command` to its end and passes on each line of its standard error.
@@ -187,12 +208,12 @@ mod tests {
     fn packing_tells_how_far_it_is_and_loses_nothing() {
         let folder = tempfile::tempdir().unwrap();
         let (file, packed) = (folder.path().join("a"), folder.path().join("a.xz"));
-        std::fs::write(&file, vec![7; 3 << 20]).unwrap();
+        fs::write(&file, vec![7; 3 << 20]).unwrap();
         let mut told = Vec::new();
         pack(&file, &packed, |hundredths| told.push(hundredths)).unwrap();
         assert_eq!(told, [33, 66, 100]);
         let unpacked = command("xz").args(["-dc"]).arg(&packed).output().unwrap();
-        assert_eq!(unpacked.stdout, std::fs::read(&file).unwrap());
+        assert_eq!(unpacked.stdout, fs::read(&file).unwrap());
     }
 
     #[test]

@@ -8,7 +8,7 @@ use crate::{layout, tools};
 /// A card whose first partition has `config.txt` and a folder.
 fn card() -> (tempfile::TempDir, File, Part) {
     let bench = tempfile::tempdir().unwrap();
-    let [part, root, _] = layout::plan(layout::MIB, layout::MIB);
+    let [part, root, ..] = layout::plan(layout::MIB, layout::MIB);
     let image = bench.path().join("card.img");
     let file = File::options()
         .read(true)
@@ -115,7 +115,7 @@ fn what_is_removed_gives_its_room_back() {
 fn names_of_which_fat_keeps_only_one_are_named() {
     let bench = tempfile::tempdir().unwrap();
     let image = bench.path().join("card.img");
-    let [part, root, _] = layout::plan(layout::MIB, layout::MIB);
+    let [part, root, ..] = layout::plan(layout::MIB, layout::MIB);
     File::create(&image).unwrap().set_len(root.end()).unwrap();
     let boot = bench.path().join("boot");
     fs::create_dir(&boot).unwrap();

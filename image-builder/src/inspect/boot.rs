@@ -1,6 +1,24 @@
 //! Reads the boot files' names from `config.txt` and `cmdline.txt`. Pure.
 
-/// The files that `config.txt` tells the firmware to load, by their names on the first partition.
+use std::collections::BTreeSet;
+
+/// Returns the folder that `config.txt` selects, such as `a/`, or an empty string.
+pub(super) fn prefix(config: &str) -> &str {
+    let mut lines = config.lines().rev();
+    lines
+        .find_map(|line| line.trim().strip_prefix("os_prefix="))
+        .unwrap_or("")
+}
+
+/// Returns the names of the files with kernel command lines.
+pub(super) fn command_lines(config: &str) -> BTreeSet<&str> {
+    let named = config
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("cmdline="));
+    named.chain(["cmdline.txt"]).collect()
+}
+
+/// Returns the files that `config.txt` tells the firmware to load, relative to its [`prefix`].
 pub(super) fn loaded(config: &str) -> Vec<&str> {
     config
         .lines()

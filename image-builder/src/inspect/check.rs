@@ -5,18 +5,19 @@ use std::{fs::File, path::Path};
 use anyhow::{Context, Result};
 use appliance::apply;
 
-use super::{Image, boot, printable, settings, stamp};
+use super::{Image, arch, boot, printable, settings, stamp};
 use crate::{
     arch::Arch,
+    boot::PI_5_TREE,
     ext4,
     fat::{Fat, Window},
     holes,
     layout::Part,
-    names, tools,
+    names, squashfs, tools,
 };
 
 /// The files that the first partition needs so that a board starts.
-const BOOT_FILES: &[&str] = &["bramble.toml", "cmdline.txt", "config.txt"];
+const BOOT_FILES: &[&str] = &["bramble.toml", "config.txt"];
 
 /// The files that the root needs.
 const ROOT_FILES: &[&str] = &[
@@ -60,12 +61,16 @@ pub fn check(path: &Path) -> Result<Vec<String>> {
     let image = Image::open(path, false)?;
     let mut faults = Vec::new();
     faults.extend(fat_damage(&image.file, image.parts[0])?);
+    // Counted from 0, as in `parts`.
+    let mut system = 1;
     match image.fat() {
         Ok(fat) => {
-            boot_faults(&fat, &image.root, &mut faults);
-            if let Some(stamp) = stamp(&fat)
-                && ext4::sum(path, image.parts[1]).ok() != Some(stamp.system)
-            {
+            let config = String::from_utf8_lossy(&fat.read("config.txt").unwrap_or_default()).into_owned();
+            if image.has_slots() && boot::prefix(&config) == "b/" {
+                system = 2;
+            }
+            boot_faults(&fat, &config, &image.partition_id(system), &mut faults);
+            if system == 1 && is_altered(path, &image, &fat) {
                 faults.push(
                     "partition 2: it differs from the system that was built: flash the card again, unless \
                      you changed it yourself"
@@ -79,7 +84,8 @@ pub fn check(path: &Path) -> Result<Vec<String>> {
     // cut, the journal contains the writes that the Pi had begun; e2fsck, which changes nothing here, ignores it, and
     // the Pi repairs the file system at its next start.
     let written = image.parts.len() - 1;
-    for (number, part) in image.parts.iter().enumerate().skip(1) {
+    let first_ext4 = if image.has_slots() { written } else { 1 };
+    for (number, part) in image.parts.iter().enumerate().skip(first_ext4) {
         let at = format!("{}?offset={}", path.display(), part.start);
         if let Err(error) = tools::run(tools::command("e2fsck").arg("-fn").arg(&at))
             && !(number == written && ext4::has_a_journal_to_finish(path, *part))
@@ -87,25 +93,53 @@ pub fn check(path: &Path) -> Result<Vec<String>> {
             faults.push(format!("partition {}: {error:#}", number + 1));
         }
     }
-    if let Some(root) = image.parts.get(1) {
-        let at = format!("{}?offset={}", path.display(), root.start);
-        for file in ROOT_FILES {
-            let told = tools::run(
-                tools::command("debugfs")
-                    .arg("-R")
-                    .arg(format!("stat {file}"))
-                    .arg(&at),
-            )?;
-            if !told.contains("Inode:") {
-                faults.push(format!("{file} is missing"));
-            }
-        }
+    if image.has_slots() {
+        tools::check(&[("unsquashfs", "squashfs-tools")])?;
+    }
+    match missing_files(path, &image, image.parts[system]) {
+        Ok(missing) => faults.extend(missing.iter().map(|file| format!("{file} is missing"))),
+        Err(error) => faults.push(format!("partition {}: {error:#}", system + 1)),
     }
     Ok(faults)
 }
 
+/// Returns whether partition 2 differs from the image's checksum without having been updated.
+fn is_altered(path: &Path, image: &Image, fat: &Fat<'_>) -> bool {
+    let Some(stamp) = stamp(fat) else { return false };
+    let sum = match image.has_slots() {
+        true => {
+            let line = String::from_utf8_lossy(&fat.read("a/cmdline.txt").unwrap_or_default()).into_owned();
+            let version = line
+                .split_whitespace()
+                .find_map(|word| word.strip_prefix("bramble.system="));
+            if version.is_some_and(|version| version != stamp.version) {
+                return false;
+            }
+            squashfs::sum(&image.file, image.parts[1])
+        }
+        false => ext4::sum(path, image.parts[1]),
+    };
+    sum.ok() != Some(stamp.system)
+}
+
+/// Returns those of [`ROOT_FILES`] that the partition `system` lacks.
+fn missing_files(path: &Path, image: &Image, system: Part) -> Result<Vec<&'static str>> {
+    let mut missing = ROOT_FILES.to_vec();
+    if image.has_slots() {
+        let present = squashfs::paths(path, system)?;
+        missing.retain(|file| !present.iter().any(|other| other == file));
+    } else {
+        let at = format!("{}?offset={}", path.display(), system.start);
+        missing.retain(|file| {
+            let status = tools::run(tools::command("debugfs").args(["-R", &format!("stat {file}"), &at]));
+            !status.is_ok_and(|status| status.contains("Inode:"))
+        });
+    }
+    Ok(missing)
+}
+
 /// The faults in the boot files and the settings. The system is on the partition called `root`.
-fn boot_faults(fat: &Fat<'_>, root: &str, faults: &mut Vec<String>) {
+fn boot_faults(fat: &Fat<'_>, config: &str, root: &str, faults: &mut Vec<String>) {
     let files = match fat.files() {
         Ok(files) => files,
         Err(error) => return faults.push(format!("partition 1: {error}: flash the card again")),
@@ -117,32 +151,40 @@ fn boot_faults(fat: &Fat<'_>, root: &str, faults: &mut Vec<String>) {
             faults.push(format!("{wanted} is not on the first partition"));
         }
     }
+    let prefix = printable(boot::prefix(config));
+    let loaded = boot::loaded(config);
     // The boot files of other systems are unknown.
-    let kernel = files.iter().find_map(|(name, _)| Arch::of_kernel(name));
-    for tree in kernel.map(Arch::trees).unwrap_or_default() {
-        if !is_there(tree) {
+    let arch = arch(fat).filter(|_| !loaded.is_empty());
+    let mut trees = arch.map(Arch::trees).unwrap_or_default().to_vec();
+    trees.extend(loaded.contains(&"vmlinuz-pi5").then_some(PI_5_TREE));
+    for tree in trees {
+        if !is_there(&format!("{prefix}{tree}")) {
             faults.push(format!(
-                "{tree} is not on the first partition, so that board will not boot"
+                "{prefix}{tree} is not on the first partition, so that board will not boot"
             ));
         }
     }
-    let config = fat.read("config.txt").unwrap_or_default();
-    for name in boot::loaded(&String::from_utf8_lossy(&config)) {
-        if !is_there(name) {
+    for name in loaded {
+        let name = format!("{prefix}{}", printable(name));
+        if !is_there(&name) {
             faults.push(format!(
-                "config.txt refers to {}, which is not on the first partition, so no board will boot",
-                printable(name)
+                "config.txt refers to {name}, which is not on the first partition, so a board will not boot"
             ));
         }
     }
-    if let Ok(line) = fat.read("cmdline.txt") {
+    for name in boot::command_lines(config) {
+        let name = format!("{prefix}{}", printable(name));
+        let Ok(line) = fat.read(&name) else {
+            faults.push(format!("{name} is not on the first partition"));
+            continue;
+        };
         let line = String::from_utf8_lossy(&line).into_owned();
         if line.trim_end().contains('\n') || !line.contains("root=") {
-            faults.push("cmdline.txt must be a single line that contains root=".to_owned());
+            faults.push(format!("{name} must be a single line that contains root="));
         }
         if boot::root(&line).is_some_and(|named| named != root) {
             faults.push(format!(
-                "cmdline.txt does not refer to the system partition: it must contain root=PARTUUID={root}"
+                "{name} does not refer to the system partition: it must contain root=PARTUUID={root}"
             ));
         }
     }

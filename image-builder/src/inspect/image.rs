@@ -23,8 +23,8 @@ pub struct Image {
     pub file: File,
     /// Its partitions.
     pub parts: Vec<Part>,
-    /// The PARTUUID of the second one, with the system.
-    pub root: String,
+    /// The first sector.
+    table: [u8; 512],
 }
 
 impl Image {
@@ -72,8 +72,21 @@ impl Image {
                 end / layout::MIB
             );
         }
-        let root = layout::name(&sector, 2);
-        Ok(Self { file, parts, root })
+        Ok(Self {
+            file,
+            parts,
+            table: sector,
+        })
+    }
+
+    /// Returns whether it has two system slots. Images of version 0.6 and those from pi-gen have one ext4 system.
+    pub fn has_slots(&self) -> bool {
+        self.parts.len() == 4
+    }
+
+    /// Returns the PARTUUID of the partition at `index`, counted from 0.
+    pub fn partition_id(&self, index: usize) -> String {
+        layout::name(&self.table, index + 1)
     }
 
     /// The first partition.

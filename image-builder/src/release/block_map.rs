@@ -7,6 +7,7 @@
 use std::{
     fs::File,
     io::{self, Read},
+    iter,
     ops::Range,
     path::Path,
 };
@@ -19,6 +20,7 @@ use crate::{
     ext4,
     inspect::Image,
     layout::{MIB, Part},
+    squashfs,
 };
 
 /// Bytes of a block of the map.
@@ -38,9 +40,11 @@ pub fn block_map(path: &Path) -> Result<String> {
 fn needless(path: &Path) -> Result<Vec<Range<u64>>> {
     let image = Image::open(path, false)?;
     let mut ranges = between(&image.parts);
-    for part in &image.parts {
-        let free = match part.kind {
-            0x0c => image.fat()?.free_ranges()?,
+    for (index, part) in image.parts.iter().enumerate() {
+        let free = match index {
+            0 => image.fat()?.free_ranges()?,
+            // The start of an empty slot is written, so that nothing mistakes old data for a system.
+            1 | 2 => iter::once(squashfs::size(&image.file, *part).unwrap_or(0) + MIB..part.length).collect(),
             _ => ext4::free_ranges(path, *part)?,
         };
         ranges.extend(
@@ -128,7 +132,7 @@ mod tests {
 
     #[test]
     fn what_is_before_and_between_partitions_is_not_needed_but_the_first_mebibyte_is() {
-        let [fat, mut root, var] = layout::plan(2 * MIB, MIB);
+        let [fat, mut root, var, _] = layout::plan(2 * MIB, MIB);
         root.length = MIB;
         assert_eq!(
             between(&[fat, root, var]),

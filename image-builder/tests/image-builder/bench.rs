@@ -2,12 +2,12 @@
 
 use std::{
     fs::{self, File},
-    os::unix::fs::MetadataExt,
+    os::unix::fs::{FileExt, MetadataExt},
     path::{Path, PathBuf},
     process::{Command, Output},
 };
 
-use image_builder::inspect::Image;
+use image_builder::{ext4, inspect::Image, layout};
 use tempfile::TempDir;
 
 /// Programs and a system that are little more than their names.
@@ -20,8 +20,7 @@ pub(crate) fn bench_with(more: impl FnOnce(&Path)) -> TempDir {
     let bench = tempfile::tempdir().unwrap();
     let root = bench.path().join("system");
     for (path, content) in [
-        ("boot/firmware/config.txt", "gpu_mem=16\n"),
-        ("boot/firmware/cmdline.txt", "root=PARTUUID=5049434c-02 ro\n"),
+        ("boot/firmware/bootcode.bin", "firmware"),
         ("boot/firmware/overlays/README", "x"),
         ("etc/os-release", "ID=debian\nVERSION_ID=\"13\"\n"),
         (
@@ -79,6 +78,7 @@ pub(crate) fn build_command(bench: &TempDir, out: &Path, more: &[&str]) -> Vec<S
     };
     words.extend([env!("CARGO_BIN_EXE_bramble-image"), "build", "--arch", "arm64"]);
     words.extend(["--base", text(&base), "--dist", text(&dist), "--out", text(out)]);
+    words.extend(["--slot-size", "8"]);
     words.extend(more);
     words.into_iter().map(str::to_owned).collect()
 }
@@ -172,4 +172,51 @@ pub(crate) fn assert_refused(image: &Path, words: &str) {
 pub(crate) fn write(image: &Path, name: &str, content: &[u8]) {
     let opened = Image::open(image, true).unwrap();
     opened.fat().unwrap().write(name, content).unwrap();
+}
+
+/// Writes a file to any folder of the first partition.
+pub(crate) fn write_nested(image: &Path, path: &str, content: &[u8]) {
+    let file = image.with_extension("file");
+    fs::write(&file, content).unwrap();
+    let copied = Command::new("mcopy")
+        .args(["-o", "-i", &format!("{}@@{}", image.display(), layout::START)])
+        .args([text(&file), &format!("::{path}")])
+        .status();
+    assert!(copied.unwrap().success());
+}
+
+/// Returns an image without slots: with three partitions as in version 0.6, or with two as from pi-gen.
+pub(crate) fn image_without_slots(partitions: usize) -> (TempDir, PathBuf) {
+    let (bench, image) = image();
+    let opened = Image::open(&image, true).unwrap();
+    let root = bench.path().join("root");
+    let unpacked = Command::new("unsquashfs")
+        .args([
+            "-offset",
+            &opened.parts[1].start.to_string(),
+            "-dest",
+            text(&root),
+            text(&image),
+        ])
+        .output();
+    assert!(unpacked.unwrap().status.success());
+    let system = layout::Part {
+        start: opened.parts[3].end(),
+        ..opened.parts[3]
+    };
+    opened.file.set_len(system.end()).unwrap();
+    ext4::make(&image, system, &root, "bramble-root", 2).unwrap();
+    let table = layout::table(&[opened.parts[0], system, opened.parts[3]][..partitions]);
+    opened.file.write_all_at(&table, 0).unwrap();
+    write(&image, "config.txt", b"gpu_mem=16\n");
+    write(&image, "cmdline.txt", b"root=PARTUUID=5049434c-02 ro\n");
+    let stamp = format!(
+        "version 0.6.0\nsystem-sha256 {}\n",
+        ext4::sum(&image, system).unwrap()
+    );
+    match partitions {
+        3 => write(&image, "bramble-image.txt", stamp.as_bytes()),
+        _ => opened.fat().unwrap().remove("bramble-image.txt").unwrap(),
+    }
+    (bench, image)
 }

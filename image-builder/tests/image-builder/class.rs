@@ -32,7 +32,7 @@ pub(crate) fn image_with(path: &Path, files: &[(&str, &str)]) {
         .open(path)
         .unwrap();
     let parts = layout::plan(layout::MIB, layout::MIB);
-    file.set_len(parts[2].end()).unwrap();
+    file.set_len(parts[3].end()).unwrap();
     file.seek(SeekFrom::Start(0)).unwrap();
     file.write_all(&layout::table(&parts)).unwrap();
     let card = tempfile::tempdir().unwrap();

@@ -12,8 +12,9 @@ use tempfile::TempDir;
 
 use crate::bench::{bench, build_command, text};
 
-/// Writes the system of the bench to the given path, as the real one does: into the existing file.
+/// Writes the bench's system to the given path, or an empty archive for a kernel.
 const MMDEBSTRAP: &str = "#!/bin/sh\ncd \"$(dirname \"$0\")/..\" && echo >>calls\n\
+    [ -z \"$OUT\" ] || exec tar --create --file \"$OUT\" --files-from /dev/null\n\
     while [ \"$1\" != trixie ]; do shift; done\ncat system.tar >\"$2\"\n";
 
 /// A bench with tools, of which `arch-test` is this script.
@@ -23,7 +24,7 @@ fn tools(arch_test: &str) -> TempDir {
         ("mmdebstrap", MMDEBSTRAP),
         ("arch-test", arch_test),
         ("qemu-aarch64-static", ""),
-        ("fdtput", ""),
+        ("depmod", ""),
     ] {
         let path = bench.path().join("tools").join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -53,12 +54,11 @@ fn calls(bench: &TempDir) -> usize {
     fs::read(bench.path().join("calls")).map_or(0, |calls| calls.len())
 }
 
-/// The only cached file.
-fn kept(bench: &TempDir) -> PathBuf {
-    let mut kept = fs::read_dir(bench.path().join("cache")).unwrap();
-    let file = kept.next().unwrap().unwrap().path();
-    assert!(kept.next().is_none());
-    file
+/// Returns the cached layer whose name starts with `name`.
+fn cached(bench: &TempDir, name: &str) -> PathBuf {
+    let mut files = fs::read_dir(bench.path().join("cache")).unwrap().flatten();
+    let file = files.find(|file| file.file_name().to_string_lossy().starts_with(name));
+    file.unwrap().path()
 }
 
 #[test]
@@ -69,9 +69,13 @@ fn the_debian_system_is_cached_locked_and_rebuilt_with_fresh() {
         let done = build(&bench, &out, more);
         assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     }
-    assert_eq!(calls(&bench), 2);
+    assert_eq!(calls(&bench), 2 * 3);
 
-    let system = kept(&bench);
+    fs::remove_file(cached(&bench, "kernel-pi5")).unwrap();
+    assert!(build(&bench, &out, &[]).status.success());
+    assert_eq!(calls(&bench), 7, "only the missing layer is built");
+
+    let system = cached(&bench, "system");
     let name = system.file_name().unwrap().to_str().unwrap();
     let others = File::create(system.with_file_name(format!(".{name}.part"))).unwrap();
     others.lock().unwrap();
@@ -81,7 +85,7 @@ fn the_debian_system_is_cached_locked_and_rebuilt_with_fresh() {
         !done.status.success() && said.contains("is being written by another program"),
         "{said}"
     );
-    assert_eq!(calls(&bench), 2);
+    assert_eq!(calls(&bench), 7);
 }
 
 #[test]

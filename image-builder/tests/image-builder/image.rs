@@ -133,9 +133,9 @@ fn a_customised_image_is_whole_and_says_what_it_was_told() {
     // The source image is unchanged.
     let before = String::from_utf8(bramble_image(&["inspect", text(&image)]).stdout).unwrap();
     assert!(before.contains("join key      none") && before.contains("system (read only)\n"));
-    // Without the entry of the third partition it is like those of pi-gen.
+    // With only two partitions it is like those of pi-gen.
     let file = fs::File::options().write(true).open(&image).unwrap();
-    file.write_all_at(&[0; 16], 446 + 2 * 16).unwrap();
+    file.write_all_at(&[0; 32], 446 + 2 * 16).unwrap();
     let written = String::from_utf8(bramble_image(&["inspect", text(&image)]).stdout).unwrap();
     assert!(written.contains("system\n"), "{written}");
 }

@@ -1,40 +1,75 @@
 //! An image is intact only if a board can boot from it: it has the files that its configuration names, and an unchanged
 //! system partition.
 
-use std::{fs, io::Read, os::unix::fs::FileExt};
+use std::{fs, io::Read, os::unix::fs::FileExt, path::Path};
 
 use image_builder::{arch::Arch, fat::Window, inspect::Image};
 
-use crate::bench::{self, assert_refused, check, image, write};
+use crate::bench::{self, assert_refused, check, image, write, write_nested};
 
-#[test]
-fn an_image_is_for_the_boards_whose_device_trees_it_has() {
-    let (_bench, image) = image();
-    write(&image, "vmlinuz-6.12.1+deb13-arm64", b"kernel");
+#[track_caller]
+fn assert_intact(image: &Path) {
+    assert_eq!(check(image), (true, format!("{} is intact\n", image.display())));
+}
+
+/// Adds a kernel and the device trees of all boards to `folder`, except for the last tree, whose name it returns.
+fn add_kernel(image: &Path, folder: &str) -> &'static str {
+    write_nested(image, &format!("{folder}vmlinuz-6.12.1+deb13-arm64"), b"kernel");
     let (last, others) = Arch::Arm64.trees().split_last().unwrap();
     for tree in others {
-        write(&image, tree, b"tree");
+        write_nested(image, &format!("{folder}{tree}"), b"tree");
     }
-    assert_refused(&image, &format!("{last} is not on the first partition"));
-    write(&image, last, b"tree");
-    assert_eq!(check(&image), (true, format!("{} is intact\n", image.display())));
+    last
+}
+
+#[test]
+fn every_board_needs_its_device_tree_beside_the_kernel() {
+    for ((_bench, image), folder) in [(image(), "a/"), (bench::image_without_slots(3), "")] {
+        let last = add_kernel(&image, folder);
+        let config = format!("os_prefix={folder}\nkernel=vmlinuz-6.12.1+deb13-arm64\n");
+        write(&image, "config.txt", config.as_bytes());
+        assert_refused(&image, &format!("{folder}{last} is not on the first partition"));
+        write_nested(&image, &format!("{folder}{last}"), b"tree");
+        assert_intact(&image);
+    }
 }
 
 #[test]
 fn every_file_that_the_firmware_loads_must_exist() {
     let (_bench, image) = image();
-    let names = ["vmlinuz-a", "initrd.img-a", "overlays/README", "a.dtb"];
-    let config = "# kernel=other\n[all]\nkernel=vmlinuz-a\n  initramfs initrd.img-a,overlays/README followkernel\n\
+    write_nested(&image, &format!("a/{}", add_kernel(&image, "a/")), b"tree");
+    let config = "os_prefix=a/\n# kernel=other\n[all]\nkernel=vmlinuz-pi5\n  initramfs initrd,overlays/README followkernel\n\
                   [pi2]\ndevice_tree=a.dtb\n[all]\ndevice_tree=\n";
     write(&image, "config.txt", config.as_bytes());
-    for name in names.iter().filter(|name| !name.contains('/')) {
+    for name in ["a/vmlinuz-pi5", "a/initrd", "a/a.dtb"] {
         assert_refused(
             &image,
             &format!("config.txt refers to {name}, which is not on the first partition"),
         );
-        write(&image, name, b"here");
+        write_nested(&image, name, b"here");
     }
-    assert_eq!(check(&image), (true, format!("{} is intact\n", image.display())));
+    assert_refused(&image, "a/bcm2712-rpi-5-b.dtb is not on the first partition");
+    write_nested(&image, "a/bcm2712-rpi-5-b.dtb", b"tree");
+    assert_intact(&image);
+}
+
+#[test]
+fn the_slot_that_the_firmware_selects_is_checked() {
+    let (_bench, image) = image();
+    write(&image, "config.txt", b"os_prefix=b/\n");
+    assert_refused(&image, "b/cmdline.txt is not on the first partition");
+    assert_refused(&image, "partition 3: ");
+}
+
+#[test]
+fn a_system_that_does_not_fit_its_slot_fails_the_build() {
+    let bench = bench::bench_with(|root| {
+        let mut noise = fs::File::open("/dev/urandom").unwrap().take(9 << 20);
+        std::io::copy(&mut noise, &mut fs::File::create(root.join("noise")).unwrap()).unwrap();
+    });
+    let built = bench::try_build(&bench, &bench.path().join("x.img"), &["--quick"]);
+    let said = String::from_utf8_lossy(&built.stderr);
+    assert!(!built.status.success() && said.contains("--slot-size"), "{said}");
 }
 
 #[test]
@@ -46,9 +81,9 @@ fn the_kernel_command_line_must_name_the_system_partition() {
         ("PARTUUID=5049434c-03", false),
         ("PARTUUID=12345678-02", false),
     ] {
-        write(
+        write_nested(
             &image,
-            "cmdline.txt",
+            "a/cmdline.txt",
             format!("quiet root={root} ro\n").as_bytes(),
         );
         match whole {
@@ -60,31 +95,50 @@ fn the_kernel_command_line_must_name_the_system_partition() {
 
 #[test]
 fn damage_that_the_file_system_check_misses_is_detected() {
+    for (_bench, image) in [image(), bench::image_without_slots(3)] {
+        let opened = Image::open(&image, true).unwrap();
+        let mut system = Vec::new();
+        let partition = Window::new(&opened.file, opened.parts[1]);
+        partition.take(80 << 20).read_to_end(&mut system).unwrap();
+        let program = b"builtin/functions";
+        // In SquashFS, the compressed contents of the files follow the superblock.
+        let at = match opened.has_slots() {
+            true => 200,
+            false => system
+                .windows(program.len())
+                .position(|bytes| bytes == program)
+                .unwrap(),
+        };
+        let set = |byte: u8| {
+            let place = opened.parts[1].start + at as u64;
+            opened.file.write_all_at(&[byte], place).unwrap();
+        };
+        set(!system[at]);
+        assert_refused(&image, "partition 2: it differs from the system that was built");
+        set(system[at]);
+        assert_intact(&image);
+
+        // Foreign images, such as those of pi-gen, have no checksum.
+        opened.fat().unwrap().remove("bramble-image.txt").unwrap();
+        set(!system[at]);
+        assert_intact(&image);
+    }
+}
+
+#[test]
+fn a_slot_that_was_updated_is_not_compared_with_the_image() {
     let (_bench, image) = image();
     let opened = Image::open(&image, true).unwrap();
-    let mut system = Vec::new();
-    Window::new(&opened.file, opened.parts[1])
-        .read_to_end(&mut system)
+    opened
+        .file
+        .write_all_at(b"new", opened.parts[1].start + 200)
         .unwrap();
-    let program = b"builtin/functions";
-    let at = system
-        .windows(program.len())
-        .position(|bytes| bytes == program)
-        .unwrap();
-    let flip = |byte: u8| {
-        let place = opened.parts[1].start + at as u64;
-        opened.file.write_all_at(&[byte], place).unwrap();
-    };
-    flip(b'B');
-    assert_refused(&image, "partition 2: it differs from the system that was built");
-    flip(b'b');
-    assert!(check(&image).0);
-
-    // Foreign images, such as those of pi-gen, have no checksum.
-    let told = opened.fat().unwrap();
-    told.remove("bramble-image.txt").unwrap();
-    flip(b'B');
-    assert!(check(&image).0);
+    write_nested(
+        &image,
+        "a/cmdline.txt",
+        b"root=PARTUUID=5049434c-02 bramble.system=99.0.0\n",
+    );
+    assert_intact(&image);
 }
 
 #[test]

@@ -10,7 +10,9 @@ use std::{
 
 use image_builder::{fat::Window, holes, inspect::Image, release};
 
-use crate::bench::{assert_refused, bramble_image, check, copy, image, shared_build, text, write};
+use crate::bench::{
+    assert_refused, bramble_image, check, copy, image, image_without_slots, shared_build, text, write,
+};
 
 fn fsck(image: &Path) -> Output {
     let opened = Image::open(image, false).unwrap();
@@ -100,7 +102,7 @@ fn a_used_card_is_intact_after_writing_only_the_mapped_blocks() {
         fs::write(&part, bytes).unwrap();
         assert!(head.contains(&release::sum(&part).unwrap().1), "{range}");
     }
-    assert!(written < 64 << 20, "{written} bytes of a small system");
+    assert!(written < 96 << 20, "{written} bytes of a small system");
     assert_fat_is_whole(&card);
     assert_eq!(check(&card), (true, format!("{} is intact\n", card.display())));
 }
@@ -134,7 +136,7 @@ fn a_damaged_boot_partition_is_reported_without_a_panic() {
         let opened = Image::open(&image, false).unwrap();
         let start = opened.parts[0].start;
         opened.file.read_exact_at(&mut entries, start + root).unwrap();
-        let at = entries.windows(8).position(|name| name == b"OVERLAYS").unwrap();
+        let at = entries.windows(8).position(|name| name == b"A       ").unwrap();
         // Clusters have 1024 bytes, and the root is number 2.
         root + (u64::from(entries[at + 26]) - 2) * 1024
     };
@@ -214,30 +216,37 @@ fn debugfs(image: &Path, part: usize, request: &str) {
 
 #[test]
 fn a_card_is_intact_after_a_power_cut_but_not_with_a_damaged_root() {
-    let (bench, image) = image();
-    let card = bench.path().join("card.img");
-    // Number 11 is lost+found: without it e2fsck reports an error.
-    for (part, said) in [(1, "partition 2: "), (2, "partition 3: ")] {
-        copy(&image, &card);
+    // The partitions are counted from 0. Only the last one is written.
+    for ((_bench, card), part, is_written) in [
+        (image(), 3, true),
+        (image_without_slots(3), 1, false),
+        (image_without_slots(3), 2, true),
+        (image_without_slots(2), 1, true),
+    ] {
+        let fault = format!("partition {}: ", part + 1);
+        // Number 11 is lost+found: without it e2fsck reports an error.
         debugfs(&card, part, "clri <11>");
-        assert_refused(&card, said);
+        assert_refused(&card, &fault);
         debugfs(&card, part, "feature +needs_recovery");
-        match part {
+        match is_written {
             // Half of the writes that a Pi had begun are in the journal.
-            2 => assert_eq!(check(&card), (true, format!("{} is intact\n", card.display()))),
-            _ => assert_refused(&card, said),
+            true => assert_eq!(check(&card), (true, format!("{} is intact\n", card.display()))),
+            false => assert_refused(&card, &fault),
         }
     }
+}
 
-    // With Raspberry Pi OS there is no third partition, no stamp of the build, and the root is written.
-    copy(&image, &card);
-    debugfs(&card, 1, "clri <11>");
-    debugfs(&card, 1, "feature +needs_recovery");
-    let opened = Image::open(&card, true).unwrap();
-    opened.fat().unwrap().remove("bramble-image.txt").unwrap();
-    opened.file.write_all_at(&[0; 16], 446 + 2 * 16).unwrap();
-    drop(opened);
-    assert_eq!(check(&card), (true, format!("{} is intact\n", card.display())));
+#[test]
+fn the_data_partition_has_a_journal_for_a_full_size_card() {
+    let image = shared_build().join("bramble.img");
+    let at = Image::open(&image, false).unwrap().parts[3].start;
+    let mut dump = Command::new("/usr/sbin/dumpe2fs");
+    let header = dump
+        .args(["-h", &format!("{}?offset={at}", image.display())])
+        .output();
+    let header = String::from_utf8(header.unwrap().stdout).unwrap();
+    let size = header.lines().find(|line| line.contains("ournal size:")).unwrap();
+    assert!(size.ends_with(" 64M"), "{size}");
 }
 
 #[test]
@@ -305,7 +314,6 @@ fn settings_from_imager_are_shown_as_a_pi_reads_them() {
 #[test]
 fn inspect_shows_the_details_of_a_card_without_control_characters() {
     let (_bench, image) = image();
-    write(&image, "vmlinuz-6.12.1+deb13-arm64", b"kernel");
     write(
         &image,
         "bramble.toml",
@@ -314,7 +322,8 @@ fn inspect_shows_the_details_of_a_card_without_control_characters() {
     let shown = String::from_utf8(bramble_image(&["inspect", text(&image)]).stdout).unwrap();
     for line in [
         concat!("version       ", env!("CARGO_PKG_VERSION")),
-        "for           Raspberry Pi 3, 4, 400, Zero 2 W and 2 B v1.2",
+        "for           Raspberry Pi 3, 4, 400, 5, Zero 2 W and 2 B v1.2",
+        "update key    none: this card rejects all updates; add a key with customise --update-key",
         "node name     window",
         "light         gpio:17, blinkt",
         "Wi-Fi         a\u{fffd}[2Jb\u{fffd}c",

@@ -2,22 +2,17 @@
 //! for all its other boards; this one is derived from the 3 B's, with the differences that Debian's 32-bit tree has for
 //! a 2 B.
 
-use crate::tools::Tool;
-
 /// Its name on the first partition.
 pub const NAME: &str = "bcm2837-rpi-2-b.dtb";
 
 /// For `config.txt`: the firmware would look for a tree by a name of its own.
-pub const CONFIG: &str = "[pi2]\ndevice_tree=bcm2837-rpi-2-b.dtb\n[all]\n";
+pub(super) const CONFIG: &str = "[pi2]\ndevice_tree=bcm2837-rpi-2-b.dtb\n[all]\n";
 
-/// The tool that makes it.
-pub const TOOL: Tool = ("fdtput", "device-tree-compiler");
-
-/// Makes it in the system whose root is `$1`. A 2 B has neither Wi-Fi nor Bluetooth, nor the chip with additional pins
+/// Creates it in the folder `$1`. A 2 B has neither Wi-Fi nor Bluetooth, nor the chip with additional pins
 /// through which a 3 B detects a screen (here pin 46) and drives its LED (here pin 47).
-pub const HOOK: &str = r#"set -e
-tree="$1/boot/firmware/bcm2837-rpi-2-b.dtb"
-cp "$1/boot/firmware/bcm2837-rpi-3-b.dtb" "$tree"
+pub(super) const SCRIPT: &str = r#"set -e
+tree="$1/bcm2837-rpi-2-b.dtb"
+cp "$1/bcm2837-rpi-3-b.dtb" "$tree"
 fdtput -t s "$tree" / model "Raspberry Pi 2 Model B Rev 1.2"
 fdtput -t s "$tree" / compatible raspberrypi,2-model-b brcm,bcm2837
 for missing in /soc/serial@7e201000 /soc/mmc@7e300000 /soc/firmware/gpio /wifi-pwrseq; do
@@ -87,8 +82,8 @@ mod tests {
         fs::create_dir_all(&boot).unwrap();
         compile(A_3_B, &boot.join("bcm2837-rpi-3-b.dtb"));
         let done = Command::new("sh")
-            .args(["-c", HOOK, "sh"])
-            .arg(root.path())
+            .args(["-c", SCRIPT, "sh"])
+            .arg(&boot)
             .status()
             .unwrap();
         assert!(done.success());
