@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# two unchanged cards with a bramble.toml from the setup page become one bramble
+# Two unchanged cards with a bramble.toml from the setup page become one bramble.
 # shellcheck disable=SC2034,SC2154 # scripts/boot-test defines here, work and patience, and reads code.
 
 # setup_file NAME: prints the bramble.toml that the setup page creates for a bramble with this name.
