@@ -224,6 +224,15 @@ impl Replicas {
         }
     }
 
+    /// Returns the replicas that were frozen at the last listing, whatever froze them.
+    pub fn frozen(&self) -> BTreeSet<ReplicaId> {
+        let known = self.known.iter();
+        let seen = known.filter_map(|(replica, known)| Some((*replica, known.actual.seen.as_ref()?)));
+        seen.filter(|(_, seen)| matches!(seen.state, State::Frozen { .. }))
+            .map(|(replica, _)| replica)
+            .collect()
+    }
+
     /// Returns the ready replicas whose functions allow them to sleep when idle.
     pub fn may_sleep(&self) -> BTreeSet<ReplicaId> {
         let known = self.known.iter().filter(|(replica, known)| {

@@ -20,6 +20,7 @@ use std::{
 };
 
 use api::{NodeVitals, ReplicaId, ToMessage};
+use futures_util::future::join_all;
 use gateway::{Gateway, Hold};
 use tokio::{
     sync::{Notify, watch},
@@ -146,11 +147,22 @@ pub(crate) async fn run<E: Engine>(
         }
     }
     let held = frozen.0.keys().copied();
-    let held: Vec<_> = held.filter(|replica| gateway.is_held(*replica)).collect();
+    let held = held.filter(|replica| gateway.is_held(*replica)).collect();
     drop(frozen);
-    for replica in held {
-        thaw(&*engine, replica).await;
-    }
+    thaw_all(&shared, held, |replica| thaw(&*engine, replica)).await;
+}
+
+/// Resumes the `held` replicas and all others that are frozen, such as those left by an agent that crashed.
+///
+/// They are resumed concurrently. Docker may already have stopped during a shutdown, and a replica that waits for it
+/// must not keep the others frozen.
+async fn thaw_all<F: Future>(
+    shared: &SharedReplicas,
+    mut held: BTreeSet<ReplicaId>,
+    thaw: impl Fn(ReplicaId) -> F,
+) {
+    held.extend(shared.lock().frozen());
+    join_all(held.into_iter().map(thaw)).await;
 }
 
 /// The replicas that are frozen.
@@ -241,7 +253,58 @@ async fn until_noticed(shared: &SharedReplicas, mut report: watch::Receiver<Repo
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        cell::RefCell,
+        future::{pending, ready},
+    };
+
+    use api::{Egress, FunctionName, Generation, Memory};
+    use futures_util::FutureExt as _;
+
     use super::*;
+    use crate::engine::{Seen, State};
+
+    #[test]
+    fn a_replica_that_waits_for_docker_does_not_keep_the_others_frozen_at_shutdown() {
+        let shared = SharedReplicas::new(Memory::from_mib(1024));
+        let thawed = &RefCell::new(Vec::new());
+        let thaw = |replica| async move {
+            if replica == ReplicaId(1) {
+                pending::<()>().await;
+            }
+            thawed.borrow_mut().push(replica);
+        };
+        _ = thaw_all(&shared, [1, 2, 3].map(ReplicaId).into(), thaw).now_or_never();
+        assert_eq!(*thawed.borrow(), [2, 3].map(ReplicaId));
+    }
+
+    #[test]
+    fn a_replica_that_an_earlier_agent_froze_is_resumed_at_shutdown() {
+        let address = ([127, 0, 0, 1], 8080).into();
+        let seen = |state| Seen {
+            function: FunctionName::new("env", "").unwrap(),
+            version: 1,
+            generation: Generation { epoch: 1, number: 1 },
+            grace: Duration::ZERO,
+            memory: Memory::from_mib(16),
+            egress: Egress::ALL,
+            run: "1".to_owned(),
+            state,
+        };
+        let listed = [
+            (ReplicaId(1), seen(State::Running { address })),
+            (ReplicaId(2), seen(State::Frozen { address })),
+        ];
+        let shared = SharedReplicas::new(Memory::from_mib(1024));
+        shared.lock().observe(listed.into(), Duration::ZERO);
+        let thawed = RefCell::new(Vec::new());
+        let thaw = |replica| {
+            thawed.borrow_mut().push(replica);
+            ready(())
+        };
+        thaw_all(&shared, BTreeSet::new(), thaw).now_or_never().unwrap();
+        assert_eq!(*thawed.borrow(), [ReplicaId(2)]);
+    }
 
     #[test]
     fn a_replica_is_idle_after_30_seconds_without_calls() {
