@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use crate::files;
+use crate::{board, files};
 
 /// All kinds, by name.
 pub const KINDS: [&str; 5] = ["gpio", "i2c", "spi", "camera", "serial"];
@@ -19,6 +19,13 @@ const NO_CAMERA: &[&str] = &[
     "hevc-dec",
     "pispbe",
 ];
+
+/// The device tree's names for the GPIO chips behind the header. The other chips control the board itself, including
+/// the power of its SD card.
+const HEADER_CHIPS: &[&str] = &["brcm,bcm2835-gpio", "brcm,bcm2711-gpio", "raspberrypi,rp1-gpio"];
+
+/// The Pi 5's debug connector, which is its console.
+const DEBUG_PORT: &str = "ttyAMA10";
 
 /// The kinds that the machine has whose files are below `root`, in the order of [`KINDS`].
 pub fn offered(root: &Path) -> Vec<&'static str> {
@@ -49,20 +56,38 @@ pub fn names_of(root: &Path, kind: &str) -> Vec<String> {
 
 fn names(root: &Path) -> Vec<String> {
     let all = files::entries(&root.join("dev"));
-    all.into_iter().map(|(name, _)| name).collect()
+    let names = all.into_iter().map(|(name, _)| name);
+    names.filter(|name| !is_internal_chip(root, name)).collect()
+}
+
+/// Whether `name` is a GPIO chip of a Pi other than the header's. The header of other boards is unknown.
+fn is_internal_chip(root: &Path, name: &str) -> bool {
+    if !is_numbered(name, "gpiochip") {
+        return false;
+    }
+    // Raspberry Pi OS links `gpiochip4` to the header's chip.
+    let file = root.join("dev").join(name);
+    let file = file.read_link().unwrap_or(file);
+    let chip = root
+        .join("sys/bus/gpio/devices")
+        .join(file.file_name().unwrap_or_default());
+    let compatible = files::text(&chip.join("of_node/compatible")).unwrap_or_default();
+    let is_header = compatible.split('\0').any(|name| HEADER_CHIPS.contains(&name));
+    !is_header && board::read(root).processor.is_some()
 }
 
 fn belongs(kind: &str, name: &str) -> bool {
     let numbered = |before: &str| is_numbered(name, before);
     match kind {
-        "gpio" => numbered("gpiochip") || name == "gpiomem" || numbered("gpiomem"),
+        // On a Pi 5, `gpiomem1` to `gpiomem4` are the processor's internal pins.
+        "gpio" => numbered("gpiochip") || name == "gpiomem" || name == "gpiomem0",
         "i2c" => numbered("i2c-"),
         "spi" => name.starts_with("spidev"),
         "camera" => {
             ["video", "media", "v4l-subdev"].into_iter().any(numbered) || name.starts_with("dma_heap/")
         }
         // Ports such as `ttyS0` exist even without any hardware behind them.
-        "serial" => ["ttyUSB", "ttyACM", "ttyAMA"].into_iter().any(numbered),
+        "serial" => name != DEBUG_PORT && ["ttyUSB", "ttyACM", "ttyAMA"].into_iter().any(numbered),
         _ => false,
     }
 }
@@ -132,9 +157,65 @@ mod tests {
 
     #[test]
     fn a_microcontroller_on_usb_is_a_serial_port() {
-        let root = tree(&[("dev/ttyACM0", ""), ("dev/ttyAMA10", ""), ("dev/ttyUSB", "")]);
+        let root = tree(&[("dev/ttyACM0", ""), ("dev/ttyAMA0", ""), ("dev/ttyUSB", "")]);
         assert_eq!(offered(root.path()), ["serial"]);
-        assert_eq!(names_of(root.path(), "serial"), ["ttyACM0", "ttyAMA10"]);
+        assert_eq!(names_of(root.path(), "serial"), ["ttyACM0", "ttyAMA0"]);
+    }
+
+    #[test]
+    fn the_debug_connector_of_a_pi_5_is_not_a_serial_port() {
+        let root = tree(&[PI_5, ("dev/ttyAMA10", ""), ("dev/ttyS0", "")]);
+        assert!(offered(root.path()).is_empty());
+        assert!(names_of(root.path(), "serial").is_empty());
+    }
+
+    const PI_5: (&str, &str) = (
+        "proc/device-tree/compatible",
+        "raspberrypi,5-model-b\0brcm,bcm2712\0",
+    );
+
+    /// Adds a GPIO chip with this `compatible` property.
+    fn add_chip(root: &Path, name: &str, compatible: &str) {
+        let node = root.join("sys/bus/gpio/devices").join(name).join("of_node");
+        std::fs::create_dir_all(&node).unwrap();
+        std::fs::write(node.join("compatible"), compatible).unwrap();
+        std::fs::write(root.join("dev").join(name), "").unwrap();
+    }
+
+    #[test]
+    fn gpio_grants_only_the_header_of_a_pi_5() {
+        let root = tree(&[
+            PI_5,
+            ("dev/gpiomem0", ""),
+            ("dev/gpiomem1", ""),
+            ("dev/gpiomem4", ""),
+        ]);
+        let root = root.path();
+        add_chip(root, "gpiochip0", "raspberrypi,rp1-gpio\0");
+        add_chip(root, "gpiochip10", "brcm,bcm7445-gpio\0brcm,brcmstb-gpio\0");
+        // Raspberry Pi OS has this link for older programs.
+        std::os::unix::fs::symlink("gpiochip0", root.join("dev/gpiochip4")).unwrap();
+        assert_eq!(names_of(root, "gpio"), ["gpiochip0", "gpiochip4", "gpiomem0"]);
+    }
+
+    #[test]
+    fn a_pi_offers_gpio_only_if_the_header_has_a_driver() {
+        let root = tree(&[PI_5, ("dev/null", "")]);
+        let root = root.path();
+        add_chip(root, "gpiochip0", "brcm,bcm7445-gpio\0brcm,brcmstb-gpio\0");
+        assert!(offered(root).is_empty());
+        add_chip(root, "gpiochip2", "raspberrypi,rp1-gpio\0");
+        assert_eq!(offered(root), ["gpio"]);
+        assert_eq!(names_of(root, "gpio"), ["gpiochip2"]);
+    }
+
+    #[test]
+    fn gpio_does_not_grant_the_firmware_expander_of_a_pi_4() {
+        let root = tree(&[("proc/cpuinfo", "Revision : b03114\n"), ("dev/gpiomem", "")]);
+        let root = root.path();
+        add_chip(root, "gpiochip0", "brcm,bcm2711-gpio\0");
+        add_chip(root, "gpiochip1", "raspberrypi,firmware-gpio\0");
+        assert_eq!(names_of(root, "gpio"), ["gpiochip0", "gpiomem"]);
     }
 
     #[test]
