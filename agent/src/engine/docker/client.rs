@@ -119,6 +119,22 @@ pub(super) fn pull_failed(image: &str, platform: &str, error: Error) -> EngineEr
             image,
             platform
         )
+    } else if any(&["certificate has expired or is not yet valid"]) {
+        message!(
+            "images.pull-certificate-time",
+            "cannot pull image `{image}` because the registry's certificate is not valid at the time on this \
+             Pi's clock; if the clock is wrong, set it under Settings or with `bramble clock --set` ({error})",
+            image,
+            error = said
+        )
+    } else if any(&["certificate signed by unknown authority"]) {
+        message!(
+            "images.pull-certificate-untrusted",
+            "cannot pull image `{image}` because the registry's certificate is not signed by a trusted \
+             certificate authority; if this network has a filtering proxy, set the proxy's CA in bramble.toml \
+             (see docs/operating/networks.md)",
+            image
+        )
     } else if any(&["manifest unknown", "not found", "does not exist", "name unknown"]) {
         message!(
             "images.pull-not-found",
@@ -273,6 +289,14 @@ mod tests {
             (
                 "write /var/lib/docker/tmp/x: no space left on device",
                 "card is full",
+            ),
+            (
+                "Get \"https://x/v2/\": tls: failed to verify certificate: x509: certificate has expired or is not yet valid: current time 2026-01-05T10:00:00Z is before 2026-11-01T00:00:00Z",
+                "if the clock is wrong, set it",
+            ),
+            (
+                "Get \"https://x/v2/\": tls: failed to verify certificate: x509: certificate signed by unknown authority",
+                "set the proxy's CA in bramble.toml",
             ),
             // With containerd's image store.
             (

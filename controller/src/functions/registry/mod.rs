@@ -92,9 +92,23 @@ pub(crate) enum RegistryError {
     },
 }
 
+/// Whether a connection failed because of an unknown certificate authority.
+fn is_untrusted(reason: &Message) -> bool {
+    reason
+        .id()
+        .is_some_and(|id| id.id == "outbound.certificate-untrusted")
+}
+
 impl ToMessage for RegistryError {
     fn message(&self) -> Message {
         match self {
+            Self::Unreachable { registry, reason } if is_untrusted(reason) => message!(
+                "images.registry-untrusted",
+                "{registry} cannot be reached ({reason}); if this network has a filtering proxy, set the \
+                 proxy's CA in bramble.toml (see docs/operating/networks.md)",
+                registry,
+                reason
+            ),
             Self::Unreachable { registry, reason } => message!(
                 "images.registry-unreachable",
                 "{registry} cannot be reached ({reason})",
