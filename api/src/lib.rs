@@ -8,7 +8,7 @@
 //! | Projects | [`stack`], [`templates`] |
 //! | Namespaces | [`namespaces`], [`shares`] |
 //! | Nodes | [`node`], [`sensors`], [`light`], [`power`], [`settings`], [`doctor`] |
-//! | Between nodes | [`join`], [`sync`], [`totals`], [`updates`], [`backup`] |
+//! | Between nodes | [`join`], [`sync`], [`totals`], [`updates`], [`backup`], [`clock`] |
 //! | Encodings | [`versioned`], [`checksum`], [`any_case`], [`yaml`], [`written`] |
 //!
 //! This crate has no I/O, clock or randomness, so that every other crate can depend on it. Decisions belong in the
@@ -24,6 +24,7 @@ pub mod any_case;
 pub mod backup;
 pub mod builds;
 pub mod checksum;
+pub mod clock;
 pub mod devices;
 pub mod doctor;
 pub mod fit;

@@ -61,6 +61,9 @@ pub struct Sensors {
     /// Whether the root file system is read-only.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub root_read_only: bool,
+    /// Whether the board is a Pi 5 whose kernel has no driver for the fan.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub fan_unsupported: bool,
 }
 
 impl Sensors {

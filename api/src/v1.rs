@@ -1,6 +1,7 @@
 //! The request and response types of Bramble's own API under `/api/v1/`, with one module per feature.
 
 mod backup;
+mod clocks;
 mod events;
 mod functions;
 mod history;
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Message, MessageId};
 
 pub use backup::{BackupSettings, ChangeBackups, LastBackup, NewBackup, PASSPHRASE_HEADER, Restored};
+pub use clocks::{ClockResult, NodeClock, SetClocks};
 pub use events::Event;
 pub use functions::{Function, FunctionPhase, FunctionSummary, Placement, Refusal, ReplicaAt, Sleep};
 pub use history::{FunctionSample, History, NodeSample};

@@ -9,6 +9,7 @@ use std::{fs, path::Path};
 use crate::{
     files,
     revision::{Model, Processor, Revision, model_of_compatible},
+    sensors::Readings,
     system::{System, meminfo_bytes},
 };
 
@@ -82,6 +83,11 @@ impl Board {
             self.short.as_str(),
             "pi-a" | "pi-b" | "pi-zero" | "pi-zero-w" | "pi-zero-2w"
         )
+    }
+
+    /// Whether this is a Pi 5 whose kernel cannot drive the fan connector.
+    pub fn lacks_fan_driver(&self, readings: &Readings) -> bool {
+        self.short == "pi-5" && !readings.has_fan_driver
     }
 
     /// Platforms whose images this board can run under this system, the best first, in Docker's notation.

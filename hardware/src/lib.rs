@@ -32,3 +32,6 @@ pub use sensors::{Readings, sticks};
 pub use speed::{CardSpeed, measure as measure_card};
 pub use system::System;
 pub use warnings::{Code, Known, Warning, warnings};
+
+#[cfg(test)]
+mod pi_5_tests;

@@ -99,6 +99,7 @@ impl HealthMonitor {
             if !self.board.measures_voltage() {
                 vitals.sensors.under_voltage = None;
             }
+            vitals.sensors.fan_unsupported = self.board.lacks_fan_driver(&readings);
             let known = Known {
                 board: &self.board,
                 system: &self.system,
@@ -263,6 +264,7 @@ fn sensors(readings: &Readings, history: &History, speed: Option<&CardSpeed>, no
         links: readings.links.iter().map(link).collect(),
         clock_set: Some(readings.clock == Clock::Set),
         root_read_only: readings.root_read_only,
+        fan_unsupported: false,
     }
 }
 

@@ -13,6 +13,7 @@ use api::{
     ReplicaId, Timestamp,
     backup::{Header, StickReport},
     builds::{BuildNews, BuildOrder},
+    clock::{ClockAnswer, ClockOrder, ClockOutcome, ClockReading, ClockSource},
     gateway::GatewaySettings,
     images::{
         Cleaned, CredentialsAnswer, HeldImage, Holdings, ImageFacts, ImageOrigin, ImageSource, ImageVariant,
@@ -166,6 +167,7 @@ fn a_sync_request_is_written_as_it_always_was() {
                 }],
                 clock_set: Some(true),
                 root_read_only: false,
+                fan_unsupported: false,
             },
             problems: vec![Warning {
                 code: "power-low".to_owned(),
@@ -507,6 +509,24 @@ fn what_a_node_announces_is_written_as_it_always_was() {
         ..announcement
     };
     matches_golden("announcement-candidate", &candidate);
+}
+
+#[test]
+fn clock_messages_keep_their_format() {
+    let time = api::Timestamp::from_millis(1_800_000_000_000);
+    let reading = ClockReading {
+        time,
+        uptime_ms: 200_000,
+        source: ClockSource::TimeServer,
+    };
+    matches_golden("clock-status", &reading);
+    let order = ClockOrder {
+        booted: time,
+        only_if_unset: true,
+    };
+    matches_golden("clock-order", &order);
+    let outcome = ClockOutcome::AlreadySet;
+    matches_golden("clock-answer", &ClockAnswer { outcome });
 }
 
 #[test]

@@ -104,6 +104,14 @@ impl Facts {
     fn sensors(&mut self, sensors: &Sensors) {
         self.add(message!("facts.power", "Power supply"), power(sensors));
         self.add(message!("facts.cpu-speed", "CPU speed"), speed(sensors));
+        let fan = sensors.fan_unsupported.then(|| {
+            message!(
+                "facts.fan-unsupported",
+                "this image cannot drive the Pi 5's fan; the firmware prevents overheating by slowing the CPU \
+                 instead"
+            )
+        });
+        self.add(message!("facts.fan", "Fan"), fan);
         let pressure = sensors.memory_pressure_percent.map(|percent| {
             let percent = format!("{percent:.1}");
             message!("facts.pressure-percent", "{percent}% of the last minute", percent)
@@ -293,6 +301,19 @@ mod tests {
             .iter()
             .find(|(known, _)| known == title)
             .map(|(_, words)| words.as_str())
+    }
+
+    #[test]
+    fn the_fan_is_mentioned_only_if_it_has_no_driver() {
+        for fan_unsupported in [false, true] {
+            let facts = facts_with(|node| {
+                node.sensors = Some(Sensors {
+                    fan_unsupported,
+                    ..Sensors::default()
+                });
+            });
+            assert_eq!(facts.iter().any(|(title, _)| title == "Fan"), fan_unsupported);
+        }
     }
 
     #[test]

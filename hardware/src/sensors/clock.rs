@@ -5,12 +5,14 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use api::clock::ClockSource;
+
 use crate::files;
 
 /// The reliability of the clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Clock {
-    /// Apparently set by a time server or a battery-backed clock.
+    /// Apparently set by a time server, an admin or a battery-backed clock.
     Set,
     /// Continued from when the machine was last on: the order of events is right, the time is not.
     Restored,
@@ -24,21 +26,41 @@ const EARLIEST: Duration = Duration::from_secs(1_767_225_600);
 
 impl Clock {
     pub(super) fn read(root: &Path, wall: SystemTime) -> Self {
-        let is_plausible = wall
-            .duration_since(SystemTime::UNIX_EPOCH)
-            .is_ok_and(|since| since >= EARLIEST);
-        let service = root.join("run/systemd/timesync");
-        // A hardware clock that also lost power restarts at 1970.
-        let has_clock = files::number::<u64>(&root.join("sys/class/rtc/rtc0/since_epoch"))
-            .is_some_and(|seconds| seconds >= EARLIEST.as_secs());
-        if !is_plausible {
-            Self::NotSet
-        } else if !service.exists() || service.join("synchronized").exists() || has_clock {
-            Self::Set
-        } else {
-            Self::Restored
+        match clock_source(root, wall) {
+            ClockSource::NotSet if is_plausible(wall) => Self::Restored,
+            ClockSource::NotSet => Self::NotSet,
+            _ => Self::Set,
         }
     }
+}
+
+fn is_plausible(wall: SystemTime) -> bool {
+    wall.duration_since(SystemTime::UNIX_EPOCH)
+        .is_ok_and(|since| since >= EARLIEST)
+}
+
+/// Returns the source of `wall`, the time on the machine whose files are below `root`.
+pub fn clock_source(root: &Path, wall: SystemTime) -> ClockSource {
+    let service = root.join("run/systemd/timesync");
+    // A hardware clock that also lost power restarts at 1970.
+    let has_clock = files::number::<u64>(&root.join("sys/class/rtc/rtc0/since_epoch"))
+        .is_some_and(|seconds| seconds >= EARLIEST.as_secs());
+    if !is_plausible(wall) {
+        ClockSource::NotSet
+    } else if service.join("synchronized").exists() {
+        ClockSource::TimeServer
+    } else if root.join("run/bramble-clock/set").exists() {
+        ClockSource::Admin
+    } else if !service.exists() || has_clock {
+        ClockSource::System
+    } else {
+        ClockSource::NotSet
+    }
+}
+
+/// Returns the time since the machine booted, to a hundredth of a second. Setting the clock does not affect it.
+pub fn uptime(root: &Path) -> Option<Duration> {
+    Duration::try_from_secs_f64(files::number(&root.join("proc/uptime"))?).ok()
 }
 
 #[cfg(test)]
@@ -62,6 +84,19 @@ mod tests {
         assert_eq!(Clock::read(with_clock("1800000000\n").path(), today), Clock::Set);
         assert_eq!(Clock::read(with_clock("4711\n").path(), today), Clock::Restored);
         assert_eq!(Clock::read(tree(&[]).path(), today), Clock::Set);
+    }
+
+    #[test]
+    fn a_clock_that_an_admin_set_is_trusted_until_a_time_server_takes_over() {
+        let today = SystemTime::UNIX_EPOCH + EARLIEST * 2;
+        for (timesyncd, source) in [
+            ("run/systemd/timesync/x", ClockSource::Admin),
+            ("run/systemd/timesync/synchronized", ClockSource::TimeServer),
+        ] {
+            let root = tree(&[(timesyncd, ""), ("run/bramble-clock/set", "")]);
+            assert_eq!(clock_source(root.path(), today), source);
+            assert_eq!(Clock::read(root.path(), today), Clock::Set);
+        }
     }
 
     #[test]

@@ -48,6 +48,13 @@ fn celsius(file: &Path) -> Option<f64> {
     is_sensible.then_some(thousandths / 1000.0)
 }
 
+/// Whether the kernel can drive a fan. Raspberry Pi's device trees describe the Pi 5's fan even if none is connected.
+pub(super) fn has_fan_driver(root: &Path) -> bool {
+    let is_fan = |chip: &Path| files::text(&chip.join("name")).is_some_and(|name| name.contains("fan"));
+    let chips = files::entries(&root.join("sys/class/hwmon"));
+    root.join("proc/device-tree/cooling_fan").exists() || chips.iter().any(|(_, chip)| is_fan(chip))
+}
+
 pub(super) fn frequency(root: &Path) -> Option<Frequency> {
     let policy = root.join("sys/devices/system/cpu/cpu0/cpufreq");
     let mhz = |file: &str| files::number::<u32>(&policy.join(file)).map(|khz| khz / 1000);

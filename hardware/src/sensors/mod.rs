@@ -21,7 +21,7 @@ mod sticks;
 mod storage;
 
 pub use self::{
-    clock::Clock,
+    clock::{Clock, clock_source, uptime},
     heat::Frequency,
     network::{Link, LinkKind},
     power::{Power, Throttled},
@@ -62,6 +62,8 @@ pub struct Readings {
     pub temperature_c: Option<f64>,
     /// The speed of the first core. Does not show that the firmware slows it against heat: see [`Power::throttled`].
     pub frequency: Option<Frequency>,
+    /// Whether the kernel can drive a fan, even if none is connected.
+    pub has_fan_driver: bool,
     /// The power supply.
     pub power: Power,
     /// Network sockets and radios of the board, by name; no bridges and other virtual ones.
@@ -117,6 +119,7 @@ impl Readings {
             storage,
             temperature_c: heat::temperature_c(root),
             frequency: heat::frequency(root),
+            has_fan_driver: heat::has_fan_driver(root),
             power: Power::read(root),
             links: network::links(root),
             wifi_clients: files::number(&root.join(WIFI_CLIENTS_FILE)),

@@ -101,10 +101,17 @@ fn heat(readings: &Readings, known: &Known<'_>) -> Option<Found> {
             ),
         ),
     };
-    let cure = message!(
-        "hardware.heat-fix",
-        "Add a heat sink or a fan, or leave more space around it."
-    );
+    let cure = match known.board.lacks_fan_driver(readings) {
+        true => message!(
+            "hardware.heat-fix-no-fan-driver",
+            "This image cannot drive the Pi 5's fan, so the firmware slows the Pi down instead. Add a large \
+             heat sink or a fan that runs constantly, or use the Raspberry Pi OS image."
+        ),
+        false => message!(
+            "hardware.heat-fix",
+            "Add a heat sink or a fan, or leave more space around it."
+        ),
+    };
     Some((code, sentence, cure))
 }
 
@@ -420,8 +427,9 @@ fn clock(readings: &Readings, _: &Known<'_>) -> Option<Found> {
             ),
             message!(
                 "hardware.clock-not-set-fix",
-                "Connect the network to the Internet. The bramble also works offline, but the times that it \
-                 shows will be wrong."
+                "Schedules may run at the wrong time, tokens may expire at the wrong time, and image downloads \
+                 may fail. An admin can set the clocks in the portal or with `bramble clock --set`. For a \
+                 permanent fix, set `time_servers` in `bramble.toml`."
             ),
         )
     })
