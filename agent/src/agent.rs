@@ -34,6 +34,7 @@ use crate::{
         sync::Sync,
     },
     machine::{
+        clock::MachineClock,
         health_monitor::{self, HealthMonitor},
         light::NodeLight,
         screen_message::ScreenMessage,
@@ -241,6 +242,11 @@ impl Agent {
             self.sync_outputs.light.clone(),
             self.vitals.clone(),
         )
+    }
+
+    /// Creates the handler for requests to read or set this machine's clock.
+    pub fn clock(&self) -> MachineClock {
+        MachineClock::new(&self.config)
     }
 
     /// Returns a reader for the logs of this node's replicas.

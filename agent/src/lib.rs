@@ -51,6 +51,7 @@ pub use leader::channels::LeaderNotice;
 pub use leader::counts::Counts;
 pub use leader::heartbeat::Heartbeat;
 pub use leader::members::{BeforeStart, Members, OwnController, SavedMembers};
+pub use machine::clock::MachineClock;
 pub use machine::light::{NodeLight, Stage};
 pub use machine::screen_message::ScreenMessage;
 pub use replicas::Replicas;

@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     access::Access,
     backup::Backups,
+    clocks::Clocks,
     config::ControllerConfig,
     doctor,
     error::ControllerError,
@@ -40,6 +41,7 @@ pub(crate) struct Features {
     pub(crate) queue: Queue,
     pub(crate) views: Views,
     backups: Backups,
+    clocks: Clocks,
     functions: Functions,
     kv: KeyValueStore,
     leader: Leader,
@@ -59,6 +61,7 @@ impl Features {
         let queue = Queue::new(&bramble, &vault, bulk, gateway, config.queue_dir.clone());
         Self {
             backups: Backups::new(&bramble, auth, &vault, &queue, &config.queue_dir),
+            clocks: Clocks::new(&bramble, bulk),
             functions: Functions::new(&bramble, auth, &vault, bulk, &queue, &config.catalogue),
             kv: KeyValueStore::new(&bramble),
             leader: Leader::new(&bramble, &vault, bulk),
@@ -83,6 +86,7 @@ impl Features {
             self.access.routes(),
             self.nodes.routes(),
             doctor::routes(&self.bramble, &self.config.bulk),
+            self.clocks.routes(),
             self.settings.routes(),
             self.updates.routes(),
             self.leader.routes(),
@@ -136,6 +140,7 @@ impl Features {
             infallible(self.leader.run(stop)),
             infallible(self.functions.run(stop)),
             infallible(self.nodes.run(stop)),
+            infallible(self.clocks.run(stop)),
             infallible(self.queue.run(stop).map(|()| queue_stopped.cancel())),
             infallible(self.kv.run(&queue_stopped)),
             infallible(self.updates.run(stop)),

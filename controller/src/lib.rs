@@ -14,7 +14,7 @@
 //! | `placement`, `doctor` | scaling, sleep, and checking whether a deployment fits; the nodes' self-test |
 //! | `functions`, `backup`, `views` | deployments, images, secrets and source code; backups; live data, the projector and metrics |
 //! | `nodes`, `queue`, `lessons` | membership and recovery; queued calls, schedules and MQTT; lessons |
-//! | `access`, `kv`, `settings`, `updates` | users and namespaces; the key-value store; bramble-wide settings; new versions |
+//! | `access`, `clocks`, `kv`, `settings`, `updates` | users and namespaces; setting clocks; the key-value store; bramble-wide settings; new versions |
 //! | `leader` | the handle to the replicated state, the reconciler, the sync server and encryption |
 //! | `http`, `outbound` | routing, guards, errors and OpenAPI; connections to hosts outside the bramble |
 //!
@@ -22,6 +22,7 @@
 
 mod access;
 mod backup;
+mod clocks;
 mod config;
 mod controller;
 mod doctor;

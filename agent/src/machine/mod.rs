@@ -1,5 +1,6 @@
-//! Monitors the Pi itself, and drives its status light and screen.
+//! Monitors the Pi itself, sets its clock, and drives its status light and screen.
 
+pub(crate) mod clock;
 pub(crate) mod facts;
 pub(crate) mod health_monitor;
 pub mod light;

@@ -54,7 +54,7 @@ impl ToMessage for Unusable {
             Self::Ended => message!("access.token-expired", "this token has expired: create a new one"),
             Self::NoTime => message!(
                 "access.token-needs-clock",
-                "this token's expiry date cannot be checked, because the leader's clock is not set yet: connect the bramble to the internet"
+                "this token's expiry date cannot be checked, because the leader's clock is not set yet: ask an admin to set it under Settings or with `bramble clock --set`"
             ),
         }
     }

@@ -42,9 +42,9 @@ pub enum NodeAction {
         /// The name that it reports.
         name: String,
     },
-    /// Record a rejected join attempt in the activity list.
+    /// Add an event about nodes to the activity list: a rejected join attempt, or clocks that were set.
     NoteAttempt {
-        /// A sentence that describes which node was rejected, and why.
+        /// A sentence, such as which node was rejected and why.
         text: String,
         /// The message id of `text`, for translation.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -256,7 +256,7 @@ impl fmt::Display for NodeAction {
             Self::Found { name } => write!(f, "found the bramble {name}"),
             Self::AdmitNode { facts, .. } => write!(f, "admit {}", facts.name),
             Self::RefuseNode { name, .. } => write!(f, "refuse {name}"),
-            Self::NoteAttempt { text, .. } => write!(f, "record a join attempt: {text}"),
+            Self::NoteAttempt { text, .. } => write!(f, "record an event: {text}"),
             Self::SetController { id, controller: true } => write!(f, "run a controller on node {id}"),
             Self::SetController {
                 id,

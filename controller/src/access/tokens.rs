@@ -120,10 +120,11 @@ fn end(now: Timestamp, days: u32) -> Result<Timestamp, ApiError> {
         )));
     }
     tokens::end(now, days).ok_or_else(|| {
-        ApiError::conflict(
-            message!("access.token-clock-not-set", "cannot calculate the token's expiry date because the leader's clock is not set; connect the leader \
-             to the internet, or create a token that never expires"),
-        )
+        ApiError::conflict(message!(
+            "access.token-clock-not-set",
+            "cannot calculate the token's expiry date because the leader's clock is not set; ask an admin \
+             to run `bramble clock --set`, or create a token that never expires"
+        ))
     })
 }
 

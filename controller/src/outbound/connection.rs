@@ -108,7 +108,7 @@ pub(crate) fn describe_error(error: &io::Error) -> Message {
             let time = Timestamp::from_millis(time.as_secs().saturating_mul(1000)).to_rfc3339();
             message!(
                 "outbound.certificate-wrong-time",
-                "its certificate is not valid at {time}, the time on this Pi's clock; if the clock is wrong, connect the Pi to the Internet to set it",
+                "its certificate is not valid at {time}, the time on this Pi's clock; if the clock is wrong, set it under Settings or with `bramble clock --set`",
                 time
             )
         }

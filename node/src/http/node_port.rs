@@ -3,11 +3,13 @@
 use std::{convert::Infallible, sync::Arc};
 
 use agent::{
-    Members, backup::Sticks, doctor::Doctor, images::ImagePort, replicas::logs::Logs, updates::Updates,
+    Agent, MachineClock, Members, backup::Sticks, doctor::Doctor, images::ImagePort, replicas::logs::Logs,
+    updates::Updates,
 };
 use anyhow::Result;
 use api::{
     NodeId,
+    clock::CLOCK_PATH,
     doctor::SELF_TEST_PATH,
     logs::{LOGS_PATH, LogsRequest},
     sync::{KNOWN_ROUTES_PATH, LatestRoutes},
@@ -44,26 +46,25 @@ pub(crate) struct NodePort {
     updates: Updates,
     sticks: Sticks,
     doctor: Doctor,
+    clock: MachineClock,
     local_controller: LocalController,
 }
 
 impl NodePort {
     pub(crate) fn new(
         gateway: Gateway,
-        images: ImagePort,
-        logs: Logs,
+        agent: &Agent,
         updates: Updates,
-        sticks: Sticks,
-        doctor: Doctor,
         local_controller: LocalController,
     ) -> Self {
         Self {
             gateway,
-            images,
-            logs,
+            images: agent.images(),
+            logs: agent.logs(),
             updates,
-            sticks,
-            doctor,
+            sticks: agent.sticks(),
+            doctor: agent.doctor(),
+            clock: agent.clock(),
             local_controller,
         }
     }
@@ -110,6 +111,10 @@ impl NodePort {
         if path.starts_with(UPDATE_PATH) {
             let from_controller = self.gateway.routes().controllers.contains(&peer);
             return Ok(self.updates.answer(request, from_controller).await);
+        }
+        if path == CLOCK_PATH {
+            let from_controller = self.gateway.routes().controllers.contains(&peer);
+            return Ok(self.clock.answer(request, from_controller).await);
         }
         if path == STICK_UPDATE_PATH {
             return Ok(match self.gateway.routes().controllers.contains(&peer) {

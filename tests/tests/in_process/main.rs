@@ -12,6 +12,7 @@ mod alerts;
 mod backup;
 mod building;
 mod cards;
+mod clocks;
 mod deploying;
 mod doctor;
 mod founding;

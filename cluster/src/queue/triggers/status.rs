@@ -145,7 +145,7 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
         } else if after.is_none() {
             Some(message!(
                 "triggers.clock-not-set",
-                "the leader's clock is not set yet: connect the bramble to the internet"
+                "the leader's clock is not set yet: an admin can set it under Settings or with `bramble clock --set`"
             ))
         } else if next.is_none() && found.problems.is_empty() {
             Some(message!(
@@ -154,7 +154,7 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
             ))
         } else {
             clock.is_restored.then(||
-                message!("triggers.clock-restored", "the leader's clock has continued from its last shutdown, so the schedule may run at the wrong time: connect the bramble to the internet to set the clock"),
+                message!("triggers.clock-restored", "the leader's clock has continued from its last shutdown, so the schedule may run at the wrong time: an admin can set it under Settings or with `bramble clock --set`"),
             )
         };
         found.problems.extend(problem);

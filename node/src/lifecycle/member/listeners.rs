@@ -72,11 +72,8 @@ impl Member<'_> {
     ) {
         let port = NodePort::new(
             self.gateway.clone(),
-            agent.images(),
-            agent.logs(),
+            agent,
             self.node.updates.clone(),
-            agent.sticks(),
-            agent.doctor(),
             self.controller.clone(),
         );
         let hosts = Hosts {

@@ -1,0 +1,188 @@
+//! Reads and sets clocks over the node-to-node port.
+//!
+//! A node first reports its uptime, from which the leader calculates the correct time of that node's boot. An order
+//! contains this time, so it stays accurate however late it is carried out.
+
+use std::time::Duration;
+
+use api::{
+    NodeId, Timestamp,
+    clock::{CLOCK_PATH, ClockAnswer, ClockOrder, ClockOutcome, ClockReading, ClockSource, SET_LIMIT},
+    versioned::{Versioned, decode, encode},
+};
+use bytes::Bytes;
+use cluster::nodes::NodePhase;
+use futures_util::future::join_all;
+use http::{Method, Request, StatusCode};
+use tokio::time::{Instant, timeout};
+use transport::{Body, Client};
+
+use crate::leader::{Bramble, ask_node};
+
+/// The time limit for reading a clock. It also limits the error that a slow network can cause.
+const READ_LIMIT: Duration = Duration::from_secs(5);
+
+/// A time of day, and the moment on the monotonic clock at which it was correct.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Reference {
+    pub(super) time: Timestamp,
+    pub(super) at: Instant,
+}
+
+impl Reference {
+    /// Returns the time of day at `moment`.
+    pub(super) fn time_at(self, moment: Instant) -> Timestamp {
+        let later = self.time.after(moment.saturating_duration_since(self.at));
+        let earlier_ms = self.at.saturating_duration_since(moment).as_millis();
+        Timestamp::from_millis(
+            later
+                .millis()
+                .saturating_sub(earlier_ms.try_into().unwrap_or(u64::MAX)),
+        )
+    }
+}
+
+/// The result of reading one node's clock.
+#[derive(Clone, Debug)]
+pub(super) struct Observed {
+    id: NodeId,
+    pub(super) name: String,
+    /// The reading, or the reason why there is none.
+    pub(super) reading: Result<ClockReading, ClockOutcome>,
+    /// When the reading arrived.
+    at: Instant,
+}
+
+impl Observed {
+    /// Returns the node's time if it came from `source`.
+    pub(super) fn time_from(&self, source: ClockSource) -> Option<Reference> {
+        let reading = self.reading.ok().filter(|reading| reading.source == source)?;
+        Some(Reference {
+            time: reading.time,
+            at: self.at,
+        })
+    }
+
+    /// Returns the time at which the node booted, according to `reference`.
+    fn booted(&self, reference: Reference) -> Result<Timestamp, ClockOutcome> {
+        let read_at = reference.time_at(self.at).millis();
+        Ok(Timestamp::from_millis(
+            read_at.saturating_sub(self.reading?.uptime_ms),
+        ))
+    }
+}
+
+/// Sends clock requests to nodes.
+#[derive(Clone, Debug)]
+pub(super) struct Exchange {
+    pub(super) bramble: Bramble,
+    pub(super) client: Client,
+}
+
+impl Exchange {
+    /// Reads the clocks of all nodes, sorted by name.
+    pub(super) async fn read_all(&self) -> Vec<Observed> {
+        let mut reads = Vec::new();
+        for (id, node) in self.bramble.state().nodes() {
+            reads.push(self.read(*id, node.facts.name.clone(), node.phase));
+        }
+        let mut all = join_all(reads).await;
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        all
+    }
+
+    async fn read(&self, id: NodeId, name: String, phase: NodePhase) -> Observed {
+        let reading = match phase {
+            NodePhase::Up => self.ask(id, Method::GET, Vec::new(), READ_LIMIT).await,
+            NodePhase::Down => Err(ClockOutcome::Unreachable),
+        };
+        Observed {
+            id,
+            name,
+            reading,
+            at: Instant::now(),
+        }
+    }
+
+    /// Sets the clocks of `nodes` to `reference`. Returns each node's name and outcome.
+    pub(super) async fn set_all(
+        &self,
+        nodes: &[Observed],
+        reference: Reference,
+        only_if_unset: bool,
+    ) -> Vec<(String, ClockOutcome)> {
+        let mut orders = Vec::new();
+        for node in nodes {
+            orders.push(async move {
+                let outcome = self.set(node, reference, only_if_unset).await;
+                (node.name.clone(), outcome.unwrap_or_else(|outcome| outcome))
+            });
+        }
+        join_all(orders).await
+    }
+
+    async fn set(
+        &self,
+        node: &Observed,
+        reference: Reference,
+        only_if_unset: bool,
+    ) -> Result<ClockOutcome, ClockOutcome> {
+        let booted = node.booted(reference)?;
+        let order = encode(&ClockOrder {
+            booted,
+            only_if_unset,
+        });
+        let answer: ClockAnswer = self
+            .ask(node.id, Method::POST, order, SET_LIMIT + READ_LIMIT)
+            .await?;
+        Ok(answer.outcome)
+    }
+
+    async fn ask<T: Versioned>(
+        &self,
+        node: NodeId,
+        method: Method,
+        body: Vec<u8>,
+        limit: Duration,
+    ) -> Result<T, ClockOutcome> {
+        let request = Request::builder().method(method).uri(CLOCK_PATH);
+        let request = request
+            .body(Body::from(Bytes::from(body)))
+            .expect("a constant path");
+        match timeout(limit, ask_node(&self.bramble, &self.client, node, request)).await {
+            Ok(Ok(bytes)) => decode(&bytes).map_err(|_| ClockOutcome::Failed),
+            Ok(Err(error)) => Err(match error.into_parts().0 {
+                StatusCode::NOT_FOUND => ClockOutcome::Outdated,
+                _ => ClockOutcome::Unreachable,
+            }),
+            Err(_) => Err(ClockOutcome::Unreachable),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_of_a_boot_does_not_depend_on_when_the_node_responded() {
+        let start = Instant::now();
+        let reference = Reference {
+            time: Timestamp::from_millis(1_000_000),
+            at: start + Duration::from_secs(2),
+        };
+        for delay_ms in [0, 2_000, 4_500] {
+            let node = Observed {
+                id: NodeId::from_number(1),
+                name: "window".to_owned(),
+                reading: Ok(ClockReading {
+                    time: Timestamp::default(),
+                    uptime_ms: 60_000 + delay_ms,
+                    source: ClockSource::NotSet,
+                }),
+                at: start + Duration::from_millis(delay_ms),
+            };
+            assert_eq!(node.booted(reference), Ok(Timestamp::from_millis(938_000)));
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Passes the time on to nodes that lack it, such as a Pi that started after the clocks were set.
+
+use std::time::Duration;
+
+use api::clock::ClockSource;
+use cluster::{NodeAction, nodes::NodePhase};
+
+use super::{exchange::Exchange, sentences};
+use crate::leader::LeaderTask;
+
+/// The number of seconds after booting during which a node is left to reach a time server.
+const HEAD_START_S: u64 = 30;
+
+/// The pause after an attempt. Some nodes can never be set, such as those with an older card.
+const RETRY: Duration = Duration::from_secs(30);
+
+/// The leader's task that sets the clocks of these nodes.
+pub(super) struct LateNodes<'a>(pub(super) &'a Exchange);
+
+impl LateNodes<'_> {
+    /// Whether the latest reports show one node with the time and another without it.
+    fn is_needed(&self) -> bool {
+        let state = self.0.bramble.state();
+        let memory = self.0.bramble.memory();
+        let up = state
+            .nodes()
+            .iter()
+            .filter(|(_, node)| node.phase == NodePhase::Up);
+        let vitals: Vec<_> = up.filter_map(|(id, _)| memory.reports.vitals(*id)).collect();
+        let has_time = vitals.iter().any(|node| node.sensors.clock_set == Some(true));
+        let lacks_time = vitals
+            .iter()
+            .any(|node| node.sensors.clock_set == Some(false) && node.uptime_s >= HEAD_START_S);
+        has_time && lacks_time
+    }
+}
+
+impl LeaderTask for LateNodes<'_> {
+    const INTERVAL: Duration = Duration::from_secs(5);
+
+    async fn pass(&mut self) -> Option<Duration> {
+        if !self.is_needed() {
+            return None;
+        }
+        let nodes = self.0.read_all().await;
+        // A hardware clock is not a source, because nothing has confirmed its time.
+        let source = [ClockSource::TimeServer, ClockSource::Admin]
+            .into_iter()
+            .find_map(|source| {
+                nodes
+                    .iter()
+                    .find_map(|node| Some((node.name.clone(), node.time_from(source)?)))
+            });
+        if let Some((name, reference)) = source {
+            let outcomes = self.0.set_all(&nodes, reference, true).await;
+            if let Some(event) = sentences::set_from_node(&outcomes, &name) {
+                self.0
+                    .bramble
+                    .propose_and_log(NodeAction::note_attempt(event).into())
+                    .await;
+            }
+        }
+        Some(RETRY)
+    }
+}

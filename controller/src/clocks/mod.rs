@@ -1,0 +1,43 @@
+//! Sets the nodes' clocks on networks without a time server.
+//!
+//! An admin's device supplies the time. The leader passes it on to every node, and later to nodes that start without
+//! it. Nothing is replicated except the event, because a stored time would be out of date after a power cut.
+
+mod exchange;
+mod http;
+mod late;
+mod sentences;
+
+use tokio_util::sync::CancellationToken;
+use transport::Client;
+
+use crate::{
+    http::{Route, bind},
+    leader::{Bramble, run_while_leading},
+};
+use exchange::Exchange;
+use late::LateNodes;
+
+/// The handles for reading and setting the nodes' clocks.
+#[derive(Clone, Debug)]
+pub(crate) struct Clocks(Exchange);
+
+impl Clocks {
+    pub(crate) fn new(bramble: &Bramble, bulk: &Client) -> Self {
+        Self(Exchange {
+            bramble: bramble.clone(),
+            client: bulk.clone(),
+        })
+    }
+
+    /// Returns the feature's management API routes.
+    pub(crate) fn routes(&self) -> Vec<Route> {
+        bind(&self.0, [http::routes()])
+    }
+
+    /// Passes the time on to nodes that lack it while this controller is the leader, until `stop` is cancelled.
+    pub(crate) async fn run(&self, stop: &CancellationToken) {
+        let task = run_while_leading(&self.0.bramble, stop, LateNodes(&self.0));
+        stop.run_until_cancelled(task).await;
+    }
+}

@@ -1,0 +1,131 @@
+//! Setting the nodes' clocks. The tests imitate `bramble-clock.service`, so no real clock changes.
+
+use std::{
+    fs,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use api::Timestamp;
+use serde_json::{Value, json};
+use tests::{
+    in_process::Nodes,
+    table::{KEY, PASSWORD},
+};
+
+const PATH: &str = "/api/v1/clock";
+const UPTIME_MS: u64 = 200_000;
+
+fn now_ms() -> u64 {
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+    since_1970.as_millis().try_into().unwrap()
+}
+
+fn order(time_ms: u64) -> Value {
+    json!({"time": Timestamp::from_millis(time_ms).to_rfc3339()})
+}
+
+/// Gives a node a machine that has not reached a time server.
+fn without_time(nodes: &Nodes, node: usize, has_service: bool) {
+    nodes.leave_memory(node, 800);
+    let machine = nodes.machine(node);
+    fs::write(machine.join("proc/uptime"), "200.00 1.00\n").unwrap();
+    fs::create_dir_all(machine.join("run/systemd/timesync")).unwrap();
+    if has_service {
+        fs::create_dir_all(machine.join("run/bramble-clock/asked")).unwrap();
+    }
+}
+
+fn start(nodes: &mut Nodes, count: usize) {
+    nodes.power_on(0);
+    nodes.first_visit(0);
+    (1..count).for_each(|node| nodes.power_on(node));
+    nodes.wait_for_up(0, count);
+}
+
+/// Handles a node's request as the service does, and returns the time that it would have set.
+fn serve(nodes: &Nodes, node: usize) -> Option<u64> {
+    let folder = nodes.machine(node).join("run/bramble-clock");
+    let request = fs::read_dir(folder.join("asked")).ok()?.next()?.unwrap();
+    fs::write(folder.join("set"), "").unwrap();
+    fs::write(folder.join("outcome"), "set\n").unwrap();
+    fs::remove_file(request.path()).unwrap();
+    let booted: u64 = request.file_name().to_str().unwrap().parse().unwrap();
+    Some(booted + UPTIME_MS)
+}
+
+fn clock_warnings(nodes: &mut Nodes) -> usize {
+    let up = nodes.up(0);
+    let warned = up
+        .iter()
+        .filter(|node| node["problems"].to_string().contains("clock-not-set"));
+    warned.count()
+}
+
+fn wait_for_event(nodes: &mut Nodes, text: &str) {
+    nodes.wait(text, |nodes| {
+        let activity = nodes.ask(0, "GET", "/api/v1/activity", &Value::Null).text();
+        activity.contains(text).then_some(())
+    });
+}
+
+fn outcomes(results: &Value) -> Vec<&str> {
+    let results = results.as_array().unwrap().iter();
+    let mut outcomes: Vec<_> = results
+        .map(|result| result["outcome"].as_str().unwrap())
+        .collect();
+    outcomes.sort_unstable();
+    outcomes
+}
+
+#[test]
+fn an_admin_sets_all_clocks_and_a_node_that_was_down_gets_the_time_later() {
+    let mut nodes = Nodes::set(3, KEY);
+    (0..3).for_each(|node| without_time(&nodes, node, node != 1));
+    start(&mut nodes, 3);
+    nodes.wait("the warnings", |nodes| (clock_warnings(nodes) == 3).then_some(()));
+    // Lets the set of controllers settle, so that losing a node does not cost the quorum.
+    nodes.pass(Duration::from_secs(60));
+    nodes.unplug(2);
+    nodes.wait_for_up(0, 2);
+
+    let admin = nodes.signed_in(0, "admin", PASSWORD);
+    let requested = 1_900_000_000_000;
+    let sent = nodes.send(&admin, "PUT", PATH, &order(requested));
+    let set_to = nodes.wait("the request", |nodes| serve(nodes, 0));
+    assert!((requested..requested + 10_000).contains(&set_to), "{set_to}");
+    let results = nodes.answer_to(sent).unwrap().json();
+    assert_eq!(outcomes(&results), ["set", "unreachable", "unsupported"]);
+    wait_for_event(&mut nodes, "was set to 2030-03-17 17:46:40 UTC");
+    nodes.wait("one warning to end", |nodes| {
+        (clock_warnings(nodes) == 1).then_some(())
+    });
+    assert_eq!(nodes.answer(&admin, "GET", PATH, &Value::Null).status, 200);
+
+    let before = now_ms();
+    nodes.power_on(2);
+    let set_to = nodes.wait("the late node's request", |nodes| serve(nodes, 2));
+    // The first node's real clock has not changed, and the delays are simulated.
+    assert!((before - 10_000..now_ms() + 10_000).contains(&set_to), "{set_to}");
+    wait_for_event(&mut nodes, "was set to match");
+    assert_eq!(serve(&nodes, 0), None, "a clock that is set is left alone");
+}
+
+#[test]
+fn clocks_with_a_time_server_and_those_of_virtual_pis_are_left_alone() {
+    let mut nodes = Nodes::set(2, KEY);
+    without_time(&nodes, 0, true);
+    fs::write(nodes.machine(0).join("run/systemd/timesync/synchronized"), "").unwrap();
+    start(&mut nodes, 2);
+
+    let results = nodes.ask(0, "PUT", PATH, &order(now_ms())).json();
+    assert_eq!(outcomes(&results), ["synchronised", "virtual"]);
+    for (time_ms, status, reason) in [
+        (now_ms() + 3_600_000, 409, "has a time server"),
+        (0, 400, "implausible"),
+    ] {
+        let refused = nodes.ask(0, "PUT", PATH, &order(time_ms));
+        assert_eq!(refused.status, status);
+        assert!(refused.text().contains(reason), "{}", refused.text());
+    }
+    assert_eq!(serve(&nodes, 0), None);
+}
