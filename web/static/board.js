@@ -1,6 +1,6 @@
 // One Pi on the overview: how it is, and what runs on it.
 
-import { drawing, h, say, set } from "./dom.js";
+import { drawing, h, list, say, set } from "./dom.js";
 import { send } from "./api.js";
 import { isStill } from "./live.js";
 import { bytes } from "./format.js";
@@ -16,8 +16,21 @@ const HOT_C = 80;
 
 const PHASES = { up: [t("pi.up"), "good"], down: [t("pi.down"), "bad"], joining: [t("pi.joining"), "busy"], cordoned: [t("pi.cordoned"), "warn"] };
 
-/** An item of a list of warnings. */
-export const warning = (text) => h("li", null, drawing(WARNING), text);
+const clockButton = () => h("button", {
+  type: "button",
+  class: "set-clocks",
+  "data-needs": "change_nodes",
+  onclick: async () => (await import("./clock.js")).setClocks(),
+}, t("settings.set_clocks"));
+
+/** Returns a function that shows some of a node's warnings in `parent`. Unchanged items are reused, so a button keeps its focus. */
+export function warningList(parent, label = (text) => text) {
+  const show = list(parent, ({ text }) => text, ({ text, code }) => ({
+    element: h("li", null, drawing(WARNING), h("span", null, label(text), code === "clock-not-set" && [" ", clockButton()])),
+  }));
+  // A node's warnings start with its problems, in the same order.
+  return (node, texts) => show(texts.map((text) => ({ text, code: node.problems?.[node.warnings.indexOf(text)]?.code })));
+}
 
 /** Whether nothing is heard of a node. */
 export const isAway = (node) => node.phase === "down" || node.phase === "joining";
@@ -84,6 +97,7 @@ export function board({ node }) {
     offer,
     h("div", { class: "extras" }, told.element, managed.element));
   const showDots = dots(replicas);
+  const showWarnings = warningList(warnings);
   let asked;
   return {
     element,
@@ -116,7 +130,7 @@ export function board({ node }) {
       heat.hidden = hot === undefined || hot === null;
       say(heat, heat.hidden ? "" : `${Math.round(hot)} °C`);
       set(heat, "class", hot >= HOT_C ? "heat hot" : "heat");
-      warnings.replaceChildren(...now.warnings.filter((text) => !common.includes(text)).map((text) => warning(text)));
+      showWarnings(now, now.warnings.filter((text) => !common.includes(text)));
       const here = functions.flatMap((fn) => drawn(fn, byNode(fn.placements).get(now.name) ?? []));
       showDots(here);
       const away = isAway(now) && AWAY[now.power];

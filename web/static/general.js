@@ -2,6 +2,8 @@
 
 import { $, h, say } from "./dom.js";
 import { get, send } from "./api.js";
+import { setClocks } from "./clock.js";
+import { attempt } from "./form.js";
 import { loads, saves } from "./setting.js";
 import { LANGUAGE, t } from "./texts.js";
 
@@ -43,6 +45,10 @@ function timeZone(form) {
   $("own-zone").addEventListener("click", () => {
     select.value = own;
     form.requestSubmit();
+  });
+  $("set-clocks").addEventListener("click", async () => {
+    await setClocks();
+    await attempt(look);
   });
   saves(form, ({ zone }) => send("PUT", path, { zone: zone.value || undefined }), look);
   loads(form, look);

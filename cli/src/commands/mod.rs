@@ -15,6 +15,7 @@
 mod backup;
 mod calls;
 mod change;
+mod clock;
 mod connect;
 mod deploy;
 mod deployment;
@@ -132,6 +133,8 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     Sleep(sleep::SleepArgs),
     #[command(flatten)]
     Settings(settings::SettingsCommand),
+    /// Show the nodes' clocks, or set them to this computer's time
+    Clock(clock::ClockArgs),
     /// Show or change gateway timeouts and external access
     Gateway(gateway_settings::GatewayArgs),
     /// Remove functions
@@ -202,6 +205,7 @@ async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result
         Command::Scale(args) => change::scale(args, out).await,
         Command::Sleep(args) => sleep::sleep(args, out).await,
         Command::Settings(command) => settings::run(command, out).await,
+        Command::Clock(args) => clock::clock(args, out).await,
         Command::Gateway(args) => gateway_settings::gateway(args, out).await,
         Command::Remove(args) => change::remove(args, out).await,
         Command::Store(command) => store::run(command, out).await,

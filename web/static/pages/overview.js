@@ -5,7 +5,7 @@ import "../waiting.js";
 import { $, h, list, say, set } from "../dom.js";
 import { isStill, on } from "../live.js";
 import { called, count, pageOf, rate, status } from "../format.js";
-import { board, isAway, warning } from "../board.js";
+import { board, isAway, warningList } from "../board.js";
 import { mark } from "../dots.js";
 import { watchMeetings } from "../meeting.js";
 import { parts, t } from "../texts.js";
@@ -32,13 +32,14 @@ function entry(fn) {
 }
 
 const showStack = list($("stack"), ({ node }) => node.id, board);
+const showCommon = warningList($("everywhere"), (text) => t("overview.on_every_pi", { warning: text }));
 const showLegend = list($("legend"), (fn) => `${fn.namespace}/${fn.name}`, entry);
 
 function showNodes() {
   // Warnings that every Pi has are said once.
   const there = nodes.filter((node) => !isAway(node));
   const common = there.length > 1 ? there[0].warnings.filter((text) => there.every((node) => node.warnings.includes(text))) : [];
-  $("everywhere").replaceChildren(...common.map((text) => warning(t("overview.on_every_pi", { warning: text }))));
+  showCommon(there[0], common);
   showStack(nodes.map((node) => ({ node, common, functions: functions ?? [] })));
 }
 

@@ -91,6 +91,8 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
     assert_eq!(browser.typed("#portal-name input"), "Robots");
     browser.click("#own-zone");
     told("/api/v1/time-zone", "zone", json!("Pacific/Auckland"));
+    browser.click("#set-clocks");
+    says(browser, "#clock-results", "is a virtual Pi");
     visit.no_complaints("settings", &["ERR_BLOCKED"]);
 }
 
