@@ -513,7 +513,7 @@ fn what_a_node_announces_is_written_as_it_always_was() {
 
 #[test]
 fn clock_messages_keep_their_format() {
-    let time = api::Timestamp::from_millis(1_800_000_000_000);
+    let time = Timestamp::from_millis(1_800_000_000_000);
     let reading = ClockReading {
         time,
         uptime_ms: 200_000,
