@@ -14,7 +14,7 @@ boots_from() {
   power_on_as "$name" "$board" -dtb "$folder/virt.tree" \
     -drive "file=$folder/other.img,if=none,id=other,format=raw" -device virtio-blk-device,drive=other "$@"
   comes_up "$name"
-  mounted=$(on "$name" 'for at in /boot/firmware / /var; do findmnt -n -o SOURCE $at; done' | paste -sd ' ')
+  mounted=$(on "$name" 'df --output=source /boot/firmware / /var | tail -n +2' | paste -sd ' ')
   [ "$mounted" = "/dev/${disk}1 /dev/${disk}2 /dev/${disk}4" ] || fail "it mounted $mounted instead of the partitions of $disk"
   echo "Linux $(on "$name" uname -r) mounted $mounted"
 }
