@@ -5,6 +5,9 @@
 # The parts system-unhealthy, system-initrd, system-cut and system-ignored use these helpers too. All five can run in any
 # order after start.
 
+# The boot files of a small system. The firmware does not start a slot that has no device tree.
+small_boot_files=(bcm2711-rpi-4-b.dtb cmdline.txt initrd.img vmlinuz)
+
 # running_slot: prints the letter of the slot that the Pi booted from.
 running_slot() { on one 'cat /proc/cmdline' | sed -n 's/.*root=[^ ]*-02.*/a/p; s/.*root=[^ ]*-03.*/b/p'; }
 
@@ -56,7 +59,7 @@ block() { dd if="$1" bs=4096 skip="$last" count=1 status=none | sha256sum; }
 [ "$(block "$from")" = "$(block "$to")" ] || dd if="$from" of="$to" bs=1M count=$((last / 256 + 1)) conv=fsync status=none
 SH
   on one "head -c 4096 /dev/bramble/system-$slot" >"$work/system/root.squashfs"
-  on one "tar -c -C /boot/firmware/$slot cmdline.txt initrd.img vmlinuz" | tar -x -C "$work/system/boot"
+  on one "tar -c -C /boot/firmware/$slot ${small_boot_files[*]}" | tar -x -C "$work/system/boot"
 }
 
 # upload_small_system: packs $work/system as a newer system, and starts the update.
@@ -66,7 +69,7 @@ upload_small_system() {
   # shellcheck source=scripts/pack-update.sh
   . "$here/pack-update.sh"
   BRAMBLE_SIGNING_KEY=$work/update.pem pack_update "$work/system" "bramble-system-update 1 $version arm64" 1 \
-    "$work/small.update" root.squashfs boot/{cmdline.txt,initrd.img,vmlinuz}
+    "$work/small.update" root.squashfs "${small_boot_files[@]/#/boot/}"
   upload_update "$work/small.update"
 }
 
