@@ -29,7 +29,7 @@ passes_self_test() {
   has_verdict "$report" docker passed
   has_verdict "$report" memory_limits passed
   has_verdict "$report" power passed not_applicable
-  if on "$name" 'test -e /sys/class/leds/ACT'; then
+  if on "$name" 'test -e /sys/class/leds/ACT || grep -q "^light *=" /run/bramble/bramble.toml'; then
     has_verdict "$report" light passed
     # This also stops the blinking, which would hide the light's other signals.
     has_verdict "$(ask "$name" PUT "$path/light" '{"blinked":true}')" light passed
