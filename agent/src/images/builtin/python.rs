@@ -5,7 +5,6 @@
 
 use std::{
     fs, io,
-    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -106,11 +105,11 @@ fn with_files(needs: &Needs) -> io::Result<Program> {
     if program != Path::new(PROGRAM) {
         python.links.insert(PROGRAM.into(), program);
     }
-    // A system update may fix a library without changing Python itself.
+    // A system update may fix a library without changing Python itself. Only the contents reveal that, because all
+    // files in a system have the same timestamp, and a fix often leaves the size unchanged.
     let mut version = Sha256::new_with_prefix(&needs.version);
     for file in python.files.iter().filter(|file| file.is_file()) {
-        let found = fs::metadata(file)?;
-        version.update(format!("{file:?} {} {}\n", found.len(), found.mtime()));
+        version.update(fs::read(file)?);
     }
     python.version = hex(&version.finalize());
     Ok(python)
