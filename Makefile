@@ -14,11 +14,12 @@ help: ## Show this list
 demo: build ## Start four virtual Pis, deploy and scale a function, and unplug a Pi
 	target/debug/bramble demo --tour
 
-# Incremental compilation and debug information would make the first build slower.
+# Incremental compilation, debug information, link-time optimisation and an optimised image library would slow down the first build.
 build: export CARGO_INCREMENTAL ?= 0
 build: export CARGO_PROFILE_DEV_DEBUG ?= false
+build: export CARGO_PROFILE_DEV_LTO ?= off
 build: ## Build target/debug/bramble and the built-in functions
-	$(CARGO) build --locked -p bramble -p watchdog -p functions
+	$(CARGO) build --locked --config profile.dev.package.image.opt-level=0 -p bramble -p watchdog -p functions
 
 # The optimised built-in functions, for benchmarks. Link-time optimisation saves each watchdog a tenth of its memory.
 builtin:
