@@ -341,7 +341,7 @@ impl Agent {
         let engine = Arc::new(engine);
         self.logs.read_from(engine.clone());
         self.callers.identify_with(engine.clone());
-        let sticks = self.sticks();
+        let (sticks, doctor) = (self.sticks(), self.doctor());
         let (node, client, gateway) = (self.config.node, &self.client, &self.gateway);
         let secrets = Secrets::new(secrets::home(node), client.clone(), gateway.clone());
         let source_code = SourceCode::new(sources::home(node), client.clone(), gateway.clone());
@@ -371,6 +371,7 @@ impl Agent {
                 notice: self.sync_outputs.notice.subscribe(),
                 report: report.clone(),
                 controller_warning: self.controller_warning.clone(),
+                doctor,
                 status: status_sender,
                 sync: trigger.clone(),
             };

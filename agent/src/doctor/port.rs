@@ -6,7 +6,7 @@ use std::{
 };
 
 use api::{
-    NodeId, NodeVitals, ToMessage,
+    Memory, NodeId, NodeVitals, ToMessage,
     doctor::{CLOCK_READING_PATH, ClockReading, Order, Report},
     message,
     versioned::{Versioned, decode, encode},
@@ -14,14 +14,17 @@ use api::{
 use bytes::Bytes;
 use futures_util::future::join_all;
 use gateway::{Body, message_response, text_response};
-use hardware::doctor::{Facts, LightTest, PeerTest, report};
+use hardware::doctor::{DockerTest, Facts, LightTest, PeerTest, report};
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use tokio::sync::watch;
 use transport::{BoxError, Client, Peer};
 
 use super::{DoctorError, Subject, peers};
-use crate::{AgentConfig, EngineConfig, Members, NodeLight, engine::ago};
+use crate::{
+    AgentConfig, EngineConfig, Members, NodeLight,
+    engine::{ago, docker::self_test},
+};
 
 /// The size limit for an [`Order`].
 const MAX_ORDER_BYTES: usize = 1024;
@@ -120,6 +123,23 @@ impl Doctor {
         }
         self.light.blink_for_test(Duration::ZERO);
         Some(report(facts))
+    }
+
+    /// Returns whether Docker can start a container. Always true on a node that does not use Docker.
+    pub(crate) async fn can_start_container(&self) -> bool {
+        let config = &self.config;
+        let EngineConfig::Docker { place } = &config.engine else {
+            return true;
+        };
+        // With no memory to spare, it skips the test of the memory limit.
+        let spare = Memory::from_bytes(0);
+        let test = self_test::run(place.as_deref(), &config.builtin_dir, Some(config.node), spare);
+        let result = Box::pin(test).await;
+        let has_started = matches!(result, DockerTest::Ran { .. });
+        if !has_started {
+            tracing::warn!(?result, "failed to start a test container");
+        }
+        has_started
     }
 
     fn subject(&self) -> Subject {

@@ -45,6 +45,7 @@ use transport::Client;
 use update::system::Exchange;
 
 use crate::{
+    doctor::Doctor,
     leader::channels::{LeaderNotice, SyncTrigger, UpdateStatus},
     replicas::handles::Report,
 };
@@ -78,6 +79,7 @@ pub(crate) struct Channels {
     pub(crate) notice: watch::Receiver<LeaderNotice>,
     pub(crate) report: watch::Receiver<Report>,
     pub(crate) controller_warning: watch::Receiver<Option<Warning>>,
+    pub(crate) doctor: Doctor,
     /// The update task is the only writer of this channel.
     pub(crate) status: watch::Sender<UpdateStatus>,
     pub(crate) sync: SyncTrigger,
@@ -256,7 +258,9 @@ impl Updates {
                 return;
             }
             let has_engine = channels.report.borrow().replicas.is_some();
-            if !has_engine {
+            // A new system also replaces the kernel and runc, which can be broken while Docker itself responds.
+            if !has_engine || (self.system_trial().is_some() && !channels.doctor.can_start_container().await)
+            {
                 continue;
             }
             if let Err(error) = self.pass_trial().await {
