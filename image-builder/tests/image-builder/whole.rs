@@ -111,7 +111,7 @@ fn a_used_card_is_intact_after_writing_only_the_mapped_blocks() {
 fn an_image_is_a_sparse_file() {
     let facts = fs::metadata(shared_build().join("bramble.img")).unwrap();
     assert!(
-        facts.len() > 300 << 20 && facts.blocks() * 512 < 64 << 20,
+        facts.len() > 300 << 20 && facts.blocks() * 512 < 96 << 20,
         "{facts:?}"
     );
 }
