@@ -1,10 +1,9 @@
 //! Settings that apply to the whole bramble.
 //!
-//! To add a setting, give it a field and a getter here, an action in `action` and a transition in `apply`. If backups should
+//! To add a setting, give it a field and a getter here, and an action with its transition in `action`. If backups should
 //! include it, add it to `saved` too. No other module of this crate needs to change.
 
 mod action;
-pub(crate) mod apply;
 pub mod https;
 mod saved;
 pub mod sticks;

@@ -1,9 +1,8 @@
 //! Bramble-wide settings: the portal's name, the time zone, the gateways and HTTPS.
 
 mod gateway;
+mod general;
 pub(crate) mod https;
-mod name;
-mod time_zone;
 
 use api::https::CERTIFICATES_PATH;
 
@@ -34,15 +33,7 @@ impl Settings {
 
     /// Returns the feature's management API routes.
     pub(crate) fn routes(&self) -> Vec<Route> {
-        bind(
-            self,
-            [
-                gateway::routes(),
-                name::routes(),
-                time_zone::routes(),
-                https::routes(),
-            ],
-        )
+        bind(self, [gateway::routes(), general::routes(), https::routes()])
     }
 
     /// Returns the feature's routes on the node-to-node port.
