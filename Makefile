@@ -14,10 +14,13 @@ help: ## Show this list
 demo: build ## Start four virtual Pis, deploy and scale a function, and unplug a Pi
 	target/debug/bramble demo --tour
 
-# Incremental compilation, debug information, link-time optimisation and an optimised image library would slow down the first build.
+# These settings omit everything that only slows down a first build. As in a release, a panic aborts and overflows are not checked.
 build: export CARGO_INCREMENTAL ?= 0
 build: export CARGO_PROFILE_DEV_DEBUG ?= false
 build: export CARGO_PROFILE_DEV_LTO ?= off
+build: export CARGO_PROFILE_DEV_PANIC ?= abort
+build: export CARGO_PROFILE_DEV_DEBUG_ASSERTIONS ?= false
+build: export CARGO_PROFILE_DEV_OVERFLOW_CHECKS ?= false
 build: ## Build target/debug/bramble and the built-in functions
 	$(CARGO) build --locked --config profile.dev.package.image.opt-level=0 -p bramble -p watchdog -p functions
 
@@ -99,7 +102,7 @@ image: ## Build SD card images in target/images, as root (IMAGE=arm64 or armhf b
 release: ## Build, sign and verify all downloads in target/releases, as root (needs a signing key; see scripts/release)
 	scripts/release
 
-boot-test: ## Boot the images in emulators, which takes about 45 minutes (IMAGE=… boots one; see scripts/boot-test)
+boot-test: ## Boot the images in emulators, which takes hours (IMAGE=… boots one; see scripts/boot-test)
 	$(CARGO) build --locked --release -p image-builder
 	for image in $(or $(IMAGE:%=target/images/bramble-%.img),$(wildcard target/images/bramble-*.img),target/images/bramble-arm64.img); do \
 		scripts/boot-test $$image || exit 1; done
