@@ -47,7 +47,7 @@ install_packages() {
 prepare_for_images() {
   [ -z "${BRAMBLE_IMAGE-}" ] || [ -x "$BRAMBLE_IMAGE" ] || die "BRAMBLE_IMAGE=$BRAMBLE_IMAGE is not a program; set it to the path of bramble-image"
   install_packages gcc libc6-dev mmdebstrap arch-test qemu-user-static e2fsprogs dosfstools mtools device-tree-compiler xz-utils \
-    squashfs-tools kmod cpio zstd openssl
+    squashfs-tools kmod zstd openssl
 }
 
 # build_image IMAGE FOLDER [FLAG…]: builds FOLDER/bramble-IMAGE.img.xz from the programs in DIST.
