@@ -171,12 +171,13 @@ fn a_released_version_joins_this_one_and_takes_over() {
 }
 
 /// Returns the time, actor and function of each event, newest first. The text is left out because each controller writes
-/// it in the words of its own version.
-fn events(pi: &Pi) -> Vec<[Value; 3]> {
+/// it in the words of its own version. The first release does not report the function.
+fn events(pi: &Pi) -> Vec<Vec<Value>> {
+    let fields = &["time", "actor", "function"][..if is_first_release() { 2 } else { 3 }];
     let events = get(pi, "/api/v1/activity?limit=400");
     let events = events.as_array().unwrap().iter();
     events
-        .map(|event| ["time", "actor", "function"].map(|field| event[field].clone()))
+        .map(|event| fields.iter().map(|field| event[field].clone()).collect())
         .collect()
 }
 
