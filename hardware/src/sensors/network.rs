@@ -50,7 +50,10 @@ pub(super) fn links(root: &Path) -> Vec<Link> {
                     speed_mbit: files::number::<u32>(&link.join("speed")).filter(|speed| *speed > 0),
                 }
             },
-            up: files::text(&link.join("operstate")).as_deref() == Some("up"),
+            up: is_connected(
+                files::text(&link.join("operstate")).as_deref(),
+                files::text(&link.join("carrier")).as_deref(),
+            ),
             default_route: default.as_deref() == Some(name.as_str()),
             name,
         })
@@ -81,6 +84,11 @@ fn default_route(text: &str) -> Option<String> {
         })
         .min()
         .map(|(_, link)| link)
+}
+
+/// Returns whether a link works. Some USB adapters never report their state, but they do report a carrier.
+fn is_connected(state: Option<&str>, carrier: Option<&str>) -> bool {
+    matches!((state, carrier), (Some("up"), _) | (Some("unknown"), Some("1")))
 }
 
 #[cfg(test)]
@@ -146,5 +154,12 @@ mod tests {
             (link.kind, link.up),
             (LinkKind::Wired { speed_mbit: None }, false)
         );
+    }
+
+    #[test]
+    fn a_link_in_an_unknown_state_is_connected_if_it_has_a_carrier() {
+        assert!(is_connected(Some("unknown"), Some("1")));
+        assert!(!is_connected(Some("unknown"), Some("0")));
+        assert!(!is_connected(Some("dormant"), Some("1")));
     }
 }
