@@ -68,6 +68,19 @@ const PACKAGES: &[&str] = &[
     "iptables",
     // With this package, Debian compiles the whole standard library, which a read-only card could not do later.
     "python3",
+    // downloads the packages in a function's requirements.txt
+    "python3-pip",
+    // the Python kit
+    "python3-requests",
+    "python3-numpy",
+    "python3-pil",
+    "fonts-dejavu-core",
+    "python3-pygal",
+    "python3-gpiozero",
+    "python3-libgpiod",
+    "python3-smbus2",
+    "python3-serial",
+    "python3-paho-mqtt",
     // the card
     "e2fsprogs",
     "dosfstools",
@@ -99,6 +112,12 @@ const DPKG_RULES: &[&str] = &[
     "path-exclude=/usr/bin/containerd-shim",
     "path-exclude=/usr/bin/containerd-shim-runc-v1",
     "path-exclude=/usr/bin/containerd-stress",
+    // Headers and static libraries for compiling against numpy. Python files cannot be excluded here, because compiling
+    // a package stops at its first missing file; system-after.sh removes them.
+    "path-exclude=/usr/lib/*/python3-numpy/*.h",
+    "path-exclude=/usr/lib/*/python3-numpy/*.a",
+    // gpiozero depends on RPi.GPIO, whose rules would hand the pins to the group dialout.
+    "path-exclude=*/udev/rules.d/*rpi.gpio*",
 ];
 
 /// One cached part of an image.
