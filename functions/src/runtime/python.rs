@@ -1,19 +1,28 @@
 //! The runtime for Python: `python3`, whichever version of 3.9 or later `PATH` has, running a small script (python/serve.py).
 
+use std::fs::File;
 use std::io::{self, Write};
+use std::os::fd::AsRawFd;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
+
+use rustix::fs::{MemfdFlags, memfd_create};
 
 use super::channel::{self, ASK, CALL};
 use crate::tools::Failure;
 
-/// Compiles the next one apart, which keeps a replica small.
+/// The script that the interpreter is started with.
 const START: &str = include_str!("python/start.py");
-const SERVE: &str = include_str!("python/serve.py");
-/// Compiled when something fails.
-const EXPLAIN: &str = include_str!("python/explain.py");
-/// Compiled when the function imports it.
-const BRAMBLE: &str = include_str!("python/bramble.py");
+
+/// Bramble's own modules, by the name that imports them. They take precedence over the standard library and the kit, and each is compiled
+/// when it is first imported. A module is a package if another name starts with its name and a dot.
+const MODULES: &[(&str, &str)] = &[
+    ("bramble", include_str!("python/bramble.py")),
+    // The runtime.
+    ("_bramble", include_str!("python/_bramble/__init__.py")),
+    ("_bramble.explain", include_str!("python/explain.py")),
+    ("_bramble.serve", include_str!("python/serve.py")),
+];
 
 /// Its own standard library alone, whatever the environment says; no compiled files, since the folder is read-only; texts in UTF-8.
 const OPTIONS: [&str; 6] = ["-I", "-S", "-B", "-X", "utf8", "-c"];
@@ -23,9 +32,11 @@ const OPTIONS: [&str; 6] = ["-I", "-S", "-B", "-X", "utf8", "-c"];
 /// # Errors
 /// When standard input cannot be used.
 pub(super) fn run(folder: &str) -> Result<u8, Failure> {
+    let (sources, index) = sources()?;
     let why = Command::new("python3")
         .args(OPTIONS)
-        .args([START, SERVE, folder, EXPLAIN, BRAMBLE])
+        .args([START, folder, &sources.as_raw_fd().to_string()])
+        .args(index)
         .exec();
     let sentence = match why.kind() {
         io::ErrorKind::NotFound => {
@@ -46,4 +57,18 @@ pub(super) fn run(folder: &str) -> Result<u8, Failure> {
             _ => outbox.answer(frame.call, "", b""),
         }
     }
+}
+
+/// Returns a file in memory with the source of all [`MODULES`], and `NAME:START:LENGTH` for each. The interpreter inherits the file;
+/// it would keep several copies of an argument, at four bytes per character.
+fn sources() -> io::Result<(File, Vec<String>)> {
+    let mut file = File::from(memfd_create("modules", MemfdFlags::empty())?);
+    let mut index = Vec::new();
+    let mut start = 0;
+    for (name, source) in MODULES {
+        file.write_all(source.as_bytes())?;
+        index.push(format!("{name}:{start}:{}", source.len()));
+        start += source.len();
+    }
+    Ok((file, index))
 }

@@ -1,15 +1,17 @@
-# Answers the calls of a function whose code is Python: `python3 -c THIS FOLDER EXPLAIN BRAMBLE`.
+# Answers the calls of a function whose code is Python.
 #
 # The watchdog sends calls over the socket that is standard input (watchdog/src/mode/source/frame.rs). Threads answer them: one
 # waits for the next call while others work. Only modules that are part of the interpreter are imported, and what few calls need
 # (explain.py, bramble.py, json) is compiled when it is needed: a replica at rest fits into 12 MiB.
 
+import _contextvars
 import _thread
 import faulthandler
 import posix
 import sys
 
-folder, explaining, remembering = sys.argv[1] + "/", sys.argv[2], sys.argv[3]
+from _bramble import compiled, folder
+
 LOAD, CALL, STOP, ASK = 0, 1, 2, 3
 FREE, ANSWER = 0, 1
 TEXT = "text/plain; charset=utf-8"
@@ -27,7 +29,6 @@ sys.stdout.reconfigure(line_buffering=True)
 # A loop without end leaves other calls a turn every millisecond.
 sys.setswitchinterval(0.001)
 sys.argv = [folder + "handler.py"]
-sys.path.insert(0, folder[:-1])
 # Enough for a thousand calls within each other. The usual 8 MiB of each thread would count against the memory limit of a process.
 _thread.stack_size(1 << 20)
 
@@ -150,7 +151,7 @@ def serve(stays=False):
                     _thread.start_new_thread(serve, ())
                 except RuntimeError:
                     pass  # There is no room for more threads: this one reads again when it is done.
-        answer = work(kind, head, body)
+        answer = _contextvars.Context().run(work, kind, head, body)
         # None where the call took too long, and was answered by `stop`.
         if working.pop(call, None):
             send(ANSWER, call, *answer)
@@ -289,7 +290,7 @@ def failed(error, handle):
         else:
             sys.__excepthook__(type(error), error.with_traceback(traces[0] if traces else None), None)
             if "explain" not in globals():
-                exec(explaining, globals())
+                exec(compiled("_bramble.explain"), globals())
             sentence = explain(error, frame)
     except Exception:
         sentence = f"{type(error).__name__}: {error}"
@@ -313,17 +314,3 @@ def stop(call, limit):
         trace = f'\n  File "{frame.f_code.co_filename}", line {frame.f_lineno}, in {frame.f_code.co_name}{trace}'
         frame = own(frame.f_back)
     print(f"Stopped after {limit}:{trace}", file=sys.stderr)
-
-
-def remember(name):
-    """`from bramble import kv`."""
-    if name != "kv":
-        raise AttributeError(name)
-    exec(remembering, bramble.__dict__)
-    return bramble.kv
-
-
-bramble = sys.modules["bramble"] = type(sys)("bramble")
-bramble.__getattr__ = remember
-
-serve(stays=True)
