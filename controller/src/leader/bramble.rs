@@ -106,13 +106,12 @@ impl Bramble {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns how long `node` has been silent. A leader measures from the node's last report, and other controllers
-    /// from its last response to a probe.
+    /// Returns how long `node` has been silent: since its last response to a probe or, on the leader, its last report.
     pub(crate) fn silence(&self, node: NodeId, now: Moment) -> Duration {
-        let leads = self.is_leader();
-        match leads {
-            true => self.memory().liveness.silence(node, now),
-            false => self.standstill.silence(node, now),
+        let probed = self.standstill.silence(node, now);
+        match self.is_leader() {
+            true => self.memory().liveness.silence(node, now).min(probed),
+            false => probed,
         }
     }
 

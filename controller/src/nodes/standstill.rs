@@ -75,11 +75,16 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
     }
 }
 
-/// Probes all other nodes while this controller hears no leader, until `stop` is cancelled.
+/// Probes all other nodes while this controller hears no leader, until `stop` is cancelled. A leader without a majority
+/// probes too, because an agent may spend seconds on the lost controllers before it finds this one.
 pub(crate) async fn probe_nodes(bramble: &Bramble, bulk: &Client, stop: &CancellationToken) {
     while stop.run_until_cancelled(sleep(ASK_EVERY)).await.is_some() {
-        let (now, leads) = (bramble.clock.now(), bramble.is_leader());
-        if leads || bramble.standstill.leader_silence(now) < ASK_AFTER {
+        let now = bramble.clock.now();
+        let has_leader = match bramble.is_leader() {
+            true => bramble.raft.has_majority(),
+            false => bramble.standstill.leader_silence(now) < ASK_AFTER,
+        };
+        if has_leader {
             continue;
         }
         bramble.standstill.record_answer(bramble.id, now);

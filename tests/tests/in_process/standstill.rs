@@ -122,6 +122,25 @@ fn every_node_soon_reports_a_loss_of_quorum_and_shows_no_silent_node_as_up() {
 }
 
 #[test]
+fn a_leader_that_loses_its_majority_right_after_its_election_shows_the_remaining_nodes_as_up() {
+    let mut nodes = four_at_work();
+    let (lost, others, simple) = roles(&mut nodes);
+    let elections = |nodes: &Nodes| others.map(|node| nodes.log(node).matches("became the leader").count());
+    let before = elections(&nodes);
+    nodes.freeze(lost, true);
+    let winner = nodes.wait("a new leader", |nodes| {
+        (0..2).find(|other| elections(nodes)[*other] > before[*other])
+    });
+    let (leader, follower) = (others[winner], others[1 - winner]);
+    nodes.freeze(follower, true);
+    nodes.pass(SOON);
+
+    let up = nodes.up(leader);
+    let up: BTreeSet<usize> = up.iter().map(|node| nodes.number(node)).collect();
+    assert_eq!(up, [leader, simple].into());
+}
+
+#[test]
 fn a_node_that_reaches_no_controller_reports_its_own_view() {
     let mut nodes = four_at_work();
     let (leader, others, simple) = roles(&mut nodes);
