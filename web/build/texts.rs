@@ -1,5 +1,5 @@
-//! Reads `texts/<language>/`: the portal's own texts from `<topic>.toml`, the translations of the API's messages from `messages/`,
-//! and the patterns for events without an id from `legacy/events.toml`.
+//! Reads `texts/<language>/`: the portal's own texts from `<topic>.toml`, the translations of the API's messages from `messages/`
+//! and of the runtimes' errors from `runtime/`, and the patterns for events without an id from `legacy/events.toml`.
 
 use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
 
@@ -100,7 +100,7 @@ impl Language {
             let table = read(&file).parse::<Table>();
             let table = table.unwrap_or_else(|error| panic!("{}: {error}", file.display()));
             let topic = below(folder, &file.with_extension(""));
-            if topic.starts_with("messages/") {
+            if topic.starts_with("messages/") || topic.starts_with("runtime/") {
                 for (id, text) in table {
                     let messages = language.messages.entry(feature(&id).to_owned());
                     messages.or_default().insert(id, text);

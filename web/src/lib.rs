@@ -3,7 +3,7 @@
 //! Pages (`pages`) are empty askama templates. Their scripts (`assets`) fill them from the public management API and keep them up
 //! to date through its event stream. The other modules cover permissions (`rights`), the content security policy (`policy`),
 //! signing in (`session`, `first_visit`), lessons (`join`, `qr`), the projector (`show`), languages (`texts`), templates for new
-//! functions (`examples`) and the pages of a node without a controller (`meanwhile`).
+//! functions (`examples`), the frame for HTML responses (`preview`) and the pages of a node without a controller (`meanwhile`).
 //!
 //! This crate changes state only through the [`Controller`]'s sign-in and first-visit methods. API responses belong in
 //! `controller::http`.
@@ -15,6 +15,7 @@ mod join;
 pub mod meanwhile;
 mod pages;
 mod policy;
+mod preview;
 mod qr;
 mod rights;
 mod session;
@@ -58,6 +59,7 @@ pub fn router(controller: Controller) -> Router {
         .layer(from_fn(policy::guard))
         .route("/ui/static/{version}/{*file}", get(assets::serve))
         .route("/ui/examples.json", get(examples::list))
+        .route("/ui/preview", get(preview::frame))
         .route("/ui/qr.svg", get(qr::picture))
         .route(meanwhile::PATH, get(meanwhile::is_over))
         .with_state(controller)

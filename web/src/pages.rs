@@ -24,6 +24,8 @@ pub(crate) struct Frame {
     pub(crate) name: String,
     /// The signed-in user; empty on the sign-in page.
     pub(crate) user: String,
+    /// The name in the header: a pupil's name as they typed it, or otherwise the user's name.
+    pub(crate) display_name: String,
     /// The user's permissions on this page.
     pub(crate) rights: Rights,
     /// The page's entry in the navigation.
@@ -42,6 +44,7 @@ impl Frame {
             language,
             name,
             user: String::new(),
+            display_name: String::new(),
             rights: Rights::default(),
             here: "",
             module: "",
@@ -166,7 +169,11 @@ impl Visit {
                 if !rights.may.contains("view_functions") && !FOR_EVERYBODY.contains(&module) {
                     return Redirect::to("/ui/people").into_response();
                 }
+                // A pupil's account has the name of their namespace.
+                let own = state.namespace(&signed_in.user);
+                let pupil = own.as_ref().and_then(|own| own.pupil.as_ref());
                 let frame = Frame {
+                    display_name: pupil.map_or(&signed_in.user, |pupil| &pupil.name).clone(),
                     user: signed_in.user,
                     rights,
                     here,

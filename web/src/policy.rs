@@ -1,8 +1,8 @@
 //! The Content-Security-Policy of the portal's pages.
 //!
 //! Scripts and styles need a nonce that is unique to each response. `'self'` would not be safe, because functions are served from
-//! the same origin. The policy also forbids frames, forms that post to other sites, and turning data into HTML
-//! (`require-trusted-types-for`), except in the sandboxed preview of a response.
+//! the same origin. The policy also forbids frames from other sites, forms that post to them, and turning data into HTML
+//! (`require-trusted-types-for`). The preview of a response has its own policy (see [`crate::preview`]).
 
 use axum::{extract::Request, middleware::Next, response::Response};
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
@@ -23,8 +23,8 @@ impl Nonce {
         let nonce = &self.0;
         format!(
             "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; img-src 'self' blob: data:; \
-             media-src blob:; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'; \
-             require-trusted-types-for 'script'; trusted-types preview boot"
+             media-src blob:; connect-src 'self'; frame-src 'self'; form-action 'self'; base-uri 'none'; \
+             frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types boot"
         )
     }
 }

@@ -1,9 +1,11 @@
 // A function's answer, shown so that it can do nothing: text as text, pictures and sounds by their bytes. HTML is
-// shown in a frame that runs no script and is of no origin, and as its text.
+// shown in a sandboxed frame (see preview.js), and as its text.
 
 import { h } from "./dom.js";
+import { failureOf, withCode } from "./failure.js";
 import { translate } from "./messages.js";
 import { bytes, milliseconds, pageOfPi } from "./format.js";
+import { preview } from "./preview.js";
 import { LANGUAGE, parts, t } from "./texts.js";
 
 /** Most of a text that is shown; the rest is there to download. */
@@ -18,8 +20,6 @@ const BROAD = /^.{33}/m;
 const SVG = "image/svg+xml";
 
 const PICTURES = ["image/png", "image/jpeg", "image/gif", "image/webp", "image/bmp", "image/avif", SVG];
-
-const preview = globalThis.trustedTypes?.createPolicy("preview", { createHTML: (text) => text });
 
 /** Reads a body up to MOST_BYTES; answers the bytes, and whether that is all of it. */
 export async function collect(body) {
@@ -80,12 +80,6 @@ function either(first, one, second, other) {
   return [h("div", { class: "chips", role: "group", "aria-label": t("answer.view") }, buttons), ...views];
 }
 
-function framed(text) {
-  const frame = h("iframe", { sandbox: "", title: t("answer.preview_label"), referrerpolicy: "no-referrer" });
-  frame.srcdoc = preview ? preview.createHTML(text) : text;
-  return frame;
-}
-
 /** A data URL for an SVG image. Opened in a tab, the image can run scripts, and a blob URL would give them the portal's origin. */
 function svgAddress(blob) {
   return new Promise((resolve, reject) => {
@@ -96,7 +90,7 @@ function svgAddress(blob) {
   });
 }
 
-async function shown(blob, { type, address, open, isError, messageId }) {
+async function shown(blob, { type, address, page, isError, messageId }) {
   const essence = type.split(";")[0].trim().toLowerCase();
   if (blob.size === 0) return [h("p", { class: "faint" }, t("answer.empty"))];
   if (PICTURES.includes(essence)) return [h("img", { class: "picture", src: essence === SVG ? await svgAddress(blob) : address, alt: t("answer.picture") })];
@@ -105,8 +99,7 @@ async function shown(blob, { type, address, open, isError, messageId }) {
   const text = await decoded(blob);
   if (text === null || (!textual(type, essence) && /[\0-\x08]/.test(text))) return [h("p", { class: "faint" }, t("answer.not_text", { type: essence || "?" }))];
   if (essence === "text/html" || essence === "application/xhtml+xml") {
-    const link = open ? [h("p", null, h("a", { class: "button", href: open, target: "_blank", rel: "noopener noreferrer" }, t("answer.open")))] : [];
-    return [...link, ...either(t("answer.preview"), [framed(text), h("p", { class: "faint" }, t("answer.preview_note"))], t("answer.text"), cut(text, isError))];
+    return either(t("answer.preview"), preview(text, page), t("answer.text"), cut(text, isError));
   }
   const neat = essence.endsWith("json") || /^\s*[[{]/.test(text) ? pretty(text) : null;
   if (neat !== null && neat !== text.trim()) return either(t("answer.formatted"), cut(neat, isError), t("answer.as_sent"), cut(text, isError));
@@ -126,10 +119,10 @@ function fileName(name, type, ending) {
 }
 
 /**
- * Shows an answer below `parent`. `open` is where the same page can be had by itself, if it can. An earlier answer has its time in
- * `at`, and no `body.blob` if it was too large to keep. Answers what frees the memory that it takes.
+ * Shows an answer below `parent`. `page` has the options of `preview`, including the address that the link opens. An earlier answer has
+ * its time in `at`, and no `body.blob` if it was too large to keep. Answers what frees the memory that it takes.
  */
-export async function showAnswer(parent, { name, ending, answer, body, took, open, at }) {
+export async function showAnswer(parent, { name, ending, answer, body, took, page, at }) {
   const type = answer.headers.get("content-type") ?? "";
   // A blob URL has the portal's origin, so only plain media types are kept: no lists of types, and no XML such as SVG.
   const media = /^(image|audio|video)\/[\w.-]+(?=\s*(;|$))/i.exec(type);
@@ -137,16 +130,19 @@ export async function showAnswer(parent, { name, ending, answer, body, took, ope
   const address = URL.createObjectURL(blob);
   const node = answer.headers.get("x-bramble-node");
   const headers = [...answer.headers.entries()].map(([key, value]) => h("tr", null, h("th", { scope: "row" }, key), h("td", null, value)));
-  const content = body.blob ? await shown(blob, { type, address, open, isError: answer.status >= 400, messageId: node ? null : answer.headers.get("x-bramble-i18n") }) : h("p", { class: "faint" }, t("answer.not_kept"));
+  const failure = await failureOf(answer, body.blob);
+  const content = failure ? h("pre", { class: "failure", tabindex: 0, role: "group", "aria-label": t("answer.text_label") }, withCode(failure.text))
+    : body.blob ? await shown(blob, { type, address, page, isError: answer.status >= 400, messageId: node ? null : answer.headers.get("x-bramble-i18n") }) : h("p", { class: "faint" }, t("answer.not_kept"));
   parent.replaceChildren(...[
     h("p", { class: "result", role: "status" },
-      h("span", { class: `status ${kind(answer.status)}` }, `${answer.status} ${answer.statusText}`.trim()),
+      h("span", { class: `status ${kind(answer.status)}` }, failure?.title ?? `${answer.status} ${answer.statusText}`.trim()),
       h("b", { class: "took" }, milliseconds(took)),
       h("span", { class: "faint" }, bytes(body.size)),
       h("span", { class: "by" }, node ? parts("answer.by", { node: h("a", { class: "node", href: pageOfPi(node) }, node) }) : t("answer.by_gateway"))),
     at && h("p", { class: "hint" }, t("answer.earlier", { time: new Date(at).toLocaleString(LANGUAGE) })),
     body.blob && !body.whole && h("p", { class: "problem" }, t("answer.too_large", { most: bytes(MOST_BYTES) })),
     h("div", { class: "content" }, content),
+    h("p", { class: "address" }, h("a", { id: "open", href: page.open, target: "_blank", rel: "noopener noreferrer" }, t("answer.open")), " ", h("code", { class: "faint" }, location.origin + page.open)),
     h("div", { class: "after" },
       h("details", null, h("summary", null, t("answer.headers", { count: headers.length })), h("table", null, h("tbody", null, headers))),
       body.blob && h("a", { href: address, download: fileName(name, type, ending) }, t("answer.download"))),

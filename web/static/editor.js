@@ -6,10 +6,15 @@ import {
   lineNumbers, python, shell, syntaxHighlighting, tags,
 } from "./vendor/codemirror.js";
 import { h } from "./dom.js";
+import { withCode } from "./failure.js";
+import { CURLY, curlyDelimiters } from "./quotes.js";
 
 /** Language and indentation by the ending of a file's name. */
 const LANGUAGES = new Map(Object.entries({ py: python, js: javascript, json, sh: shell, html })
   .map(([ending, mode]) => [ending, [StreamLanguage.define(mode), indentUnit.of(ending === "py" ? "    " : "  ")]]));
+
+/** The languages in which curly quotes are straightened, by file extension. */
+const CODE = new Map(Object.entries({ py: "python", js: "javascript", mjs: "javascript", cjs: "javascript", sh: "shell" }));
 
 /** Pixels that the bars at the screen's edges take, in which a marked line would not be seen. */
 const ABOVE = 190;
@@ -32,6 +37,7 @@ const looks = EditorView.theme({
   ".cm-activeLine": { background: "var(--raised)" },
   ".cm-line.wrong": { background: "var(--bad-ground)" },
   ".why-wrong": { padding: ".3rem .6rem", background: "var(--bad-ground)", color: "var(--bad)", fontFamily: "system-ui, sans-serif", whiteSpace: "pre-wrap" },
+  ".why-wrong code": { padding: ".05em .3em", background: "var(--surface)", borderRadius: ".3em", fontSize: "1em" },
 });
 
 class Why extends WidgetType {
@@ -45,7 +51,7 @@ class Why extends WidgetType {
   }
 
   toDOM() {
-    return h("div", { class: "why-wrong" }, this.words);
+    return h("div", { class: "why-wrong" }, withCode(this.words));
   }
 }
 
@@ -66,6 +72,33 @@ const wrong = StateField.define({
   },
   provide: (marks) => EditorView.decorations.from(marks),
 });
+
+const addStraightened = StateEffect.define();
+
+/** The original characters of the quotes that were straightened, by position. They show which strings a curly quote can close. */
+const straightened = StateField.define({
+  create: () => new Map(),
+  update(quotes, { changes, effects }) {
+    const moved = [...quotes].map(([at, original]) => [changes.mapPos(at, 1), changes.mapPos(at + 1, -1), original]);
+    const kept = moved.filter(([from, to]) => to === from + 1).map(([at, , original]) => [at, original]);
+    return new Map([...kept, ...effects.filter((effect) => effect.is(addStraightened)).flatMap((effect) => effect.value)]);
+  },
+});
+
+/** Straightens curly quotes on the lines in which the user types or pastes. */
+const straightQuotes = (language) => [straightened, EditorState.transactionFilter.of((edit) => {
+  if (!edit.isUserEvent("input")) return edit;
+  const { newDoc: doc } = edit;
+  const lines = [];
+  edit.changes.iterChangedRanges((_from, _to, from, to) => lines.push([doc.lineAt(from).from, doc.lineAt(to).to]));
+  if (!lines.some(([from, to]) => CURLY.test(doc.sliceString(from, to)))) return edit;
+  const text = doc.toString();
+  const cursor = edit.isUserEvent("input.type") ? edit.newSelection.main.head : -1;
+  const quotes = [...curlyDelimiters(text, language, edit.state.field(straightened), cursor)].filter(([at]) => lines.some(([from, to]) => from <= at && at < to));
+  if (!quotes.length) return edit;
+  const changes = quotes.map(([at, insert]) => ({ from: at, to: at + 1, insert }));
+  return [edit, { changes, effects: addStraightened.of(quotes.map(([at]) => [at, text[at]])), sequential: true }];
+})];
 
 /**
  * An editor below `place`. Calls `changed()` after each change, `run()` at Ctrl+Enter, `save()` at Ctrl+S. A *text* is what it
@@ -88,7 +121,9 @@ export function editor(place, { describedBy, locked, changed, run, save }) {
     /** The text `content` of the file `name`. */
     text(name, content) {
       const label = EditorView.contentAttributes.of({ "aria-label": name, "aria-describedby": describedBy });
-      return EditorState.create({ doc: content, extensions: [common, label, LANGUAGES.get(name.split(".").pop()) ?? []] });
+      const ending = name.split(".").pop();
+      const quotes = CODE.has(ending) ? straightQuotes(CODE.get(ending)) : [];
+      return EditorState.create({ doc: content, extensions: [common, label, LANGUAGES.get(ending) ?? [], quotes] });
     },
     show: (text) => view.setState(text),
     /** The text that is shown, as it is now. */

@@ -7,7 +7,7 @@ import { collect, kind, showAnswer } from "./answer.js";
 import { KEPT_BYTES, MOST_CALLS, callsOf, forgetCalls, keepCall, unpack } from "./calls.js";
 import { DEFAULT_NAMESPACE, bytes, milliseconds } from "./format.js";
 import { shelf } from "./kept.js";
-import { hasBody, requestForm, requestOf, suffixOf } from "./request.js";
+import { hasBody, isNeedlessPost, requestForm, requestOf, suffixOf } from "./request.js";
 import { LANGUAGE, t } from "./texts.js";
 
 /** Most characters by which a call is told from others in the history. */
@@ -30,12 +30,13 @@ function when(date) {
 
 /**
  * Minds the page's request, answer and history for a function. The form begins with `example`, unless the user wrote a request here
- * before. Each call waits for `prepare()`, which may answer headers to add; `answered(answer, blob)` is told what came.
+ * before. Each call waits for `prepare()`, which may answer headers to add; `answered(answer, blob, took)` is told what came.
+ * A form in the preview is sent with the headers of `prepareForm()` instead, so that a function's page can never cause a save.
  *
  * Answers `{ aim(fn), example(example), isOwn(), reset(), run(), forget() }`: `aim` chooses another function, `isOwn` tells whether
  * the request is the user's, `reset` puts the example in its place, and `forget` deletes all that this browser keeps of it.
  */
-export function invokePanel({ name, namespace, example, prepare, answered = () => {} }) {
+export function invokePanel({ name, namespace, example, prepare, prepareForm = () => [], answered = () => {} }) {
   const [form, place, send, problem] = [$("invoke"), $("answer"), $("send"), $("request-problem")];
   let fn = { name, namespace };
   let running = null;
@@ -65,9 +66,9 @@ export function invokePanel({ name, namespace, example, prepare, answered = () =
   }
 
   async function show({ request, answer, body, took, at }) {
-    const open = request.method === "GET" ? base() + suffixOf(request) : null;
+    const page = { fn, base: base(), open: base() + suffixOf(request), submit };
     const before = free;
-    free = await showAnswer(place, { name: fn.name, ending: fn.ending, answer, body, took, open, at });
+    free = await showAnswer(place, { name: fn.name, ending: fn.ending, answer, body, took, page, at });
     before();
     // A picture has no height until it is read.
     await place.querySelector("img")?.decode().catch(() => {});
@@ -107,11 +108,25 @@ export function invokePanel({ name, namespace, example, prepare, answered = () =
     $("earlier").hidden = calls.length === 0;
   }
 
-  async function call(signal) {
+  async function callWithFields(signal) {
     const added = (await prepare()) ?? [];
-    const request = fields.read();
-    const options = fields.sent();
+    const [request, options] = [fields.read(), fields.sent()];
     delete form.dataset.typed;
+    await call(request, options, added, signal);
+  }
+
+  /** Sends a form from the preview, and leaves the request's fields unchanged. */
+  function submit({ method, path, body }) {
+    const type = method === "POST" ? "application/x-www-form-urlencoded" : "";
+    const options = type ? { method, headers: [["content-type", type]], body } : { method, headers: [] };
+    perform(async (signal) => {
+      await call(requestOf({ method, path, content_type: type, body }), options, prepareForm(), signal);
+      // The frame that had the focus is gone.
+      place.focus({ preventScroll: true });
+    });
+  }
+
+  async function call(request, options, added, signal) {
     const began = performance.now();
     const answer = await fetch(base() + suffixOf(request), {
       ...options, headers: [...options.headers, ...added], credentials: "omit", cache: "no-store", referrerPolicy: "no-referrer", signal,
@@ -120,7 +135,7 @@ export function invokePanel({ name, namespace, example, prepare, answered = () =
     shown = await keepCall(fn, made);
     showHistory();
     await show(made);
-    await answered(answer, made.body.blob);
+    await answered(answer, made.body.blob, made.took);
   }
 
   function busy(is) {
@@ -131,14 +146,13 @@ export function invokePanel({ name, namespace, example, prepare, answered = () =
     $("stop").hidden = !is;
   }
 
-  form.addEventListener("submit", async (event) => {
-    event.preventDefault();
+  async function perform(action) {
     if (running) return;
     say(problem, "");
     running = new AbortController();
     busy(true);
     try {
-      await call(running.signal);
+      await action(running.signal);
     } catch (error) {
       say(problem, error.name === "AbortError" ? t("run.stopped") : error instanceof TypeError ? t("run.no_answer") : error.message);
       problem.scrollIntoView({ block: "nearest" });
@@ -146,6 +160,11 @@ export function invokePanel({ name, namespace, example, prepare, answered = () =
       running = null;
       busy(false);
     }
+  }
+
+  form.addEventListener("submit", (event) => {
+    event.preventDefault();
+    perform(callWithFields);
   });
   form.addEventListener("keydown", (event) => {
     if (event.key !== "Enter" || !(event.ctrlKey || event.metaKey)) return;
@@ -163,6 +182,7 @@ export function invokePanel({ name, namespace, example, prepare, answered = () =
   // Somebody may have begun to type before this script came.
   const early = $("body").value;
   const draft = early ? requestOf({ method: "POST", body: early }) : drafts.read(about());
+  if (draft && isNeedlessPost(draft)) draft.method = example.method;
   fields.aim(base());
   fields.fill(draft ?? requestOf(example));
   if (draft) keepDraft();

@@ -10,7 +10,7 @@ const SIGNED_OUT = "bramble-signed-out";
 /** What is kept: code that is not saved, the last request to each function, and earlier calls. */
 const KINDS = ["text", "request", "call"];
 
-const user = encodeURIComponent(document.querySelector("header .user").textContent);
+const user = encodeURIComponent(document.querySelector("header .user").dataset.user);
 
 let isOut = false;
 

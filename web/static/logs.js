@@ -13,6 +13,9 @@ const RETRY_MS = 2000;
 const HIDDEN_MS = 2000;
 /** The date with which watchdogs begin their lines. Each line is shown with its time already. */
 const OWN_DATE = /^\d{4}\/\d\d\/\d\d \d\d:\d\d:\d\d /;
+/** The tag on the lines of a call from the editor, and the line that ends such a call (see printed.js). */
+const RUN_TAG = /\[run [0-9a-f]{8,32}\]( |$)/i;
+const RUN_END = /^([\d/]+ [\d:]+ )?(std(out|err): )?\[run [0-9a-f]{8,32}\]\n?$/i;
 
 /** Splits a stream of bytes into lines. */
 export async function* linesOf(body) {
@@ -47,10 +50,10 @@ const clock = new Intl.DateTimeFormat(LANGUAGE, { timeStyle: "medium", hourCycle
 
 function lineOf({ timestamp, instance, text }) {
   const at = Date.parse(timestamp);
-  const words = text.replace(OWN_DATE, "").replace(/\n$/, "");
+  const words = text.replace(OWN_DATE, "").replace(/\n$/, "").replace(RUN_TAG, "");
   const element = h("div", { class: "logline" }, h("time", { datetime: timestamp, title: timestamp }, clock.format(at)), " ",
     h("span", { class: "instance" }, instance), " ", h("span", null, words));
-  return { at, instance, words, element };
+  return { at, instance, words, element, isRunEnd: RUN_END.test(text) };
 }
 
 /**
@@ -116,6 +119,7 @@ export function logView({ name, namespace }) {
       return;
     }
     since = Math.max(since ?? 0, line.at);
+    if (line.isRunEnd) return;
     held.push(line);
     if (held.length > MOST_LINES) held.shift();
     drawing ??= requestAnimationFrame(draw);

@@ -1,7 +1,7 @@
 // The form of a request: its text or file, and below "More" its method, path, type and headers.
 //
-// A request is a value that can be kept: `{ method, path, type, headers, kind, text, file }`, where `kind` says which of the last
-// two is sent, and `file` is `{ name, type, size, data }`.
+// A request is a value that can be kept: `{ method, isChosen, path, type, headers, kind, text, file }`, where `kind` says which of the
+// last two is sent, `file` is `{ name, type, size, data }`, and `isChosen` is true if the user selected the method.
 
 import { $, say, set } from "./dom.js";
 import { pack, unpack } from "./calls.js";
@@ -12,6 +12,9 @@ const BODILESS = ["GET", "HEAD"];
 
 /** Whether text or file of a request are sent. */
 export const hasBody = ({ method }) => !BODILESS.includes(method);
+
+/** Whether a request is a POST only because it once had input. */
+export const isNeedlessPost = ({ method, isChosen, kind, text }) => method === "POST" && !isChosen && kind === "text" && !text;
 
 /** What follows the function's name in the address. */
 export function suffixOf({ path }) {
@@ -49,10 +52,11 @@ export function requestForm(changed) {
   const fields = { method: $("method"), path: $("path"), type: $("type"), headers: $("headers"), kind: $("kind"), text: $("body") };
   let base = "";
   let file = null;
+  let isChosen = false;
   /** The file that was chosen on this page, which may be too large to keep. */
   let picked = null;
 
-  const read = () => ({ ...Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, field.value])), file });
+  const read = () => ({ ...Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, field.value])), file, isChosen });
   const named = () => ({ name: file.name, size: bytes(file.size) });
   const content = () => picked ?? (typeof file?.data === "string" ? unpack(file.data) : null);
 
@@ -70,8 +74,12 @@ export function requestForm(changed) {
 
   for (const field of Object.values(fields)) {
     field.addEventListener(field.matches("select") ? "change" : "input", () => {
-      // Whoever gives something to send wants it sent.
-      if ([fields.text, fields.kind].includes(field) && !hasBody(read())) fields.method.value = "POST";
+      if (field === fields.method) isChosen = true;
+      // Input turns a GET into a POST, and removing the input turns it back.
+      if ([fields.text, fields.kind].includes(field)) {
+        if (!hasBody(read())) [fields.method.value, isChosen] = ["POST", false];
+        if (isNeedlessPost(read())) fields.method.value = "GET";
+      }
       arrange();
       changed();
     });
@@ -92,7 +100,7 @@ export function requestForm(changed) {
     read,
     fill(request) {
       for (const [name, field] of Object.entries(fields)) field.value = request[name];
-      ({ file } = request);
+      ({ file, isChosen = false } = request);
       picked = null;
       $("file").value = "";
       arrange();

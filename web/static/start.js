@@ -2,32 +2,22 @@
 
 import { $, h } from "./dom.js";
 import { get } from "./api.js";
-import { DEFAULT_NAMESPACE } from "./format.js";
 import { on } from "./live.js";
 
 /** What languages are called. */
 export const LANGUAGES = { python: "Python", javascript: "JavaScript", shell: "Shell" };
 
-/** Where an example calls another function. */
-const CALLED = /gateway:8080\/function\/[a-z0-9-]+/g;
-
-/** The code of an example in `namespace`: it calls the functions there, as whoever follows its words deploys them. */
-function codeIn(namespace, { source }) {
-  if (namespace === DEFAULT_NAMESPACE) return source;
-  const files = Object.entries(source.files).map(([name, text]) => [name, text.replace(CALLED, `$&.${namespace}`)]);
-  return { ...source, files: Object.fromEntries(files) };
-}
-
 /**
  * Fills the fields of a new function in `namespace`, and calls `chosen(source)` with the example that is chosen, also at once.
- * Answers `{ name(), another(), language(runtime) }`: the second takes another name after somebody was faster, and answers whether
- * it may; the third follows code that did not come from here.
+ * Answers `{ name(), another(), language(runtime), settings() }`: the second takes another name after somebody was faster, and answers
+ * whether it may; the third follows code that did not come from here; the fourth returns the example's fields for a deployment.
  */
 export async function start(namespace, chosen) {
   const [name, language, example] = [$("name"), $("language"), $("example")];
   const examples = await get("/ui/examples.json");
   const taken = new Set();
   const isOwn = () => "typed" in name.dataset;
+  const current = () => examples.find((one) => one.source.runtime === language.value && one.name === example.value);
 
   function propose() {
     if (isOwn()) return;
@@ -44,7 +34,7 @@ export async function start(namespace, chosen) {
   }
 
   function choose() {
-    chosen(codeIn(namespace, examples.find((one) => one.source.runtime === language.value && one.name === example.value)));
+    chosen(current().source);
     propose();
   }
 
@@ -64,6 +54,7 @@ export async function start(namespace, chosen) {
 
   return {
     name: () => name.value,
+    settings: () => ({ envVars: current().envVars }),
     another() {
       taken.add(name.value);
       propose();

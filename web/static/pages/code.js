@@ -5,12 +5,15 @@ import { $, h, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
 import { HOME, Refusal, get, may, send } from "../api.js";
 import { clash } from "../clash.js";
+import { failureOf } from "../failure.js";
 import { files } from "../files.js";
 import { attempt } from "../form.js";
 import { ago, pageOf } from "../format.js";
+import { handlerStyle } from "../handler-style.js";
 import { invokePanel } from "../invoke.js";
 import { kept } from "../kept.js";
 import { logView } from "../logs.js";
+import { newRunId, showPrinted } from "../printed.js";
 import { start } from "../start.js";
 import { t } from "../texts.js";
 import { versions } from "../versions.js";
@@ -29,6 +32,11 @@ const locked = !may("change_functions");
 let begun;
 let fresh;
 let saving = false;
+/** The control for `handler_template`, once the function exists. */
+let style;
+/** The id of the latest call, and the controller that stops reading its output. */
+let run;
+let reading;
 let own = kept(fn.name ? `${fn.namespace}/${fn.name}` : "");
 
 const text = files({ names: $("names"), tools: $("tools"), place: $("text") }, {
@@ -41,7 +49,7 @@ const text = files({ names: $("names"), tools: $("tools"), place: $("text") }, {
 let opened;
 /** Who presses Run before the code is there waits for it. */
 const loaded = new Promise((resolve) => { opened = resolve; });
-const panel = invokePanel({ ...fn, example: { method: "GET" }, prepare, answered });
+const panel = invokePanel({ ...fn, example: { method: "GET" }, prepare, prepareForm: callHeaders, answered });
 const showVersions = versions($("versions"), { source, locked, takeBack });
 
 // What is not saved yet is kept in this browser, and offered to whoever comes back.
@@ -110,17 +118,31 @@ async function prepare() {
   text.unmark();
   settle();
   await save();
-  // A replica that has not heard of this version yet waits for it.
-  return begun.version ? [["x-function-version", String(begun.version)]] : [];
+  await style?.settled();
+  return callHeaders();
 }
 
-/** Shows an error of the code at its line. */
-async function answered(answer, body) {
-  const [, file, line] = /^(.+):(\d+)$/.exec(answer.headers.get("x-function-error") ?? "") ?? [];
-  if (!file) return;
-  const words = (await body.text()).trim();
-  text.mark(file, Number(line), words);
-  say($("state"), t("code.wrong", { file, line }));
+function callHeaders() {
+  run = newRunId();
+  // A replica that has not heard of this version yet waits for it.
+  return [["x-function-run", run], ...(begun.version ? [["x-function-version", String(begun.version)]] : [])];
+}
+
+/** Adds the call's printed output and any hint to the response, and marks an error at its line. */
+async function answered(answer, body, took) {
+  const content = $("answer").querySelector(".content");
+  const failure = await failureOf(answer, body);
+  reading?.abort();
+  reading = new AbortController();
+  // Without this header, the call did not reach a replica.
+  if (answer.headers.has("x-bramble-node")) {
+    showPrinted(content, { ...fn, run, took }, reading.signal, () => failure || $("answer").scrollIntoView({ block: "nearest" }));
+  }
+  const hint = await style?.hint(answer, body);
+  if (hint) content.before(hint);
+  if (!failure?.file) return;
+  text.mark(failure.file, failure.line, failure.text);
+  say($("state"), t("code.wrong", { file: failure.file, line: String(failure.line) }));
 }
 
 /** One after the other: each begins with the version of the one before. */
@@ -165,7 +187,7 @@ async function create(written) {
   for (let tried = 1; ; tried += 1) {
     const name = fresh.name();
     try {
-      await send("POST", "/system/functions", { service: name, namespace: fn.namespace, source: { runtime: begun.runtime, files: written } });
+      await send("POST", "/system/functions", { service: name, namespace: fn.namespace, ...fresh.settings(), source: { runtime: begun.runtime, files: written } });
       own.forget();
       own = kept(`${fn.namespace}/${name}`);
       fn.name = name;
@@ -186,6 +208,7 @@ function exists() {
   $("start").hidden = true;
   delete $("name").dataset.typed;
   $("saved").hidden = false;
+  style = handlerStyle(fn, begun.runtime, locked);
   panel.aim(fn);
   $("log").hidden = false;
   logView(fn).start();

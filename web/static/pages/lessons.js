@@ -160,7 +160,7 @@ async function chosen() {
   const { value } = $("function");
   const example = examples.find(({ name, source }) => `${source.runtime}/${name}` === value);
   if (!example) return value;
-  await send("POST", "/system/functions", { service: example.name, source: example.source });
+  await send("POST", "/system/functions", { service: example.name, envVars: example.envVars, source: example.source });
   picked = `${example.name}.${DEFAULT_NAMESPACE}`;
   return picked;
 }

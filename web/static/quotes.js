@@ -1,0 +1,126 @@
+// Finds the curly quotes that stand for straight ones in code. Tablet keyboards and word processors produce them.
+//
+// Curly quotes inside a string, a comment or a regular expression are text, and are left alone.
+
+/** @typedef {"python" | "javascript" | "shell"} Language */
+
+/** Curly quotes that can open and close the same string, and their straight form. */
+const FAMILIES = [{ curly: "“”„‟", straight: '"' }, { curly: "‘’‚‛", straight: "'" }, { curly: "«»", straight: '"' }];
+
+export const CURLY = /[“”„‟‘’‚‛«»]/;
+
+const LETTER = /[\p{L}\p{N}]/u;
+
+/** What follows the end of a string in code, but rarely follows a quotation mark in a sentence. */
+const AFTER_STRING = /^(\s*$|\s*[)\]};+]|[,:]\s*$)/;
+
+/** Text that is neither code nor a quoted string: comments, regular expressions, here-documents and escaped characters. */
+const SKIPPED = {
+  python: /#.*/y,
+  javascript: /\/\/.*|\/\*[^]*?(?:\*\/|$)|\/(?<=(?:^|[(,=:[!&|?{};>]|\breturn)\s*\/)(?:\\.|\[(?:\\.|[^\]\\\n])*\]?|[^/\\\n])*\/?/y,
+  shell: /(?<=^|[\s;])#.*|\\[^]|<<-?[ \t]*["']?([A-Za-z_]\w*)["']?.*\n[^]*?(?:(?<=\n)\t*\1(?=\n|$)|$)/y,
+};
+
+/** @param {string} character */
+const familyOf = (character) => (CURLY.test(character) ? FAMILIES.find(({ curly }) => curly.includes(character)) : undefined);
+
+/** @param {string} character */
+const straightOf = (character) => familyOf(character)?.straight ?? character;
+
+/**
+ * Returns the positions of the curly quotes that delimit strings, each with its replacement.
+ * @param {string} text
+ * @param {Language} language
+ * @param {Map<number, string>} [earlier] The original characters of quotes that were straightened before, by position.
+ * @param {number} [cursor] The position of the cursor while the user is typing.
+ * @returns {Map<number, string>}
+ */
+export function curlyDelimiters(text, language, earlier = new Map(), cursor = -1) {
+  /** @type {Map<number, string>} */
+  const found = new Map();
+  const isShell = language === "shell";
+  let at = 0;
+
+  /** @param {number} count The number of quotes to move past. */
+  function takeQuotes(count) {
+    for (const end = at + count; at < end; at += 1) {
+      if (familyOf(text.charAt(at))) found.set(at, straightOf(text.charAt(at)));
+    }
+  }
+
+  const isApostrophe = () => text[at] === "’" && LETTER.test(text.charAt(at - 1)) && LETTER.test(text.charAt(at + 1));
+  const restOfLine = () => text.slice(at + 1, (text.indexOf("\n", at) + 1 || text.length + 1) - 1);
+
+  /** @param {string} quote */
+  const isTriple = (quote) => language === "python" && [0, 1, 2].every((offset) => straightOf(text.charAt(at + offset)) === quote);
+
+  /** @param {string} quote */
+  function isClosedLater(quote) {
+    const rest = (isShell ? text.slice(at + 1) : restOfLine()).replace(/\\./g, "");
+    return [rest, rest.replace(/\s(#|\/\/).*/g, "")].some((part) => part.split(quote).length % 2 === 0);
+  }
+
+  /**
+   * Whether the curly quote at the current position ends the string that opens at `start`.
+   * @param {number} start
+   */
+  function closes(start) {
+    const [opener, character] = [text.charAt(start), text.charAt(at)];
+    const family = familyOf(character);
+    if (!family || family.straight !== straightOf(opener) || isApostrophe()) return false;
+    if (familyOf(opener)) return familyOf(opener) === family;
+    if (isClosedLater(opener)) return false;
+    if (familyOf(earlier.get(start) ?? "") === family) return true;
+    // The string opens with a straight quote and has no end yet, so the user may still be typing a quotation inside it.
+    const isPaired = [...text.slice(start, at)].some((other) => family.curly.includes(other) && other !== "’");
+    const isUndecided = cursor === at + 1 && character !== "”";
+    return !isPaired && !isUndecided && AFTER_STRING.test(restOfLine());
+  }
+
+  function scanString() {
+    const start = at;
+    const quote = straightOf(text.charAt(at));
+    const length = isTriple(quote) ? 3 : 1;
+    const isMultiline = length === 3 || quote === "`" || (isShell && quote === text[start]);
+    const isFormatted = language === "python" && /(^|\W)(fr?|rf)$/i.test(text.slice(Math.max(0, at - 3), at));
+    const field = isFormatted ? "{" : quote === "`" ? "${" : null;
+    takeQuotes(length);
+    while (at < text.length && (isMultiline || text[at] !== "\n")) {
+      if ((text[at] === "\\" && !(isShell && quote === "'")) || (isFormatted && text.startsWith("{{", at))) {
+        at += 2;
+      } else if (length === 3 ? isTriple(quote) : text[at] === quote || closes(start)) {
+        takeQuotes(length);
+        return;
+      } else if (field && text.startsWith(field, at)) {
+        at += field.length;
+        scanCode(true);
+      } else {
+        at += 1;
+      }
+    }
+  }
+
+  /** @param {boolean} isField Whether the code is a field in an f-string or a template literal, which ends at `}`. */
+  function scanCode(isField) {
+    const skipped = SKIPPED[language];
+    let depth = 0;
+    while (at < text.length) {
+      const character = text.charAt(at);
+      if (isField && ((character === "}" && depth === 0) || (character === "\n" && language === "python"))) return;
+      // The shell accepts any character in a word, as in `echo it’s`.
+      const isWord = isShell && (isApostrophe() || "«»".includes(character));
+      skipped.lastIndex = at;
+      if (!(isField && language === "python") && skipped.test(text)) {
+        at = skipped.lastIndex;
+      } else if (!isWord && (`"'`.includes(straightOf(character)) || (character === "`" && language === "javascript"))) {
+        scanString();
+      } else {
+        depth += Number(character === "{") - Number(character === "}");
+        at += 1;
+      }
+    }
+  }
+
+  scanCode(false);
+  return found;
+}
