@@ -1,6 +1,7 @@
 //! Templates for new functions: the files in `web/examples/`. The first line of each is a comment with its title.
 //!
-//! Other clients can offer them too, because each includes the `source` of a deployment.
+//! Other clients can offer them too, because each includes the `source` and `envVars` of a deployment. Comments are
+//! translated by `web/texts/<language>/examples/comments.toml`.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +9,11 @@ use api::{
     MessageId,
     source::{Runtime, Source},
 };
-use axum::Json;
+use axum::{Json, response::IntoResponse};
+use http::{HeaderMap, header};
 use serde::Serialize;
+
+use crate::texts::Language;
 
 /// Builds the runtime, name and code of each example from the file with that name.
 macro_rules! examples {
@@ -24,14 +28,17 @@ macro_rules! examples {
 
 /// All examples, in display order.
 const EXAMPLES: &[(Runtime, &str, &str)] = examples! {
-    Python in "python", ".py": "hello" "dice" "weather" "page" "counter" "letters" "light";
-    JavaScript in "javascript", ".js": "hello" "dice" "weather" "page" "counter" "letters" "light";
-    Shell in "shell", ".sh": "hello";
+    Python in "python", ".py": "hello" "drawing" "dice" "picture" "chart" "page" "form" "counter" "weather" "letters" "light";
+    JavaScript in "javascript", ".js": "hello" "dice" "picture" "chart" "page" "form" "counter" "weather" "letters" "light";
+    Shell in "shell", ".sh": "hello" "picture";
 };
+
+/// Lines that start like this are meant for the repository's linters, and are not shown to users.
+const DIRECTIVES: [&str; 4] = ["# mypy:", "# shellcheck ", "/* global ", "/** @"];
 
 /// One example.
 #[derive(Serialize)]
-pub(crate) struct Example {
+struct Example {
     /// The suggested function name.
     name: &'static str,
     /// A short description.
@@ -39,14 +46,39 @@ pub(crate) struct Example {
     /// The id of the title: `examples.<name>`.
     title_i18n: MessageId,
     source: Source,
+    #[serde(rename = "envVars")]
+    env_vars: BTreeMap<&'static str, &'static str>,
 }
 
 /// GET `/ui/examples.json`.
-pub(crate) async fn list() -> Json<Vec<Example>> {
-    Json(all())
+pub(crate) async fn list(headers: HeaderMap) -> impl IntoResponse {
+    let examples = all(Language::of(&headers));
+    ([(header::VARY, "accept-language")], Json(examples))
 }
 
-fn all() -> Vec<Example> {
+/// Returns the text of a line that contains only a comment.
+fn comment(line: &str) -> Option<&str> {
+    let line = line.trim_start();
+    line.strip_prefix("# ").or_else(|| line.strip_prefix("// "))
+}
+
+/// Returns an example's code as users see it.
+fn code(text: &str, language: Language) -> String {
+    let mut code = String::new();
+    for line in text.lines() {
+        if DIRECTIVES.iter().any(|start| line.starts_with(start)) {
+            continue;
+        }
+        match comment(line).and_then(|english| Some((english, language.comment(english)?))) {
+            Some((english, translation)) => code.push_str(&line.replace(english, translation)),
+            None => code.push_str(line),
+        }
+        code.push('\n');
+    }
+    code
+}
+
+fn all(language: Language) -> Vec<Example> {
     let example = |&(runtime, name, text): &(Runtime, &'static str, &'static str)| Example {
         name,
         title: text
@@ -60,21 +92,22 @@ fn all() -> Vec<Example> {
         },
         source: Source {
             runtime,
-            files: BTreeMap::from([(runtime.handler().to_owned(), text.to_owned())]),
+            files: BTreeMap::from([(runtime.handler().to_owned(), code(text, language))]),
         },
+        env_vars: BTreeMap::from([("handler_template", "bramble")]),
     };
     EXAMPLES.iter().map(example).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use std::{fs, path::Path};
+    use std::{collections::BTreeSet, fs, path::Path};
 
     use super::*;
 
     #[test]
     fn every_example_can_be_deployed_and_has_a_title() {
-        for example in all() {
+        for example in Language::all().flat_map(all) {
             assert_eq!(example.source.check(), Ok(()), "{}", example.name);
             let first = example.title.chars().next();
             assert!(
@@ -83,6 +116,38 @@ mod tests {
                 example.name,
                 example.title
             );
+        }
+    }
+
+    /// Returns the comments that users see, except for the indented ones that contain code.
+    fn comments(language: Language) -> BTreeSet<String> {
+        let files = all(language).into_iter().flat_map(|example| example.source.files);
+        let text: String = files.map(|(_, code)| code).collect();
+        let comments = text.lines().filter_map(comment);
+        let prose = comments.filter(|comment| !comment.starts_with(' '));
+        prose.map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn exactly_the_comments_of_the_examples_are_translated() {
+        let english = comments(Language::default());
+        for language in Language::all().filter(|language| language.code() != "en") {
+            let keys = language.texts().iter();
+            let keys = keys.filter_map(|(key, _)| key.strip_prefix("examples/comments."));
+            assert_eq!(keys.map(str::to_owned).collect::<BTreeSet<_>>(), english);
+            assert!(comments(language).is_disjoint(&english), "{}", language.code());
+        }
+    }
+
+    #[test]
+    fn comments_name_controls_as_the_portal_labels_them() {
+        for language in Language::all() {
+            for comment in comments(language) {
+                for label in comment.split('"').skip(1).step_by(2) {
+                    let is_label = language.texts().iter().any(|(_, text)| *text == label);
+                    assert!(is_label, "{label} in: {comment}");
+                }
+            }
         }
     }
 

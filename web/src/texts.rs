@@ -63,8 +63,29 @@ impl Language {
 
     /// Returns the text for `topic.key`, or the key itself if the text is missing, which a test prevents.
     pub(crate) fn text(self, key: &'static str) -> &'static str {
+        self.find(key).unwrap_or(key)
+    }
+
+    /// Returns the translation of a comment in an example, from `examples/comments.toml`.
+    pub(crate) fn comment(self, english: &str) -> Option<&'static str> {
+        self.find(&format!("examples/comments.{english}"))
+    }
+
+    fn find(self, key: &str) -> Option<&'static str> {
         let place = self.0.texts.binary_search_by_key(&key, |(key, _)| key);
-        place.map_or(key, |place| self.0.texts[place].1)
+        place.ok().map(|place| self.0.texts[place].1)
+    }
+
+    /// Returns every supported language.
+    #[cfg(test)]
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        CATALOGUES.iter().map(Self)
+    }
+
+    /// Returns every key with its text.
+    #[cfg(test)]
+    pub(crate) fn texts(self) -> &'static [(&'static str, &'static str)] {
+        self.0.texts
     }
 }
 

@@ -1,8 +1,10 @@
 # Say hello
 
+# Type your name in the "Input" box, then select "Run".
+try:
+    name = input()
+except EOFError:
+    # The box is empty.
+    name = "world"
 
-def handle(event, context):
-    # This function runs for every request and returns the response.
-    # Open "More", enter ?name=Ada in "Path and query", and select Run again.
-    name = event.query.get("name", "world")
-    return {"statusCode": 200, "body": f"Hello, {name}!"}
+print(f"Hello, {name}!")

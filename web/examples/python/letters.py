@@ -1,16 +1,7 @@
 # Call another function
 
-from urllib.error import HTTPError
-from urllib.request import urlopen
+import bramble
 
-# Functions call each other with URLs like this one. `figlet` draws big letters. Deploy it from the store first.
-FIGLET = "http://gateway:8080/function/figlet"
-
-
-def handle(event, context):
-    text = event.query.get("text", "Hello!")
-    try:
-        response = urlopen(FIGLET, data=text.encode())
-    except HTTPError as error:
-        response = error  # The error response explains what went wrong.
-    return {"statusCode": response.status, "body": response.read().decode()}
+# figlet draws big letters. Deploy it from the "Store" first.
+# To call a classmate's function, add their namespace, as in hello.anna.
+print(bramble.call("figlet", "Hello!"))

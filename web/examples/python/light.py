@@ -1,17 +1,16 @@
 # Blink a light
 
-from urllib.error import HTTPError
-from urllib.request import urlopen
+from time import sleep
 
-# `blink` flashes an LED connected to a GPIO pin. Deploy it from the store first, and check its page for what else it needs.
-BLINK = "http://gateway:8080/function/blink"
+from gpiozero import LED
 
+# Connect an LED and a resistor to GPIO 17, and ask an admin to allow the pins.
+# Then add the annotation bramble.devices with the value gpio under "Replicas and settings".
+with LED(17) as led:
+    for _ in range(3):
+        led.on()
+        sleep(0.2)
+        led.off()
+        sleep(0.2)
 
-def handle(event, context):
-    # Add ?times=5 to blink five times.
-    times = event.query.get("times", "3")
-    try:
-        response = urlopen(f"{BLINK}?times={times}")
-    except HTTPError as error:
-        response = error  # The error response explains what went wrong.
-    return {"statusCode": response.status, "body": response.read().decode()}
+print("The LED on GPIO 17 blinked 3 times.")

@@ -13,7 +13,7 @@ fn example(file: &str) -> String {
     fs::read_to_string(examples.join(file)).unwrap()
 }
 
-/// All but those that call other functions.
+/// Those that respond with text and need no other function.
 #[test]
 fn the_examples_of_the_editor_answer() {
     let expected = [
@@ -22,6 +22,7 @@ fn the_examples_of_the_editor_answer() {
         // Two of them, between other signs in each language.
         ("dice", " "),
         ("page", "<h1>Hello"),
+        ("form", "<h1>Hello, world!"),
         ("counter", "number 1."),
     ];
     for (runtime, ending) in [("python", "py"), ("javascript", "js")] {
@@ -38,10 +39,33 @@ fn the_examples_of_the_editor_answer() {
         }
     }
     let function = Written::start("shell", "60s", &[("handler.sh", &example("shell/hello.sh"))]);
-    assert_eq!(
-        function.running.post("", b"Ada").text(),
-        "Hello from a Raspberry Pi!\nADA"
-    );
+    assert_eq!(function.running.get("").text(), "Hello, world!\n");
+}
+
+#[test]
+fn the_starter_greets_the_name_in_the_input() {
+    for (runtime, ending) in [("python", "py"), ("javascript", "js"), ("shell", "sh")] {
+        let text = example(&format!("{runtime}/hello.{ending}"));
+        let function = Written::start(runtime, "60s", &[(&format!("handler.{ending}"), &text)]);
+        let answer = function.running.post("", "Zoë".as_bytes());
+        assert_eq!(answer.text(), "Hello, Zoë!\n", "{runtime}");
+    }
+}
+
+#[test]
+fn the_scripts_that_draw_respond_with_a_picture() {
+    for (runtime, name, ending) in [
+        ("python", "drawing", "py"),
+        ("javascript", "picture", "js"),
+        ("javascript", "chart", "js"),
+        ("shell", "picture", "sh"),
+    ] {
+        let text = example(&format!("{runtime}/{name}.{ending}"));
+        let function = Written::start(runtime, "60s", &[(&format!("handler.{ending}"), &text)]);
+        let answer = function.running.get("");
+        let is_picture = answer.headers["content-type"].starts_with("image/svg+xml");
+        assert!(is_picture, "{runtime}, {name}: {}", answer.text());
+    }
 }
 
 /// Runs a handler as OpenFaaS's python3-http template does, without its web server.
@@ -89,7 +113,10 @@ module.exports = () => new Promise((answer) => {
 
 #[test]
 fn a_handler_answers_the_same_behind_the_templates_of_openfaas() {
-    for name in ["hello", "weather"] {
+    for name in ["page", "weather"] {
+        // The page's colour is random.
+        let example =
+            |file: &str| example(file).replace(r#""gold", "skyblue", "lightgreen", "pink""#, r#""gold""#);
         let text = example(&format!("javascript/{name}.js"));
         let here = Written::javascript(&text).running.get("");
         let files = [("handler.js", NODE_TEMPLATE), ("function.js", text.as_str())];
