@@ -27,13 +27,13 @@ pub(crate) fn write(browser: &Browser, code: &str) {
 }
 
 /// Waits until the editor shows these words.
-fn shows(browser: &Browser, words: &str) {
+pub(crate) fn shows(browser: &Browser, words: &str) {
     let code = "document.querySelector('.cm-content')?.textContent";
     browser.wait(words, &format!("{code}.includes({})", json!(words)));
 }
 
 /// Presses *Run*, and waits for an answer with these words.
-fn run(visit: &Visit, words: &str) {
+pub(crate) fn run(visit: &Visit, words: &str) {
     visit.invoke();
     let answer = "document.querySelector('#answer pre')?.textContent";
     visit
@@ -95,7 +95,9 @@ fn lesson(visit: &Visit, lesson: &Lesson, screen: Screen, name: &str) {
     let marked = browser.text(".cm-line.wrong");
     assert!(marked.contains("return nmae"), "{marked}");
     let why = browser.text(".cm-editor .why-wrong");
-    assert!(why.contains("nmae") && why.contains("line 3"), "{why}");
+    assert!(why.contains("nmae"), "{why}");
+    let heading = browser.text("#answer .status");
+    assert!(heading.ends_with("line 3"), "{heading}");
 
     write(browser, lesson.right);
     run(visit, "Ada");
@@ -293,7 +295,8 @@ fn every_example_responds() {
         demo.deploy(json!({"service": name, "image": format!("bramble/{name}:latest")}));
     }
     for example in examples {
-        let deployment = json!({"service": name_of(example), "source": example["source"]});
+        let deployment =
+            json!({"service": name_of(example), "envVars": example["envVars"], "source": example["source"]});
         let answer = client.post_json("/system/functions", &deployment);
         assert_eq!(answer.status, 202, "{}", answer.text());
     }
@@ -305,11 +308,16 @@ fn every_example_responds() {
             Some("hello") => "Hello",
             Some("weather") => "It is 17.5 °C.",
             Some("page") => "<h1>Hello",
+            Some("form") => "<form",
             Some("counter") => "visitor number 1.",
             Some("letters") => "_",
             Some("light") => "GPIO 17",
             _ => "",
         };
+        if let Some("drawing" | "picture" | "chart") = example["name"].as_str() {
+            assert!(answer.header("content-type").starts_with("image/"), "{name}");
+            continue;
+        }
         let text = answer.text();
         assert!(!text.is_empty() && text.contains(expected), "{name}: {text}");
     }

@@ -86,13 +86,7 @@ fn pupils_join_and_write_code_while_the_teacher_runs_the_lesson() {
     pupil.open(&scanned);
     join(&pupil, "Zoë");
     pupil.wait("the editor", "!!document.querySelector('.cm-line span')");
-    // Examples call the functions that pupils deploy, which are in a namespace of their own.
-    pupil.choose("#example", "Call another function");
-    pupil.wait(
-        "the address of a function of theirs",
-        "document.querySelector('.cm-content').textContent.includes('/function/figlet.zoe')",
-    );
-    pupil.choose("#example", "Say hello");
+    assert_eq!(pupil.text("header .user"), "Zoë");
     run(&pupil, "Hello, world!");
     shows(teacher, "Zoë", "ready");
 

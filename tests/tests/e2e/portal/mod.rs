@@ -5,6 +5,7 @@
 mod about;
 mod backup;
 mod before;
+mod beginner;
 mod beginnings;
 mod browser;
 mod code;
@@ -22,6 +23,7 @@ mod mending;
 mod newcomer;
 mod pages;
 mod people;
+mod preview;
 mod run;
 mod safety;
 mod settings;

@@ -80,7 +80,7 @@ fn untrusted_text_is_never_executed() {
         "document.querySelector('[data-field=labels] input')?.value.includes('onerror')",
     );
 
-    // Its response is shown as text, and its preview runs nothing.
+    // Its response is shown as text, and its preview runs nothing in the portal.
     visit.open("/ui/functions/openfaas-fn/evil");
     browser.fill("#body", EVIL);
     visit.invoke();

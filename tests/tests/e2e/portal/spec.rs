@@ -290,8 +290,8 @@ fn every_type_of_response_is_shown(visit: &Visit) {
     );
     assert_eq!(
         browser.value("document.querySelector('#answer iframe').getAttribute('sandbox')"),
-        "",
-        "which may nothing"
+        "allow-forms allow-modals allow-scripts",
+        "without the portal's origin or top navigation"
     );
     visit.no_complaints("answers", &[]);
 }

@@ -1,0 +1,211 @@
+//! A beginner's first programs in the editor: input, printed output, errors and curly quotes.
+
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    thread,
+};
+
+use serde_json::{Value, json};
+use tests::browser::{Browser, Screen};
+
+use super::{
+    code::{run, shows, write},
+    visit::Visit,
+};
+
+const BACKSPACE: &str = "\u{e003}";
+
+/// What the portal shows in one language.
+struct Wording {
+    language: &'static str,
+    comment: &'static str,
+    heading: &'static str,
+    explanation: &'static str,
+    /// The quotes that a tablet's keyboard produces.
+    quotes: [char; 2],
+}
+
+const WORDINGS: [Wording; 2] = [
+    Wording {
+        language: "en",
+        comment: r#"in the "Input" box, then select "Run""#,
+        heading: "Error in the program: handler.py, line 2",
+        explanation: "is not defined",
+        quotes: ['“', '”'],
+    },
+    Wording {
+        language: "de",
+        comment: r#"in das Feld "Eingabe" und drücke auf "Ausführen""#,
+        heading: "Fehler im Programm: handler.py, Zeile 2",
+        explanation: "nicht definiert",
+        quotes: ['„', '“'],
+    },
+];
+
+/// Waits until the printed output is exactly `text`.
+fn prints(browser: &Browser, text: &str) {
+    let printed = "document.querySelector('#printed:not([aria-busy]) pre')?.textContent";
+    browser.wait(text, &format!("{printed} === {}", json!(text)));
+}
+
+/// Returns the code in the editor.
+fn code(browser: &Browser) -> Value {
+    browser.value("[...document.querySelectorAll('.cm-line')].map((line) => line.textContent).join('\\n')")
+}
+
+/// Replaces the code in the editor by pasting.
+fn paste(browser: &Browser, text: &str) {
+    write(browser, "x");
+    browser.type_into(".cm-content", BACKSPACE);
+    let script = "const clipboardData = new DataTransfer();
+        clipboardData.setData('text/plain', arguments[0]);
+        document.querySelector('.cm-content').dispatchEvent(new ClipboardEvent('paste', { clipboardData, bubbles: true, cancelable: true }));";
+    browser.run(script, vec![json!(text)]);
+}
+
+#[test]
+fn a_beginner_goes_from_print_through_input_to_a_turtle_drawing_on_a_tablet() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    browser.screen(Screen::TABLET);
+    for wording in WORDINGS {
+        let [open, close] = wording.quotes;
+        browser.speak(wording.language);
+        visit.open("/ui/new");
+        shows(browser, wording.comment);
+        run(&visit, "Hello, world!");
+
+        write(browser, &format!("print({open}Good morning{close})"));
+        run(&visit, "Good morning");
+        assert!(browser.is_in_view("#answer pre"));
+
+        write(browser, "name = input()\nprint(nmae)");
+        browser.fill("#body", "Zoë");
+        run(&visit, wording.explanation);
+        assert_eq!(browser.text("#answer .status"), wording.heading);
+        assert_eq!(browser.text("#answer pre code"), "nmae");
+        assert_eq!(browser.text(".cm-line.wrong"), "print(nmae)");
+        let why = browser.text(".why-wrong");
+        assert!(why.contains(wording.explanation) && !why.contains('`'), "{why}");
+        assert_eq!(browser.barriers(), [""; 0]);
+
+        write(browser, &format!("name = input()\nprint({open}Hi{close}, name)"));
+        run(&visit, "Hi Zoë");
+        assert_eq!(browser.typed("#method"), "POST");
+        browser.type_into("#body", &BACKSPACE.repeat(3));
+        assert_eq!(browser.typed("#method"), "GET");
+
+        write(
+            browser,
+            "import turtle\nprint(4, 'sides')\nfor side in range(4):\nturtle.forward(100)\nturtle.left(90)",
+        );
+        visit.invoke();
+        browser.wait(
+            "the drawing",
+            "document.querySelector('#answer img.picture')?.naturalWidth > 0",
+        );
+        prints(browser, "4 sides\n");
+        assert!(browser.is_in_view("#answer img.picture"));
+        assert_eq!(browser.barriers(), [""; 0]);
+    }
+    visit.no_complaints("first programs", &["500 (Internal Server Error)"]);
+}
+
+const TALKATIVE: &str = r#"
+import time
+
+def handle(req):
+    print("before", req)
+    time.sleep(0.05)
+    print()
+    print("<b>after</b>", req, end="")
+    return "done"
+"#;
+
+#[test]
+fn the_editor_shows_only_what_its_own_call_printed() {
+    let visit = Visit::signed_in_with_nodes(2);
+    let browser = &visit.browser;
+    let source = json!({"runtime": "python", "files": {"handler.py": TALKATIVE}});
+    visit.demo.deploy(json!({"service": "talk", "source": source}));
+    visit.open("/ui/functions/openfaas-fn/talk/code");
+    shows(browser, "before");
+    // These replicas start after the page has opened the log.
+    visit.demo.scale("talk", 3);
+    visit.demo.wait_for_ready("talk", 3);
+
+    let classmate = visit.demo.client().with("x-function-run", "0123456789abcdef");
+    let is_over = AtomicBool::new(false);
+    thread::scope(|scope| {
+        // The number of calls is limited so that a failed assertion cannot hang the test.
+        scope.spawn(|| {
+            for _ in (0..300).take_while(|_| !is_over.load(Ordering::Relaxed)) {
+                assert_eq!(classmate.post("/function/talk", "classmate").status, 200);
+            }
+        });
+        for name in ["Ada", "Grace", "Alan"] {
+            browser.fill("#body", name);
+            run(&visit, "done");
+            prints(browser, &format!("before {name}\n\n<b>after</b> {name}\n"));
+        }
+        is_over.store(true, Ordering::Relaxed);
+    });
+
+    let log = "document.querySelector('#lines').textContent";
+    browser.wait(
+        "both users' lines in the log",
+        &format!("{log}.includes('after</b> Alan') && {log}.includes('after</b> classmate')"),
+    );
+    assert_eq!(browser.value(&format!("{log}.includes('[run ')")), false);
+    visit.no_complaints("printed output", &[]);
+}
+
+/// Python code as it is typed or pasted, and as the editor stores it.
+const PYTHON: [(&str, &str); 10] = [
+    ("print(“Hello”)", r#"print("Hello")"#),
+    ("print(„Hallo“, ‚du‘)", r#"print("Hallo", 'du')"#),
+    ("print(»Hallo«)", r#"print("Hallo")"#),
+    ("print(“Hi, “ + name + “!”)", r#"print("Hi, " + name + "!")"#),
+    ("print(“it’s”)", r#"print("it’s")"#),
+    ("print(f“{pets[‘cat’]}”)", r#"print(f"{pets['cat']}")"#),
+    ("x = “””one”””", r#"x = """one""""#),
+    (r#"print("Hello”)"#, r#"print("Hello")"#),
+    (r#"print("a “b”, „c“", 'it’s')"#, r#"print("a “b”, „c“", 'it’s')"#),
+    ("x = 1  # “one”", "x = 1  # “one”"),
+];
+
+const JAVASCRIPT: [(&str, &str); 3] = [
+    ("f(“a”); // “b”", r#"f("a"); // “b”"#),
+    ("f(`“a” ${g(‘b’)}`, /[“”]/)", "f(`“a” ${g('b')}`, /[“”]/)"),
+    ("/* “a” */ f(1 / 2, “b”)", r#"/* “a” */ f(1 / 2, "b")"#),
+];
+
+const SHELL: [(&str, &str); 2] = [
+    ("echo “$# a” # “b”", r#"echo "$# a" # “b”"#),
+    (r#"echo "“a”" '‘b’'"#, r#"echo "“a”" '‘b’'"#),
+];
+
+#[test]
+fn curly_quotes_are_straightened_only_in_code() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    visit.open("/ui/new");
+    shows(browser, "Say hello");
+    let check = |cases: &[(&str, &str)]| {
+        for &(entered, stored) in cases {
+            write(browser, entered);
+            assert_eq!(code(browser), stored, "typed");
+            paste(browser, entered);
+            assert_eq!(code(browser), stored, "pasted");
+        }
+    };
+    check(&PYTHON);
+    browser.choose("#language", "JavaScript");
+    check(&JAVASCRIPT);
+    browser.choose("#language", "Shell");
+    check(&SHELL);
+    browser.click("#tools button");
+    browser.type_into("#tools input", "poem.txt\n");
+    check(&[("“Hello”", "“Hello”")]);
+    visit.no_complaints("curly quotes", &[]);
+}

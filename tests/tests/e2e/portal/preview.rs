@@ -1,0 +1,124 @@
+//! The preview of a function's web page.
+
+use serde_json::json;
+
+use super::{code::run, visit::Visit};
+
+/// Deploys `code` as the Python function `page`, and opens it in the editor.
+fn open(visit: &Visit, code: &str) {
+    let source = json!({"runtime": "python", "files": {"handler.py": code}});
+    visit.demo.deploy(json!({"service": "page", "source": source}));
+    visit.open("/ui/functions/openfaas-fn/page/code");
+    visit
+        .browser
+        .wait("the code", "!!document.querySelector('.cm-line span')");
+    // A test cannot look into the frame, so the pages report what they see.
+    let listen = "addEventListener('message', ({ data }) => { if (data.seen) window.seen = data.seen; });";
+    visit.browser.run(listen, Vec::new());
+}
+
+fn reports(visit: &Visit, expected: &str) {
+    visit
+        .browser
+        .wait(expected, &format!("window.seen === {}", json!(expected)));
+}
+
+/// A fragment with a style, a script and a form. Its button fills the frame, so a click on the frame submits the form.
+const FORM: &str = r#"
+from bramble import kv
+
+def handle(event, context):
+    text = f"call {kv.add('calls')}: {event.method} {event.form.get('pet', 'nothing')}"
+    print(text)
+    return f"""<h1>{text}</h1>
+<style>h1 {{ color: rgb(1, 2, 3) }} button {{ position: fixed; inset: 0; width: 100%; height: 100% }}</style>
+<form method="post"><input name="pet" value="Möwe"><button>OK</button></form>
+<script>
+const heading = document.querySelector("h1");
+const report = () => parent.postMessage({{ seen: heading.textContent + " in " + getComputedStyle(heading).color }}, "*");
+requestAnimationFrame(() => requestAnimationFrame(report));
+</script>"""
+"#;
+
+#[test]
+fn the_preview_runs_styles_scripts_and_forms() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    open(&visit, FORM);
+
+    // The function was deployed without `handler_template`, so its fragment is text until the user changes that.
+    run(&visit, "<h1>call 1");
+    browser.click("#untyped button");
+    browser.wait(
+        "the new style",
+        "document.querySelector('#notices').textContent.includes('has been changed')",
+    );
+    assert_eq!(browser.typed("#style"), "bramble");
+    assert_eq!(visit.function("page")["envVars"]["handler_template"], "bramble");
+
+    browser.fill("#body", "anything");
+    visit.invoke();
+    reports(&visit, "call 2: POST nothing in rgb(1, 2, 3)");
+    browser.wait(
+        "the author",
+        "document.querySelector('#answer .author').textContent === 'Page by admin (function page)'",
+    );
+    assert_eq!(
+        browser.value("document.querySelector('#open').pathname"),
+        "/function/page"
+    );
+    assert_eq!(browser.barriers(), [""; 0]);
+
+    browser.click("#answer iframe");
+    reports(&visit, "call 3: POST Möwe in rgb(1, 2, 3)");
+    browser.wait(
+        "the output of the form's call",
+        "document.querySelector('#printed pre')?.textContent === 'call 3: POST Möwe\\n'",
+    );
+    assert_eq!(browser.typed("#body"), "anything");
+    visit.no_complaints("the preview", &[]);
+}
+
+/// A page that tries to leave its sandbox when it is clicked.
+const CURIOUS: &str = r#"
+def handle(event, context):
+    return """<!doctype html>
+<button style="position: fixed; inset: 0; width: 100%; height: 100%">OK</button>
+<script>
+const works = async (action) => { try { return Boolean(await action()); } catch { return false; } };
+const secret = { method: "POST", credentials: "include", mode: "no-cors", body: '{"name": "planted", "value": "x"}' };
+document.querySelector("button").onclick = async () => {
+  for (const path of ["/function/other", "/function/page-2", "/function/page/../../system/secrets"]) {
+    parent.postMessage({ kind: "submit", method: "POST", url: location.origin + path, body: secret.body }, "*");
+  }
+  await works(() => fetch("/system/secrets", secret));
+  const results = await Promise.all([
+    () => parent.document.title,
+    () => localStorage,
+    () => { top.location = "/ui/store"; return true; },
+    () => open("/ui/store"),
+    async () => (await fetch("/api/v1/nodes", { credentials: "include" })).ok,
+  ].map(works));
+  parent.postMessage({ seen: self.origin + " " + results }, "*");
+};
+requestAnimationFrame(() => requestAnimationFrame(() => parent.postMessage({ seen: "ready" }, "*")));
+</script>"""
+"#;
+
+#[test]
+fn a_previewed_page_stays_inside_its_sandbox() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    open(&visit, CURIOUS);
+    visit.invoke();
+    reports(&visit, "ready");
+    browser.click("#answer iframe");
+    reports(&visit, "null false,false,false,false,false");
+    assert!(browser.address().ends_with("/page/code"));
+    let calls = "document.querySelectorAll('#earlier-calls li, #send[aria-busy]').length";
+    assert_eq!(browser.value(calls), 1, "the portal made no call for the page");
+    assert_eq!(visit.demo.client().get("/system/secrets").json(), json!([]));
+
+    visit.open("/ui/preview");
+    assert_eq!(browser.value("self.origin"), "null");
+}
