@@ -35,11 +35,13 @@ pub enum Resource {
     Settings,
     /// Bytes of log output per second, on each node.
     Logs,
+    /// The number of MQTT messages that functions publish per second.
+    MqttMessages,
 }
 
 impl Resource {
     /// All resources.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::QueuedCalls,
         Self::QueuedBytes,
         Self::Callbacks,
@@ -48,12 +50,15 @@ impl Resource {
         Self::Source,
         Self::Settings,
         Self::Logs,
+        Self::MqttMessages,
     ];
 
     /// Formats an amount the way it can be typed: `2500`, `256Ki`, `4Mi`. Bytes are rounded up to a whole KiB.
     pub fn amount(self, amount: u64) -> String {
         match amount.div_ceil(1024) {
-            _ if matches!(self, Self::QueuedCalls | Self::Callbacks) => amount.to_string(),
+            _ if matches!(self, Self::QueuedCalls | Self::Callbacks | Self::MqttMessages) => {
+                amount.to_string()
+            }
             0 => "0".to_owned(),
             kib if kib % 1024 == 0 => format!("{}Mi", kib / 1024),
             kib => format!("{kib}Ki"),
@@ -72,6 +77,7 @@ impl fmt::Display for Resource {
             Self::Source => "source",
             Self::Settings => "settings",
             Self::Logs => "logs",
+            Self::MqttMessages => "mqtt_messages",
         })
     }
 }

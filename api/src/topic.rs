@@ -1,4 +1,6 @@
-//! MQTT topic filters: which ones are valid, and which topics they match (docs/functions/triggers.md).
+//! MQTT topics, filters and prefixes: which ones are valid, and which topics they match (docs/functions/triggers.md).
+
+use std::collections::BTreeSet;
 
 use crate::{Message, ToMessage, message};
 
@@ -10,6 +12,12 @@ const MAX_BYTES: usize = 65_535;
 
 /// Mosquitto disconnects a client that subscribes to a filter with more levels.
 const MAX_LEVELS: usize = 200;
+
+/// The longest topic that a function can publish to, in bytes.
+const MAX_NAME_BYTES: usize = 1024;
+
+/// The maximum number of prefixes per namespace.
+const MAX_PREFIXES: usize = 16;
 
 /// Why a topic cannot be sent to a broker.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -79,6 +87,55 @@ pub fn check(filter: &str) -> Result<(), TopicError> {
         true => Ok(()),
         false => Err(TopicError::Wildcard(filter.to_owned())),
     }
+}
+
+/// Checks that a function can publish to `topic`.
+///
+/// # Errors
+/// A message that names what is wrong.
+pub fn check_name(topic: &str) -> Result<(), Message> {
+    if topic.is_empty() || topic.len() > MAX_NAME_BYTES {
+        return Err(message!(
+            "topic.name-length",
+            "a topic must be 1 to {max} bytes long, such as garden/pump",
+            max = MAX_NAME_BYTES
+        ));
+    }
+    if topic.starts_with('$') || topic.contains(['+', '#']) {
+        return Err(message!(
+            "topic.name-reserved",
+            "invalid topic `{topic}`: a topic for publishing cannot contain `+` or `#`, or start with `$`",
+            topic = topic.escape_debug()
+        ));
+    }
+    check(topic).map_err(|error| error.message())
+}
+
+/// Parses the prefixes that an admin grants to a namespace. A trailing `/` is dropped.
+///
+/// # Errors
+/// A message about the first invalid prefix.
+pub fn prefixes<'a>(texts: impl IntoIterator<Item = &'a str>) -> Result<BTreeSet<String>, Message> {
+    let mut prefixes = BTreeSet::new();
+    for text in texts.into_iter().map(str::trim) {
+        let prefix = text.trim_end_matches('/');
+        check_name(prefix)?;
+        prefixes.insert(prefix.to_owned());
+    }
+    if prefixes.len() > MAX_PREFIXES || prefixes.iter().any(|prefix| prefix.contains(',')) {
+        return Err(message!(
+            "topic.invalid-prefixes",
+            "a namespace can have up to {max} topic prefixes, and a prefix cannot contain a comma",
+            max = MAX_PREFIXES
+        ));
+    }
+    Ok(prefixes)
+}
+
+/// Whether `topic` is `prefix` or one of its subtopics.
+pub fn is_under(topic: &str, prefix: &str) -> bool {
+    let rest = topic.strip_prefix(prefix);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// Whether `filter` is a shared subscription.
@@ -164,6 +221,17 @@ mod tests {
         ] {
             assert!(!matches(filter, topic), "{topic} {filter}");
         }
+    }
+
+    #[test]
+    fn a_prefix_is_a_topic_without_wildcards() {
+        let parsed = prefixes([" garden/ ", "class/ada", "garden"]).unwrap();
+        assert_eq!(Vec::from_iter(parsed), ["class/ada", "garden"]);
+        for wrong in ["", "/", "#", "a/#", "a/+", "a/#/b", "$SYS", "a\nb", "a,b"] {
+            assert!(prefixes([wrong]).is_err(), "{wrong}");
+        }
+        let many: Vec<_> = (0..=MAX_PREFIXES).map(|number| number.to_string()).collect();
+        assert!(prefixes(many.iter().map(String::as_str)).is_err());
     }
 
     #[test]

@@ -22,6 +22,7 @@
 //! - [`placement`]: scheduling, rollouts, autoscaling, sleep and routes
 //! - [`queue`]: queued calls, schedules and MQTT topics
 //! - [`kv`]: the key-value store
+//! - [`helpers`]: calls and MQTT messages that functions send
 //! - [`settings`]: settings for the whole bramble
 //! - [`backup`]: the contents of a backup, and restoring it
 //! - [`updates`]: rolling updates of Bramble itself
@@ -33,6 +34,7 @@
 pub mod access;
 pub mod backup;
 pub mod functions;
+pub mod helpers;
 pub mod kv;
 pub mod leader;
 pub mod lessons;

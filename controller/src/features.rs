@@ -15,6 +15,7 @@ use crate::{
     doctor,
     error::ControllerError,
     functions::Functions,
+    helpers,
     http::{self, NodeRoute, Route},
     kv::KeyValueStore,
     leader::{Bramble, Leader, Vault},
@@ -121,6 +122,7 @@ impl Features {
             self.settings.node_routes(),
             self.backups.node_routes(),
             self.kv.node_routes(),
+            helpers::node_routes(&self.bramble, &self.queue),
             self.views.node_routes(),
             self.queue.node_routes(),
         ];

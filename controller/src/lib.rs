@@ -15,6 +15,7 @@
 //! | `functions`, `backup`, `views` | deployments, images, secrets and source code; backups; live data, the projector and metrics |
 //! | `nodes`, `queue`, `lessons` | membership and recovery; queued calls, schedules and MQTT; lessons |
 //! | `access`, `clocks`, `kv`, `settings`, `updates` | users and namespaces; setting clocks; the key-value store; bramble-wide settings; new versions |
+//! | `helpers` | calls and MQTT messages that functions send |
 //! | `leader` | the handle to the replicated state, the reconciler, the sync server and encryption |
 //! | `http`, `outbound` | routing, guards, errors and OpenAPI; connections to hosts outside the bramble |
 //!
@@ -31,6 +32,7 @@ mod features;
 mod functions;
 #[doc(hidden)]
 pub mod fuzz;
+mod helpers;
 mod http;
 mod kv;
 mod leader;
@@ -51,6 +53,7 @@ pub use crate::{
     config::ControllerConfig,
     controller::Controller,
     error::ControllerError,
+    helpers::HELPERS_PREFIX,
     http::{SESSION_COOKIE, SignedIn},
     kv::{KV_ANSWER, KV_PREFIX},
     leader::{RAFT_PREFIX, VaultError},

@@ -12,11 +12,12 @@ const REACH = { egress: t("namespaces.egress"), egress_allowed: t("namespaces.eg
 const SHARES = {
   queued_calls: t("namespaces.queued_calls"), queued_bytes: t("namespaces.queued_bytes"), callbacks: t("namespaces.callbacks"), key_value: t("namespaces.key_value"),
   secrets: t("namespaces.secrets"), source: t("namespaces.source"), settings: t("namespaces.settings"), logs: t("namespaces.logs"),
+  mqtt_messages: t("namespaces.mqtt_messages"),
 };
 
 /** Formats an amount of a shared resource the way it can be typed: `2500`, `256Ki`, `4Mi`. */
 function amount(key, value) {
-  if (key === "queued_calls" || key === "callbacks" || !value) return String(value);
+  if (key === "queued_calls" || key === "callbacks" || key === "mqtt_messages" || !value) return String(value);
   const kib = Math.ceil(value / 1024);
   return kib % 1024 ? `${kib}Ki` : `${kib / 1024}Mi`;
 }
@@ -35,7 +36,8 @@ function row({ name, pupil }) {
   const input = (key, attributes) => h("input", { name: key, autocomplete: "off", autocapitalize: "none", spellcheck: "false", ...attributes });
   const limits = Object.entries(AMOUNTS).map(([key, words]) => ({ key, words, input: input(key, { placeholder: t("namespaces.no_limit") }) }));
   const reach = Object.entries(REACH).map(([key, words]) => ({ key, words, input: input(key, { required: true, list: "reach" }) }));
-  const all = [...limits, ...reach].map((one) => ({ ...one, follows: follower(one.input, "value") }));
+  const publish = { key: "publish_prefixes", words: t("namespaces.publish"), input: input("publish_prefixes", { placeholder: t("namespaces.publish_none") }) };
+  const all = [...limits, ...reach, publish].map((one) => ({ ...one, follows: follower(one.input, "value") }));
   const shares = Object.entries(SHARES).map(([key, words]) => {
     const field = input(key);
     return { key, words, field, used: h("span", { class: "hint" }), follows: follower(field, "value") };
@@ -43,6 +45,7 @@ function row({ name, pupil }) {
   const remove = h("button", { type: "button", hidden: name === DEFAULT_NAMESPACE }, t("namespaces.remove"));
   const form = h("form", null,
     all.map(({ words, input: own }) => h("label", { class: "field" }, words, own)),
+    h("p", { class: "hint" }, t("namespaces.publish_hint")),
     h("details", null, h("summary", null, t("namespaces.shares")), h("p", { class: "hint" }, t("namespaces.shares_hint")),
       shares.map(({ words, field, used }) => h("label", { class: "field" }, words, field, used))),
     h("p", { class: "line" }, h("button", { class: "primary" }, t("namespaces.save")), remove,
@@ -53,7 +56,8 @@ function row({ name, pupil }) {
     const { functions, replicas, ...amounts } = read(limits);
     const count = (text) => (text === undefined || !/^\d+$/.test(text) ? text : Number(text));
     const changed = Object.fromEntries(shares.map(({ key, field }) => [key, field.value.trim() || null]));
-    await send("PUT", path(name), { shares: changed, quota: { functions: count(functions), replicas: count(replicas), ...amounts }, ...read(reach) });
+    const prefixes = publish.input.value.split(",").map((prefix) => prefix.trim()).filter((prefix) => prefix && prefix !== "none");
+    await send("PUT", path(name), { shares: changed, publish_prefixes: prefixes, quota: { functions: count(functions), replicas: count(replicas), ...amounts }, ...read(reach) });
     notify(t("namespaces.saved", { name }));
     await showNamespaces();
   });

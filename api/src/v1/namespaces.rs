@@ -28,6 +28,9 @@ pub struct Namespace {
     pub egress: Egress,
     /// The widest network access that a function may request.
     pub egress_allowed: Egress,
+    /// The MQTT topics that its functions may publish to, each with its subtopics. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub publish_prefixes: Vec<String>,
     /// The pupil who owns the namespace, if it is part of a lesson.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pupil: Option<Pupil>,
@@ -62,6 +65,9 @@ pub struct ChangeNamespace {
     /// The widest network access that a function may request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress_allowed: Option<Egress>,
+    /// The MQTT topics that its functions may publish to, each with its subtopics. The list replaces the old one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub publish_prefixes: Option<Vec<String>>,
 }
 
 /// The total resources of a namespace's functions.

@@ -1,6 +1,6 @@
 //! `bramble namespace`: groups of functions with their own secrets and quotas.
 
-use std::{fmt::Display, str::FromStr};
+use std::{collections::BTreeSet, fmt::Display, str::FromStr};
 
 use api::{
     Cpu, Memory,
@@ -8,6 +8,7 @@ use api::{
     namespaces::Egress,
     openfaas::FunctionNamespace,
     shares::{Amount, Resource},
+    topic,
     units::Written,
     v1::{ChangeNamespace, Namespace, Quota},
 };
@@ -38,11 +39,12 @@ pub(crate) enum NamespaceCommand {
   bramble namespace create lab --functions 10 --memory 1Gi
   bramble store deploy figlet -n lab")]
     Create(ChangeArgs),
-    /// Change a namespace's quota, shares or network access
+    /// Change a namespace's quota, shares, network access or MQTT topic prefixes
     #[command(after_help = "Examples:
   bramble namespace update lab --replicas 20 --cpu none
   bramble namespace update lab --share queued_calls=5000 --share key_value=4Mi
-  bramble namespace update lab --egress internet,192.168.1.20")]
+  bramble namespace update lab --egress internet,192.168.1.20
+  bramble namespace update lab --publish garden,class/lab")]
     Update(ChangeArgs),
     /// Remove a namespace, including its functions and secrets
     #[command(aliases = ["rm", "delete"], after_help = "Example:\n  bramble namespace remove lab")]
@@ -117,6 +119,17 @@ struct Limits {
     /// Destinations that a function is allowed to request with the bramble.egress annotation
     #[arg(long, value_name = "WHERE")]
     egress_allowed: Option<Egress>,
+
+    /// MQTT topics that functions can publish to, including their subtopics: `none`, or a comma-separated list
+    #[arg(long, value_name = "PREFIXES", value_parser = prefixes)]
+    publish: Option<BTreeSet<String>>,
+}
+
+fn prefixes(text: &str) -> Result<BTreeSet<String>, String> {
+    match text {
+        "none" => Ok(BTreeSet::new()),
+        text => topic::prefixes(text.split(',')).map_err(|error| error.to_string()),
+    }
 }
 
 /// A limit, or `None` for unlimited.
@@ -156,6 +169,7 @@ impl Limits {
             shares: self.shares.into_iter().collect(),
             egress: self.egress,
             egress_allowed: self.egress_allowed,
+            publish_prefixes: self.publish.map(Vec::from_iter),
         }
     }
 }
@@ -192,19 +206,27 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
 }
 
 fn table(namespaces: &[Namespace]) -> Table {
-    let mut table = Table::new([
+    let mut columns = vec![
         Column::new("NAME"),
         Column::new("FUNCTIONS").right(),
         Column::new("REPLICAS").right(),
         Column::new("MEMORY").right(),
         Column::new("CPU").right(),
         Column::new("EGRESS").flexible().spare(1),
-    ]);
+    ];
+    if namespaces
+        .iter()
+        .any(|namespace| !namespace.publish_prefixes.is_empty())
+    {
+        columns.push(Column::new("PUBLISH").flexible().spare(2));
+    }
+    let mut table = Table::new(columns);
     for Namespace {
         name,
         quota,
         used,
         egress,
+        publish_prefixes,
         ..
     } in namespaces
     {
@@ -218,6 +240,7 @@ fn table(namespaces: &[Namespace]) -> Table {
             share(memory(used), memory(quota)).into(),
             share(cpu(used), cpu(quota)).into(),
             egress.to_string().into(),
+            publish_prefixes.join(",").into(),
         ]);
     }
     table
@@ -320,6 +343,17 @@ mod tests {
         ] {
             assert!(Line::try_parse_from(wrong).is_err(), "{wrong:?}");
         }
+    }
+
+    #[test]
+    fn topic_prefixes_are_granted_as_a_list_and_revoked_with_none() {
+        let granted = |text| {
+            let line = Line::try_parse_from(["update", "lab", "--publish", text]).ok()?;
+            line.args.limits.change(Quota::default()).publish_prefixes
+        };
+        assert_eq!(granted("garden/, class/lab").unwrap(), ["class/lab", "garden"]);
+        assert_eq!(granted("none"), Some(Vec::new()));
+        assert_eq!(granted("garden/#"), None);
     }
 
     #[test]

@@ -185,7 +185,7 @@ impl FeatureAction for AccessAction {
     }
 
     fn needs_version_2(&self) -> bool {
-        matches!(self, Self::PutNamespace { namespace, .. } | Self::ChangeNamespace { namespace, .. } if !namespace.shares.is_empty())
+        matches!(self, Self::PutNamespace { namespace, .. } | Self::ChangeNamespace { namespace, .. } if namespace.needs_0_7())
     }
 
     fn takes_space(&self) -> bool {

@@ -1,7 +1,10 @@
 //! Namespaces and their egress rules. See [`crate::access::permissions`] for access rights, and `quota` for resource
 //! limits.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use api::{Egress, FunctionSpec, Quota, Timestamp, ids::DEFAULT_NAMESPACE};
 use serde::{Deserialize, Serialize};
@@ -32,6 +35,9 @@ pub struct Namespace {
     pub egress: Egress,
     /// The widest egress that the annotation can request.
     pub egress_allowed: Egress,
+    /// The MQTT topics that its functions may publish to, each with its subtopics.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub publish_prefixes: BTreeSet<String>,
     /// Its owner, if it belongs to a lesson.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pupil: Option<Pupil>,
@@ -48,12 +54,18 @@ impl Default for Namespace {
             shares: Shares::new(),
             egress: Egress::INTERNET,
             egress_allowed: Egress::INTERNET,
+            publish_prefixes: BTreeSet::new(),
             pupil: None,
         }
     }
 }
 
 impl Namespace {
+    /// Whether it has settings that controllers before 0.7 would lose.
+    pub(crate) fn needs_0_7(&self) -> bool {
+        !self.shares.is_empty() || !self.publish_prefixes.is_empty()
+    }
+
     /// Returns the widest egress that any of its functions can have.
     pub(crate) fn most_egress(&self) -> Egress {
         self.egress.either(&self.egress_allowed)

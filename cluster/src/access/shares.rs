@@ -54,6 +54,7 @@ pub const fn pool(resource: Resource) -> u64 {
         Resource::KeyValue => 8 << 20,
         Resource::Secrets | Resource::Source | Resource::Settings => 16 << 20,
         Resource::Logs => LOG_POOL,
+        Resource::MqttMessages => 160,
     }
 }
 
@@ -114,7 +115,10 @@ impl<'a> Overview<'a> {
     pub fn shares(&self, namespace: &str) -> BTreeMap<Resource, v1::Share> {
         let stored = self.state.namespaces.get(namespace);
         let view = |(resource, usage): (Resource, &Usage)| {
-            let is_stored = !matches!(resource, Resource::Callbacks | Resource::Logs);
+            let is_stored = !matches!(
+                resource,
+                Resource::Callbacks | Resource::Logs | Resource::MqttMessages
+            );
             let share = v1::Share {
                 limit: Some(share(self.state, namespace, resource)).filter(|limit| *limit != u64::MAX),
                 used: is_stored.then(|| usage.used(namespace)),
@@ -139,7 +143,7 @@ impl ToMessage for Exhausted {
     fn message(&self) -> Message {
         let resource = self.resource;
         let (problem, advice) = match resource {
-            Resource::QueuedCalls | Resource::QueuedBytes | Resource::Callbacks => (
+            Resource::QueuedCalls | Resource::QueuedBytes | Resource::Callbacks | Resource::MqttMessages => (
                 message!("shares.queue-full", "the queue is full"),
                 message!("shares.free-queue", "wait for its calls to finish or delete some"),
             ),

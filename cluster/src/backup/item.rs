@@ -117,7 +117,7 @@ impl Item {
     /// See [`crate::Action::needs_version_2`].
     pub(super) fn needs_version_2(&self) -> bool {
         match self {
-            Self::Namespace { namespace, .. } => !namespace.shares.is_empty(),
+            Self::Namespace { namespace, .. } => namespace.needs_0_7(),
             Self::Function(function) => function.spec.standalone_schedule,
             _ => false,
         }

@@ -90,7 +90,7 @@ fn an_unknown_value_asks_for_an_update() {
 
 /// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
 /// only when every controller knows it: see docs/internals/decisions/0023-versions-side-by-side.md before you add one.
-const NEW: [&str; 61] = [
+const NEW: [&str; 64] = [
     // `versions::controllers_before`
     "command-admitted",
     "command-change-namespace",
@@ -110,6 +110,8 @@ const NEW: [&str; 61] = [
     "command-power",
     "command-put-function-schedule",
     "command-put-namespace",
+    "command-put-namespace-messages",
+    "command-put-namespace-publish",
     "command-put-namespace-shares",
     "command-put-token",
     "command-queue-calls",
@@ -142,6 +144,7 @@ const NEW: [&str; 61] = [
     "state-keys",
     "state-people",
     "state-power",
+    "state-publish",
     "state-queue",
     "state-queue-2",
     "state-settings",

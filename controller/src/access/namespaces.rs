@@ -1,10 +1,10 @@
-//! Shows and changes a namespace's quota, usage and network access.
+//! Shows and changes a namespace's quota, usage, network access and MQTT topic prefixes.
 //!
 //! Namespaces are created, listed and removed through the OpenFaaS API ([`openfaas`]).
 
 pub(super) mod openfaas;
 
-use api::{ids::is_dns_label, message, v1};
+use api::{ids::is_dns_label, message, topic, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -36,7 +36,10 @@ pub(super) fn routes() -> Vec<Route<Access>> {
             "Get a namespace's limits, usage and network access",
         ),
         put("/api/v1/namespaces/{name}", ChangeNamespaces, change)
-            .doc(Tag::Namespaces, "Update a namespace's limits and network access")
+            .doc(
+                Tag::Namespaces,
+                "Update a namespace's limits, network access and MQTT topic prefixes",
+            )
             .describe(|op| op.json_body::<v1::ChangeNamespace>()),
     ]
 }
@@ -88,6 +91,7 @@ fn view(state: &cluster::State, overview: &Overview, name: String, found: Namesp
         shares: overview.shares(&name),
         egress: found.egress,
         egress_allowed: found.egress_allowed,
+        publish_prefixes: found.publish_prefixes.into_iter().collect(),
         pupil: cluster::lessons::view::owner(state, &name),
         name,
     }
@@ -122,6 +126,7 @@ async fn change(
         shares: changed_shares,
         egress,
         egress_allowed,
+        publish_prefixes,
     } = read_json(&body)?;
     let mut before = existing(&bramble.state(), &name)?;
     for (resource, amount) in changed_shares {
@@ -132,6 +137,10 @@ async fn change(
         let share = amount.value().map_err(ApiError::bad_request)?;
         shares::check(resource, share).map_err(ApiError::bad_request)?;
         before.shares.insert(resource, share);
+    }
+    if let Some(prefixes) = publish_prefixes {
+        let prefixes = topic::prefixes(prefixes.iter().map(String::as_str));
+        before.publish_prefixes = prefixes.map_err(ApiError::bad_request)?;
     }
     let namespace = Namespace {
         quota: quota.map_or(before.quota, Into::into),

@@ -33,6 +33,7 @@ use crate::{
     http::{NodeRoute, Route, bind},
     leader::Bramble,
 };
+pub(crate) use node::{may_ask, option};
 
 /// The path prefix for functions' requests to the leader on the node-to-node port. The function's full name and the key
 /// follow: `/v1/kv/env.openfaas-fn/visits`.

@@ -64,12 +64,7 @@ async fn respond(store: &KeyValueStore, from: NodeId, request: Request<Body>) ->
             Change::Put(value.as_ref().into())
         }
         Method::DELETE => Change::Delete,
-        Method::POST => Change::Add(option(&parts.uri, "add").trim().parse().map_err(|_| {
-            bad_request(message!(
-                "kv.add-missing",
-                "POST adds an integer given in the URL, as in /kv/visits?add=1; use PUT to replace a value"
-            ))
-        })?),
+        Method::POST => Change::Add(amount(option(&parts.uri, "add").trim()).map_err(bad_request)?),
         _ => {
             let reason = message!(
                 "kv.method-not-allowed",
@@ -91,8 +86,23 @@ async fn respond(store: &KeyValueStore, from: NodeId, request: Request<Body>) ->
     ))
 }
 
+/// Parses the amount to add.
+fn amount(text: &str) -> Result<i64, Message> {
+    text.parse().map_err(|_| match text {
+        "" => message!(
+            "kv.add-missing",
+            "POST adds an integer given in the URL, as in /kv/visits?add=1; use PUT to replace a value"
+        ),
+        _ => message!(
+            "kv.add-not-an-integer",
+            "cannot add `{amount}`: only whole numbers of up to 18 digits can be added",
+            amount = text.chars().take(40).collect::<String>()
+        ),
+    })
+}
+
 /// Refuses a node that has no replica of the function to run.
-fn may_ask(state: &cluster::State, from: NodeId, function: &FunctionName) -> Result<(), KvError> {
+pub(crate) fn may_ask(state: &cluster::State, from: NodeId, function: &FunctionName) -> Result<(), KvError> {
     let mut replicas = state.replicas_on(from);
     if replicas.any(|(_, replica)| replica.function == *function) {
         return Ok(());
@@ -147,7 +157,7 @@ fn condition(headers: &HeaderMap) -> Result<Option<Condition>, KvError> {
 }
 
 /// Returns a query parameter, or an empty string if it is missing.
-fn option(uri: &Uri, name: &str) -> String {
+pub(crate) fn option(uri: &Uri, name: &str) -> String {
     let query = uri.query().unwrap_or_default();
     let found = form_urlencoded::parse(query.as_bytes()).find(|(known, _)| known == name);
     found.map(|(_, value)| value.into_owned()).unwrap_or_default()
@@ -211,6 +221,17 @@ mod tests {
         };
         state.apply(Command::by_bramble(Timestamp::default(), deploy));
         assert_eq!(refused(&state), StatusCode::SERVICE_UNAVAILABLE);
+    }
+
+    #[test]
+    fn only_whole_numbers_can_be_added() {
+        assert_eq!(amount("-5"), Ok(-5));
+        assert!(
+            amount("0.5")
+                .unwrap_err()
+                .starts_with("cannot add `0.5`: only whole numbers")
+        );
+        assert!(amount("").unwrap_err().contains("?add=1"));
     }
 
     #[test]

@@ -57,7 +57,7 @@ impl Bramble {
         if action.needs_version_2() && !self.all_controllers_have(Release::V0_7) {
             return Err(ApiError::unavailable(message!(
                 "leader.update-in-progress",
-                "shares, and schedules without a topic, cannot be saved during an update: try again when it has finished"
+                "shares, topic prefixes and schedules without a topic cannot be saved during an update: try again when it has finished"
             )));
         }
         let removes_functions = matches!(

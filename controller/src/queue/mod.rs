@@ -72,6 +72,8 @@ pub(crate) struct Queue {
     dispatcher: Arc<Mutex<Dispatcher>>,
     /// The leader's record of schedules and the MQTT connection.
     triggers: Arc<Mutex<triggers::Memory>>,
+    /// Publishes the MQTT messages of functions.
+    outbox: mqtt::Outbox,
 }
 
 provides!(Queue { bramble: Bramble });
@@ -94,6 +96,7 @@ impl Queue {
             results: Permits::new(results::TOTAL_BYTES),
             dispatcher: Arc::default(),
             triggers: Arc::default(),
+            outbox: mqtt::Outbox::default(),
         }
     }
 
@@ -115,6 +118,7 @@ impl Queue {
             tokio::join!(
                 intake::run(self),
                 keeper::run(self),
+                self.outbox.run(),
                 stop.run_until_cancelled(run_while_leading(&self.bramble, stop, Scheduler(self))),
             )
         };

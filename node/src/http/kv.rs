@@ -1,5 +1,5 @@
 //! Serves the key-value store at `http://gateway:8080/kv/…`: identifies the calling function, and forwards its request
-//! to the leader.
+//! to the leader. `helpers` shares both steps.
 
 use std::{
     collections::BTreeMap,
@@ -11,13 +11,13 @@ use std::{
 use agent::{Callers, Members, engine::CallerIdentity};
 use api::{FunctionName, message};
 use bytes::Bytes;
-use cluster::kv::MAX_VALUE;
+use cluster::{helpers::DEPTH, kv::MAX_VALUE};
 use controller::{KV_ANSWER, KV_PREFIX};
 use gateway::{Body, DrainedBody, line_response};
-use http::{HeaderValue, Request, Response, StatusCode, header, request::Parts};
+use http::{HeaderName, HeaderValue, Request, Response, StatusCode, header, request::Parts};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use tokio::{
-    sync::Semaphore,
+    sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, sleep, timeout},
 };
 use transport::{Client, Peer};
@@ -55,8 +55,13 @@ pub(crate) struct KeyValueRequests {
 
 /// Returns whether `path` belongs to the store.
 pub(crate) fn is_for_store(path: &str) -> bool {
-    path.strip_prefix(PATH)
-        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    below(path, PATH).is_some()
+}
+
+/// Returns the part of `path` after `base` and its slash, or `None` if `path` is neither `base` nor below it.
+pub(crate) fn below<'a>(path: &'a str, base: &str) -> Option<&'a str> {
+    let rest = path.strip_prefix(base)?;
+    rest.strip_prefix('/').or(rest.is_empty().then_some(rest))
 }
 
 impl KeyValueRequests {
@@ -82,7 +87,8 @@ impl KeyValueRequests {
     /// Handles a request from `client`.
     pub(crate) async fn answer(&self, request: Request<DrainedBody>, client: IpAddr) -> Response<Body> {
         let (parts, body) = request.into_parts();
-        let Some((function, key)) = self.recognise(client.to_canonical(), parts.uri.path()).await else {
+        let rest = below(parts.uri.path(), PATH).unwrap_or_default();
+        let Some((function, key)) = self.recognise(client, rest).await else {
             return line_response(
                 StatusCode::FORBIDDEN,
                 &message!(
@@ -92,12 +98,10 @@ impl KeyValueRequests {
                 ),
             );
         };
-        let turns = self.turns(&function);
-        let _turn = turns.acquire().await.expect("the semaphore is never closed");
-        let body = Limited::new(body, MAX_VALUE).collect();
-        let body = match timeout(BODY_LIMIT, body).await {
-            Ok(Ok(body)) => body.to_bytes(),
-            Ok(Err(error)) if error.is::<LengthLimitError>() => {
+        let _turn = self.turn(&function).await;
+        let body = match receive(body, MAX_VALUE).await {
+            Ok(body) => body,
+            Err(NoBody::TooLarge) => {
                 let message = message!(
                     "kv.body-too-large",
                     "the value is larger than {size} KB; split it across several keys",
@@ -105,7 +109,7 @@ impl KeyValueRequests {
                 );
                 return line_response(StatusCode::PAYLOAD_TOO_LARGE, &message);
             }
-            _ => {
+            Err(NoBody::Incomplete) => {
                 return line_response(
                     StatusCode::REQUEST_TIMEOUT,
                     &message!(
@@ -120,36 +124,24 @@ impl KeyValueRequests {
             .query()
             .map_or_else(String::new, |query| format!("?{query}"));
         let path = format!("{KV_PREFIX}{function}/{key}{query}");
-        let deadline = Instant::now() + PATIENCE;
-        while Instant::now() < deadline {
-            // The last known leader comes first. The other controllers respond that they are not the leader.
-            for (id, address) in self.members.controllers() {
-                if let Some(answer) = self.ask(Peer { id, address }, &parts, &path, &body).await {
-                    return answer;
-                }
-            }
-            sleep(AGAIN).await;
-        }
-        let message = message!(
-            "kv.no-leader-reached",
-            "there is currently no leader, so nothing was read or written; try again in a moment"
-        );
-        let mut answer = line_response(StatusCode::SERVICE_UNAVAILABLE, &message);
-        let soon = HeaderValue::from_static("1");
-        answer.headers_mut().insert(header::RETRY_AFTER, soon);
-        answer
+        self.ask_leader(&parts, &path, &body)
+            .await
+            .unwrap_or_else(unanswered)
     }
 
-    /// Returns the calling function, and the key in `path`.
-    async fn recognise<'a>(&self, client: IpAddr, path: &'a str) -> Option<(FunctionName, &'a str)> {
-        let rest = path.strip_prefix(PATH)?;
-        let key = rest.strip_prefix('/').unwrap_or(rest);
-        let token = key
+    /// Returns the calling function, and the part of `rest` after its token. `rest` is the result of [`below`].
+    pub(super) async fn recognise<'a>(
+        &self,
+        client: IpAddr,
+        rest: &'a str,
+    ) -> Option<(FunctionName, &'a str)> {
+        let client = client.to_canonical();
+        let token = rest
             .strip_prefix('~')
             .map(|rest| rest.split_once('/').unwrap_or((rest, "")));
         let look = || {
             if let Some(function) = self.callers.function(CallerIdentity::Address(client)) {
-                return Some((function, key));
+                return Some((function, rest));
             }
             let (token, key) = token.filter(|_| client.is_loopback())?;
             Some((self.callers.function(CallerIdentity::Token(token))?, key))
@@ -157,24 +149,67 @@ impl KeyValueRequests {
         caller::wait_for(look).await
     }
 
-    fn turns(&self, function: &FunctionName) -> Arc<Semaphore> {
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
-        let its = turns.entry(function.clone());
-        Arc::clone(its.or_insert_with(|| Arc::new(Semaphore::new(AT_ONCE))))
+    /// Waits until `function` may have another request in progress.
+    pub(super) async fn turn(&self, function: &FunctionName) -> OwnedSemaphorePermit {
+        let turns = {
+            let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+            let its = turns.entry(function.clone());
+            Arc::clone(its.or_insert_with(|| Arc::new(Semaphore::new(AT_ONCE))))
+        };
+        turns
+            .acquire_owned()
+            .await
+            .expect("the semaphore is never closed")
     }
 
-    /// Returns a controller's response, or `None` if it is not the leader and the request certainly had no effect.
-    async fn ask(&self, peer: Peer, parts: &Parts, path: &str, body: &Bytes) -> Option<Response<Body>> {
+    /// Sends a function's request to `path` on the leader's node port.
+    pub(super) async fn ask_leader(
+        &self,
+        parts: &Parts,
+        path: &str,
+        body: &Bytes,
+    ) -> Result<Response<Body>, Unanswered> {
+        let deadline = Instant::now() + PATIENCE;
+        while Instant::now() < deadline {
+            let mut is_too_old = false;
+            // The last known leader comes first. The other controllers respond that they are not the leader.
+            for (id, address) in self.members.controllers() {
+                match self.ask(Peer { id, address }, parts, path, body).await {
+                    Err(Unanswered::NoLeader) => {}
+                    Err(Unanswered::TooOld) => is_too_old = true,
+                    result => return result,
+                }
+            }
+            if is_too_old {
+                return Err(Unanswered::TooOld);
+            }
+            sleep(AGAIN).await;
+        }
+        Err(Unanswered::NoLeader)
+    }
+
+    /// Returns a controller's response, if it is the leader.
+    async fn ask(
+        &self,
+        peer: Peer,
+        parts: &Parts,
+        path: &str,
+        body: &Bytes,
+    ) -> Result<Response<Body>, Unanswered> {
         let mut request = Request::new(body.clone());
         *request.method_mut() = parts.method.clone();
-        *request.uri_mut() = path.parse().ok()?;
-        for name in [header::IF_MATCH, header::IF_NONE_MATCH] {
+        *request.uri_mut() = path.parse().map_err(|_| Unanswered::NoLeader)?;
+        for name in [
+            header::IF_MATCH,
+            header::IF_NONE_MATCH,
+            HeaderName::from_static(DEPTH),
+        ] {
             if let Some(value) = parts.headers.get(&name) {
                 request.headers_mut().insert(name, value.clone());
             }
         }
         let mut answer = if peer.id == self.client.id() {
-            let controller = self.local_controller.controller()?;
+            let controller = self.local_controller.controller().ok_or(Unanswered::NoLeader)?;
             let answer = controller
                 .node_request(peer.id, request.map(axum::body::Body::from))
                 .await;
@@ -186,32 +221,74 @@ impl KeyValueRequests {
                 .await
             {
                 Ok(answer) => answer.map(Body::from),
-                Err(error) if parts.method.is_safe() || error.nothing_was_begun() => return None,
-                Err(_) => {
-                    return Some(line_response(
-                        StatusCode::SERVICE_UNAVAILABLE,
-                        &message!(
-                            "kv.forward-outcome-unknown",
-                            "the leader stopped responding, so the value may or may not have been written; read it before \
-                             you write it again"
-                        ),
-                    ));
+                Err(error) if parts.method.is_safe() || error.nothing_was_begun() => {
+                    return Err(Unanswered::NoLeader);
                 }
+                Err(_) => return Err(Unanswered::Interrupted),
             }
         };
         if answer.status() == NO_CONTROLLER {
-            return None;
+            return Err(Unanswered::NoLeader);
         }
-        if answer.headers_mut().remove(KV_ANSWER).is_none() {
-            return Some(line_response(
-                StatusCode::NOT_IMPLEMENTED,
-                &message!(
-                    "kv.leader-too-old",
-                    "the leader does not support the key-value store yet; update that Pi"
-                ),
-            ));
+        answer.headers_mut().remove(KV_ANSWER).ok_or(Unanswered::TooOld)?;
+        Ok(answer)
+    }
+}
+
+/// Why the leader did not respond to a request.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Unanswered {
+    /// The request certainly had no effect.
+    NoLeader,
+    /// The request may have had an effect.
+    Interrupted,
+    /// The controller does not know the path.
+    TooOld,
+}
+
+fn unanswered(reason: Unanswered) -> Response<Body> {
+    match reason {
+        Unanswered::NoLeader => {
+            let message = message!(
+                "kv.no-leader-reached",
+                "there is currently no leader, so nothing was read or written; try again in a moment"
+            );
+            let mut answer = line_response(StatusCode::SERVICE_UNAVAILABLE, &message);
+            let soon = HeaderValue::from_static("1");
+            answer.headers_mut().insert(header::RETRY_AFTER, soon);
+            answer
         }
-        Some(answer)
+        Unanswered::Interrupted => line_response(
+            StatusCode::SERVICE_UNAVAILABLE,
+            &message!(
+                "kv.forward-outcome-unknown",
+                "the leader stopped responding, so the value may or may not have been written; read it before you \
+                 write it again"
+            ),
+        ),
+        Unanswered::TooOld => line_response(
+            StatusCode::NOT_IMPLEMENTED,
+            &message!(
+                "kv.leader-too-old",
+                "the leader does not support the key-value store yet; update that Pi"
+            ),
+        ),
+    }
+}
+
+/// Why a request's body was not received.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum NoBody {
+    TooLarge,
+    Incomplete,
+}
+
+/// Receives a body of up to `limit` bytes.
+pub(super) async fn receive(body: DrainedBody, limit: usize) -> Result<Bytes, NoBody> {
+    match timeout(BODY_LIMIT, Limited::new(body, limit).collect()).await {
+        Ok(Ok(body)) => Ok(body.to_bytes()),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(NoBody::TooLarge),
+        _ => Err(NoBody::Incomplete),
     }
 }
 

@@ -4,6 +4,7 @@ pub(crate) mod caller;
 pub(crate) mod client_stream;
 pub(crate) mod connections;
 pub(crate) mod forward;
+pub(crate) mod helpers;
 pub(crate) mod https;
 pub(crate) mod kv;
 pub(crate) mod listener;

@@ -18,7 +18,7 @@ use api::{
 };
 use axum::body::Body as AxumBody;
 use bytes::Bytes;
-use controller::{KV_PREFIX, Visitor};
+use controller::{HELPERS_PREFIX, KV_PREFIX, Visitor};
 use futures_util::StreamExt;
 use gateway::{Body, Gateway};
 use http::{Request, Response, StatusCode, Uri};
@@ -126,7 +126,9 @@ impl NodePort {
                 false => empty(StatusCode::FORBIDDEN),
             });
         }
-        if path.starts_with(KV_PREFIX) && self.local_controller.controller().is_none() {
+        if (path.starts_with(KV_PREFIX) || path.starts_with(HELPERS_PREFIX))
+            && self.local_controller.controller().is_none()
+        {
             return Ok(empty(forward::NO_CONTROLLER));
         }
         let request = match self.images.answer(peer, request).await {

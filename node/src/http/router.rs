@@ -16,8 +16,9 @@ use crate::{
         caller,
         connections::RequestInProgress,
         forward::{self, Forwarder},
+        helpers,
         https::{Https, plain},
-        kv::{KeyValueRequests, is_for_store},
+        kv::{KeyValueRequests, below, is_for_store},
         proxy::{self, Way},
     },
 };
@@ -125,7 +126,7 @@ impl RequestRouter {
             let path = routes.gateway.below_base_path(path);
             path.is_some_and(|path| path.starts_with(INVOCATIONS))
         };
-        path.starts_with(INVOCATIONS) || below_base_path()
+        path.starts_with(INVOCATIONS) || below_base_path() || below(path, helpers::CALL).is_some()
     }
 
     /// Handles a request from `client`. Unless it is an invocation, `in_progress` is dropped once the request has been
@@ -185,6 +186,16 @@ impl RequestRouter {
                 return self.invoke(request, client).await;
             }
         }
+        if self.listener_kind != ListenerKind::Public && below(request.uri().path(), helpers::CALL).is_some()
+        {
+            let (mut parts, body) = request.into_parts();
+            if let Err(refusal) = helpers::address_call(&self.kv, &routes, &mut parts, client.ip()).await {
+                drop(DrainedBody::from(body));
+                return *refusal;
+            }
+            drop(routes);
+            return self.invoke(Request::from_parts(parts, body), client).await;
+        }
         let mut request = request.map(|body| DrainedBody::from(body).with_guard(in_progress));
         if self.listener_kind == ListenerKind::Public {
             return nothing_here(request);
@@ -193,6 +204,10 @@ impl RequestRouter {
             let mut answer = self.kv.answer(request, client.ip()).await;
             sandbox_data(answer.headers_mut());
             return answer;
+        }
+        if below(request.uri().path(), helpers::PUBLISH).is_some() {
+            let answer = helpers::publish(&self.kv, request, client.ip()).await;
+            return answer.unwrap_or_else(|refusal| *refusal);
         }
         let (way, visitor) = Way::of(&mut request, client.ip(), &routes.gateway);
         drop(routes);

@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{Egress, FunctionName, FunctionSpec, NodeId, Quota, ReplicaId, ids::DEFAULT_NAMESPACE, message};
+use api::{
+    Egress, FunctionName, FunctionSpec, Message, NodeId, Quota, ReplicaId, ids::DEFAULT_NAMESPACE, message,
+};
 
 use crate::{
     access::{
@@ -89,6 +91,7 @@ impl Change<'_> {
             (Some(_), _) => message!("namespaces.changed", "Namespace {name} was changed.", name),
             (None, _) => message!("namespaces.created", "Namespace {name} was created.", name),
         };
+        let grant = grant_event(&name, before.as_deref(), &namespace);
         let (created, pupil) = match before {
             Some(before) => (before.created, before.pupil.clone()),
             None => (self.at, None),
@@ -102,6 +105,9 @@ impl Change<'_> {
         self.store_namespace(name.clone(), namespace)?;
         let now = self.reached(&name);
         self.record(None, None, text);
+        if let Some(grant) = grant {
+            self.record(None, None, grant);
+        }
         let changed = before.into_iter().filter(|(id, was)| now.get(id) != Some(was));
         Ok(changed.collect())
     }
@@ -184,4 +190,26 @@ impl Change<'_> {
             self.delete_user(namespace);
         }
     }
+}
+
+/// Returns the event for a change of the topics that a namespace may publish to.
+fn grant_event(name: &str, before: Option<&Namespace>, after: &Namespace) -> Option<Message> {
+    let before = before.into_iter().flat_map(|before| &before.publish_prefixes);
+    if before.eq(&after.publish_prefixes) {
+        return None;
+    }
+    let prefixes: Vec<_> = after.publish_prefixes.iter().map(String::as_str).collect();
+    Some(match prefixes.is_empty() {
+        true => message!(
+            "namespaces.publish-revoked",
+            "Namespace {name} can no longer publish MQTT messages.",
+            name
+        ),
+        false => message!(
+            "namespaces.publish-granted",
+            "Namespace {name} can now publish MQTT messages under {prefixes}.",
+            name,
+            prefixes = prefixes.join(", ")
+        ),
+    })
 }

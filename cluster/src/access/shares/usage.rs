@@ -31,7 +31,7 @@ pub struct Usage<'a> {
 }
 
 impl<'a> Usage<'a> {
-    /// Counts what is stored in `state`. Callbacks and logs are not stored there, and count as zero.
+    /// Counts what is stored in `state`. Callbacks, logs and MQTT messages are not stored there, and count as zero.
     pub fn of(state: &'a State, resource: Resource) -> Self {
         let used = BTreeMap::new();
         let mut usage = Self {
@@ -68,7 +68,7 @@ impl<'a> Usage<'a> {
                     usage.add(name.namespace(), settings_bytes(&function.spec));
                 }
             }
-            Resource::Callbacks | Resource::Logs => {}
+            Resource::Callbacks | Resource::Logs | Resource::MqttMessages => {}
         }
         usage
     }

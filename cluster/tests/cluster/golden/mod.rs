@@ -4,6 +4,7 @@
 //! `UPDATE_GOLDEN=1 cargo test -p cluster` rewrites them.
 
 mod backups;
+mod helpers;
 mod people;
 mod settings;
 mod shares;

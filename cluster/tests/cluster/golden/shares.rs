@@ -14,7 +14,7 @@ const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 #[test]
 fn shares_match_their_golden_files() {
     let namespace = Namespace {
-        shares: Resource::ALL.into_iter().zip(1..).collect(),
+        shares: Resource::ALL.into_iter().zip(1..=8).collect(),
         ..Namespace::default()
     };
     let put = Action::Access(AccessAction::PutNamespace {

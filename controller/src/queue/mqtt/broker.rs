@@ -3,7 +3,7 @@
 use std::{io, mem::take, time::Duration};
 
 use api::{Message, message};
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use cluster::queue::topics::CERTIFICATE;
 use http::Uri;
 use tokio::{
@@ -102,8 +102,22 @@ impl Broker {
         if let Some(accepted) = self.open(Version::Three, client, false).await? {
             return Ok(accepted);
         }
+        Err(self.not_a_broker())
+    }
+
+    /// Connects as a `client` that only publishes, and therefore needs no earlier session.
+    pub(super) async fn connect_without_session(&self, client: &str) -> Result<Connection, Message> {
+        for version in [Version::Five, Version::Three] {
+            if let Some((connection, _)) = self.open(version, client, true).await? {
+                return Ok(connection);
+            }
+        }
+        Err(self.not_a_broker())
+    }
+
+    fn not_a_broker(&self) -> Message {
         let (host, port) = (&self.host, self.port);
-        Err(match self.trust {
+        match self.trust {
             Some(_) => message!(
                 "queue.mqtt-not-a-broker",
                 "the server at {host}, port {port} is not an MQTT broker",
@@ -117,7 +131,7 @@ impl Broker {
                 host,
                 port
             ),
-        })
+        }
     }
 
     /// Connects with one version; `None` if the broker does not seem to speak it.
@@ -245,6 +259,19 @@ impl Connection {
     pub(super) async fn unsubscribe(&mut self, filter: String) -> Result<(), Message> {
         let request = self.version.unsubscribe(filter)?;
         self.send(&request).await
+    }
+
+    /// Publishes a message and waits for the acknowledgement. Returns the reason if the broker rejects it.
+    pub(super) async fn publish(&mut self, topic: &str, payload: &Bytes) -> Result<Option<String>, Message> {
+        let request = self.version.publish(topic, payload)?;
+        self.send(&request).await?;
+        loop {
+            match self.receive().await? {
+                Received::Published { rejection } => return Ok(rejection),
+                Received::Refused(reason) => return Err(reason),
+                _ => {}
+            }
+        }
     }
 
     /// Acknowledges a message, unless it has QoS 0.

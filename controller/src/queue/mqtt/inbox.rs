@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use api::{FunctionName, ToMessage, message};
-use cluster::queue::topics;
+use cluster::{helpers::DEPTH, queue::topics};
 use futures_util::{
     FutureExt, StreamExt,
     future::BoxFuture,
@@ -70,9 +70,13 @@ impl<'a> Inbox<'a> {
         if message.is_repeated && self.unacknowledged.remove(&receipt) {
             functions.clear();
         }
+        let depth = queue
+            .outbox
+            .published()
+            .depth(receipt.1, queue.bramble.clock.now());
         let queued = async move {
             let calls = stream::iter(functions);
-            let enqueue = |function| enqueue(queue, function, &message);
+            let enqueue = |function| enqueue(queue, function, &message, depth);
             calls.for_each_concurrent(FUNCTIONS_AT_ONCE, enqueue).await;
             receipt
         };
@@ -86,7 +90,7 @@ impl<'a> Inbox<'a> {
 }
 
 /// Queues one call. A refusal that concerns only this function drops the call: waiting would hold up every other function.
-async fn enqueue(queue: &Queue, function: FunctionName, message: &Message) {
+async fn enqueue(queue: &Queue, function: FunctionName, message: &Message, depth: Option<u8>) {
     let (started, clock) = (Instant::now(), queue.bramble.clock);
     let drop_call = |reason| {
         let mut memory = queue.triggers();
@@ -106,7 +110,11 @@ async fn enqueue(queue: &Queue, function: FunctionName, message: &Message) {
             Some(has_schedule) => (!has_schedule).then(|| clock.wall()),
             None => return,
         };
-        match queue_event(queue, &function, message.headers(), &message.payload, fired).await {
+        let mut headers = message.headers();
+        if let Some(depth) = depth {
+            headers.insert(DEPTH, u16::from(depth).into());
+        }
+        match queue_event(queue, &function, headers, &message.payload, fired).await {
             Ok(()) => {
                 let mut memory = queue.triggers();
                 return memory.note_message(&queue.bramble.state(), &function, clock.wall());

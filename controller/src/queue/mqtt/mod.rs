@@ -4,11 +4,12 @@
 //! calls are queued.
 //!
 //! `cluster::queue::topics` decides what to subscribe to and which functions a message runs. `broker` connects, `packets` and `message`
-//! implement the protocol, and `inbox` queues the calls.
+//! implement the protocol, `inbox` queues the calls, and `outbox` publishes the messages of functions.
 
 mod broker;
 mod inbox;
 mod message;
+mod outbox;
 mod packets;
 
 use std::{
@@ -40,6 +41,7 @@ use super::Queue;
 use crate::http::{Route, Tag, get};
 use broker::{Broker, Connection};
 use inbox::{Inbox, Receipt};
+pub(super) use outbox::Outbox;
 use packets::Received;
 
 /// How often the session's timers advance and the broker's secrets are read again.

@@ -1,7 +1,7 @@
 //! Encodes and decodes packets behind one interface for MQTT 5 and 3.1.1.
 
 use api::message;
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use rumqttc::{
     mqttbytes::{self, v4},
     v5::mqttbytes::{self as mqttbytes5, v5},
@@ -61,6 +61,8 @@ pub(super) enum Received {
     OtherVersion,
     /// The response to a request to subscribe or unsubscribe.
     Answer { is_granted: bool },
+    /// The response to a published message, with the reason if the broker rejected it.
+    Published { rejection: Option<String> },
     /// A message.
     Message(Message),
     /// Any other packet, which only shows that the broker is alive.
@@ -174,6 +176,26 @@ impl Version {
         Ok(bytes)
     }
 
+    /// Encodes a message with QoS 1.
+    pub(super) fn publish(self, topic: &str, payload: &Bytes) -> Result<BytesMut, api::Message> {
+        let mut bytes = BytesMut::new();
+        match self {
+            Self::Five => {
+                let mut publish =
+                    v5::Publish::new(topic, mqttbytes5::QoS::AtLeastOnce, payload.clone(), None);
+                publish.pkid = REQUEST;
+                publish.write(&mut bytes).map_err(describe_error)?;
+            }
+            Self::Three => {
+                let mut publish =
+                    v4::Publish::from_bytes(topic, mqttbytes::QoS::AtLeastOnce, payload.clone());
+                publish.pkid = REQUEST;
+                publish.write(&mut bytes).map_err(describe_error)?;
+            }
+        }
+        Ok(bytes)
+    }
+
     /// Takes the next packet from `bytes`; `None` while some of it is missing.
     pub(super) fn read(self, bytes: &mut BytesMut) -> Result<Option<Received>, api::Message> {
         if bytes.first().is_some_and(|first| first >> 4 == PUBLISH) {
@@ -242,6 +264,12 @@ impl From<v5::Packet> for Received {
                 is_granted: matches!(answer.return_codes[..], [v5::SubscribeReasonCode::Success(_)]),
             },
             v5::Packet::UnsubAck(_) => Self::Answer { is_granted: true },
+            v5::Packet::PubAck(answer) => Self::Published {
+                rejection: match answer.reason {
+                    v5::PubAckReason::Success | v5::PubAckReason::NoMatchingSubscribers => None,
+                    reason => Some(format!("{reason:?}")),
+                },
+            },
             v5::Packet::Disconnect(goodbye) => refused(goodbye.reason_code),
             _ => Self::Other,
         }
@@ -265,6 +293,7 @@ impl From<v4::Packet> for Received {
             v4::Packet::SubAck(answer) => Self::Answer {
                 is_granted: matches!(answer.return_codes[..], [v4::SubscribeReasonCode::Success(_)]),
             },
+            v4::Packet::PubAck(_) => Self::Published { rejection: None },
             v4::Packet::UnsubAck(_) => Self::Answer { is_granted: true },
             _ => Self::Other,
         }
@@ -285,6 +314,14 @@ mod tests {
         ] {
             let received = version.read(&mut BytesMut::from(packet));
             assert_eq!(received, Ok(Some(Received::Answer { is_granted })));
+        }
+    }
+
+    #[test]
+    fn a_message_without_subscribers_is_not_rejected() {
+        for (code, rejection) in [(0, None), (0x10, None), (0x87, Some("NotAuthorized".to_owned()))] {
+            let received = Version::Five.read(&mut BytesMut::from(&[0x40, 3, 0, 1, code][..]));
+            assert_eq!(received, Ok(Some(Received::Published { rejection })));
         }
     }
 

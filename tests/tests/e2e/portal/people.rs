@@ -24,11 +24,14 @@ fn an_admin_adds_users_who_see_only_the_actions_they_are_allowed() {
     let garden = |what: &str| format!("#namespaces [data-name=garden] {what}");
     browser.click(&garden("summary"));
     browser.fill(&garden("[name=functions]"), "1");
+    browser.fill(&garden("[name=publish_prefixes]"), "garden/, class/7b");
     browser.click(&garden("form summary"));
     browser.fill(&garden("[name=key_value]"), "1Mi");
     browser.click(&garden("button.primary"));
     listed("#namespaces", "Functions: 0 of 1");
-    let shares = visit.demo.client().get("/api/v1/namespaces/garden").json()["shares"].clone();
+    let saved = visit.demo.client().get("/api/v1/namespaces/garden").json();
+    assert_eq!(saved["publish_prefixes"], json!(["class/7b", "garden"]));
+    let shares = &saved["shares"];
     assert_eq!(
         shares["key_value"],
         json!({"limit": 1 << 20, "used": 0, "custom": true})

@@ -1,0 +1,157 @@
+//! Finds the function that a caller means by a name such as `dice`, `dice.ada` or `Ada/dice`.
+
+#[cfg(test)]
+mod tests;
+
+use std::fmt::Write as _;
+
+use api::{FunctionName, Message, ids::DEFAULT_NAMESPACE, message};
+
+use crate::state::State;
+
+/// The words that the portal puts between a function's name and its owner, in all of its languages.
+const OWNER_WORDS: [&str; 3] = [" by ", " von ", " in "];
+
+/// The maximum number of functions that an error lists.
+const LISTED: usize = 5;
+
+/// A function, and the path and query to call it with.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Callee {
+    function: FunctionName,
+    rest: String,
+}
+
+impl Callee {
+    /// Returns the invocation's path and query, percent-encoded.
+    pub fn path(&self) -> String {
+        let mut path = format!("/function/{}", self.function);
+        for byte in self.rest.bytes() {
+            match byte.is_ascii_graphic() && !b"\"#<>\\^`{|}".contains(&byte) {
+                true => path.push(byte.into()),
+                false => _ = write!(path, "%{byte:02X}"),
+            }
+        }
+        path
+    }
+}
+
+/// One interpretation of what the caller wrote.
+struct Reading<'a> {
+    name: &'a str,
+    /// A namespace or a pupil's name.
+    owner: &'a str,
+    rest: &'a str,
+}
+
+impl Reading<'_> {
+    fn in_namespace(&self, namespace: &str) -> Option<Callee> {
+        Some(Callee {
+            function: FunctionName::new(&self.name.trim().to_lowercase(), namespace).ok()?,
+            rest: self.rest.to_owned(),
+        })
+    }
+}
+
+/// Splits `text` before the first of `marks`.
+fn split_before<'a>(text: &'a str, marks: &[char]) -> (&'a str, &'a str) {
+    text.split_at(text.find(marks).unwrap_or(text.len()))
+}
+
+/// Returns the interpretations of `written` for a caller in the namespace `own`, with the preferred one first.
+fn readings<'a>(written: &'a str, own: &'a str) -> Vec<Reading<'a>> {
+    let written = written.trim();
+    let is_address = split_before(written, &['?']).0.contains("/function/");
+    let address = written.split_once("/function/").filter(|_| is_address);
+    let (first, rest) = split_before(address.map_or(written, |(_, after)| after), &['/', '?']);
+    let reading = |(name, owner)| Reading { name, owner, rest };
+    if is_address {
+        return vec![reading(
+            first.split_once('.').unwrap_or((first, DEFAULT_NAMESPACE)),
+        )];
+    }
+    let mut owners = OWNER_WORDS.into_iter().chain(["."]);
+    let owned = owners.find_map(|word| first.split_once(word));
+    let mut readings = vec![reading(owned.unwrap_or((first, own)))];
+    if let Some(after) = rest.strip_prefix('/').filter(|_| !first.is_empty()) {
+        let (name, rest) = split_before(after, &['/', '?']);
+        let owner = first;
+        readings.push(Reading { name, owner, rest });
+    }
+    if owned.is_none() {
+        readings.push(reading((first, DEFAULT_NAMESPACE)));
+    }
+    readings
+}
+
+/// Finds the callee if its owner is omitted or is a namespace. Any node can do this, even without a leader.
+pub fn by_namespace(written: &str, own: &str, exists: impl Fn(&FunctionName) -> bool) -> Option<Callee> {
+    let readings = readings(written, own);
+    let mut callees = readings.iter().filter_map(|it| it.in_namespace(it.owner));
+    callees.find(|callee| exists(&callee.function))
+}
+
+/// Finds the callee, also by the name of a pupil. If the owner is omitted, one classmate may have the function.
+///
+/// # Errors
+/// A message if no function matches, or if several do.
+pub fn find(state: &State, written: &str, own: &str) -> Result<Callee, Message> {
+    let exists = |function: &FunctionName| state.function(function).is_some();
+    if let Some(callee) = by_namespace(written, own, exists) {
+        return Ok(callee);
+    }
+    let lesson_of = |namespace: &str| Some(&state.namespaces.get(namespace)?.pupil.as_ref()?.lesson);
+    let lesson = lesson_of(own);
+    let readings = readings(written, own);
+    let mut found = Vec::new();
+    for (namespace, stored) in &state.namespaces {
+        let pupil = stored.pupil.as_ref();
+        // A pupil means someone in the same lesson, even if another lesson has a pupil of the same name.
+        if lesson.is_some() && pupil.is_some_and(|pupil| Some(&pupil.lesson) != lesson) {
+            continue;
+        }
+        let is_meant = |reading: &&Reading| {
+            let is_named = |name: &str| simplified(name) == simplified(reading.owner);
+            is_named(namespace) || pupil.is_some_and(|pupil| is_named(&pupil.name))
+        };
+        let callees = readings.iter().filter(is_meant);
+        let mut callees = callees.filter_map(|reading| reading.in_namespace(namespace));
+        found.extend(callees.find(|callee| exists(&callee.function)));
+    }
+    let name = split_before(written.trim(), &['/', '?']).0;
+    let is_bare = readings.len() > 1 && readings[0].name == name;
+    if found.is_empty()
+        && is_bare
+        && let Some(lesson) = lesson
+    {
+        let classmates = state.pupils(lesson);
+        let callees = classmates.filter_map(|(namespace, _)| readings[0].in_namespace(namespace));
+        found.extend(callees.filter(|callee| exists(&callee.function)));
+    }
+    let shown: String = split_before(written.trim(), &['?']).0.chars().take(100).collect();
+    match found.as_slice() {
+        [callee] => Ok(callee.clone()),
+        [] => Err(message!(
+            "helpers.callee-not-found",
+            "the function `{name}` does not exist; check its name, and write a classmate's function as in \
+             `dice.ada` or `Ada/dice`",
+            name = shown
+        )),
+        several => {
+            let names = several.iter().take(LISTED);
+            let names: Vec<_> = names.map(|callee| callee.function.to_string()).collect();
+            Err(message!(
+                "helpers.callee-ambiguous",
+                "several functions match `{name}`; use one of their full names: {names}",
+                name = shown,
+                names = names.join(", ")
+            ))
+        }
+    }
+}
+
+/// Returns the letters and digits of a name in lower case, so that `Ada B.` matches `ada-b`.
+fn simplified(name: &str) -> String {
+    let letters = name.chars().filter(|letter| letter.is_alphanumeric());
+    letters.flat_map(char::to_lowercase).collect()
+}

@@ -1,0 +1,48 @@
+//! The decisions behind `bramble.call` and `bramble.publish` (docs/functions/helpers.md).
+//!
+//! Each call that a function causes, directly or through an MQTT message, is one level deeper than its own. Limiting
+//! the depth ends every loop.
+
+pub mod callee;
+pub mod publish;
+
+use api::{Message, message};
+
+/// The request header with the number of calls and messages that led to a call. A function's helpers send it back.
+pub const DEPTH: &str = "x-bramble-depth";
+
+/// The maximum depth. A shell replica runs 16 calls at a time, so a function that calls itself cannot block.
+pub const MAX_DEPTH: u8 = 10;
+
+/// Returns the depth of a call that is caused by a call with this [`DEPTH`] header.
+///
+/// # Errors
+/// A message if the chain would be too long. The runtimes recognise its first words in the responses of other functions.
+pub fn next_depth(header: Option<&[u8]>) -> Result<u8, Message> {
+    let depth = header.and_then(|header| str::from_utf8(header).ok()?.parse::<u8>().ok());
+    match depth.unwrap_or(0) {
+        depth @ ..MAX_DEPTH => Ok(depth + 1),
+        _ => Err(message!(
+            "helpers.too-deep",
+            "functions have called or triggered each other {max} times in a row; check for a function that calls \
+             itself or publishes to its own topic",
+            max = MAX_DEPTH
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chain_of_calls_ends_at_the_maximum_depth() {
+        for (header, depth) in [(None, 1), (Some(""), 1), (Some("x"), 1), (Some("9"), 10)] {
+            assert_eq!(next_depth(header.map(str::as_bytes)), Ok(depth));
+        }
+        for header in ["10", "255"] {
+            let error = next_depth(Some(header.as_bytes())).unwrap_err();
+            assert!(error.starts_with("functions have called or triggered each other"));
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Publishes the messages of functions, one at a time and with QoS 1.
+//!
+//! It opens a second connection while there are messages. The subscriber's connection is not read while its inbox is full,
+//! and a broker may close a connection over a single message.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use api::{Message, message};
+use bytes::Bytes;
+use cluster::{helpers::publish::Published, queue::topics};
+use http::StatusCode;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{
+    broker,
+    broker::{Broker, Connection},
+    client_id,
+};
+use crate::{http::ApiError, queue::Queue};
+
+/// The time limit for a message, including the wait for earlier ones. It lets a call fail before its own limit.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// An unused connection is closed after one to two of these periods, before the broker expects a ping.
+const IDLE: Duration = Duration::from_secs(20);
+
+/// The state of publishing. Clones share it.
+#[derive(Clone, Default)]
+pub(in crate::queue) struct Outbox {
+    published: Arc<Mutex<Published>>,
+    /// The lock is fair, so messages are sent in the order of their arrival.
+    link: Arc<tokio::sync::Mutex<Option<Link>>>,
+}
+
+struct Link {
+    broker: Broker,
+    connection: Connection,
+    used: Instant,
+}
+
+impl std::fmt::Debug for Outbox {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Outbox").finish_non_exhaustive()
+    }
+}
+
+impl Outbox {
+    pub(super) fn published(&self) -> MutexGuard<'_, Published> {
+        self.published.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Closes the connection whenever it is idle. Never returns.
+    pub(in crate::queue) async fn run(&self) {
+        loop {
+            sleep(IDLE).await;
+            let idle = self.link.lock().await.take_if(|link| link.used.elapsed() >= IDLE);
+            if let Some(link) = idle {
+                link.connection.close().await;
+            }
+        }
+    }
+
+    /// Sends a message, and returns the broker's reason if it rejects it. Cancelling this closes the connection.
+    async fn send(
+        &self,
+        broker: Broker,
+        client: &str,
+        topic: &str,
+        payload: &Bytes,
+    ) -> Result<Option<String>, Message> {
+        let mut slot = self.link.lock().await;
+        // The broker may have restarted since the last message, so a failure here is followed by a second attempt.
+        if let Some(mut link) = slot.take().filter(|link| link.broker == broker)
+            && let Ok(rejection) = link.connection.publish(topic, payload).await
+        {
+            link.used = Instant::now();
+            *slot = Some(link);
+            return Ok(rejection);
+        }
+        let mut connection = broker.connect_without_session(client).await?;
+        let rejection = connection.publish(topic, payload).await?;
+        let used = Instant::now();
+        *slot = Some(Link {
+            broker,
+            connection,
+            used,
+        });
+        Ok(rejection)
+    }
+}
+
+impl Queue {
+    /// Publishes a message of `namespace`, and returns once the broker has acknowledged it. The calls that it triggers
+    /// have `depth`.
+    pub(crate) async fn publish(
+        &self,
+        namespace: &str,
+        topic: String,
+        payload: Bytes,
+        depth: u8,
+    ) -> Result<(), ApiError> {
+        let broker = broker(self).map_err(ApiError::unavailable)?.ok_or_else(|| {
+            ApiError::unavailable(message!(
+                "helpers.no-broker",
+                "no MQTT broker is configured; ask an admin to enter its address under Settings > MQTT"
+            ))
+        })?;
+        let client = {
+            let (state, now) = (self.bramble.state(), self.bramble.clock.now());
+            let message = topics::Message {
+                topic: &topic,
+                payload: &payload,
+                subscriptions: &[],
+                retained: false,
+            };
+            self.outbox
+                .published()
+                .admit(&state, namespace, &message, depth, now)?;
+            // MQTT 3.1.1 guarantees only 23 characters.
+            client_id(&state)[..20].to_owned() + "out"
+        };
+        let sent = Box::pin(self.outbox.send(broker, &client, &topic, &payload));
+        let sent = timeout(PATIENCE, sent).await;
+        let (status, message) = match sent.unwrap_or_else(|_| Err(broker::no_response())) {
+            Ok(None) => return Ok(()),
+            Ok(Some(reason)) => (
+                StatusCode::BAD_GATEWAY,
+                message!(
+                    "helpers.broker-rejected",
+                    "the MQTT broker rejected the message ({reason}); ask an admin to check the broker's access rules",
+                    reason
+                ),
+            ),
+            Err(reason) => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                message!(
+                    "helpers.broker-unreachable",
+                    "the MQTT broker is not available: {reason}",
+                    reason
+                ),
+            ),
+        };
+        Err(ApiError::with_status(status, message))
+    }
+}

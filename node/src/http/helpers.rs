@@ -1,0 +1,151 @@
+//! Serves `bramble.call` at `/system/call?name=…` and `bramble.publish` at `/system/publish?topic=…`.
+//!
+//! Callers are identified as for the key-value store. A call becomes an ordinary invocation on this node, and needs the
+//! leader only to look up a name that is not in the routes.
+
+use std::net::IpAddr;
+
+use api::{FunctionName, Message, message, sync::Routes};
+use bytes::Bytes;
+use cluster::helpers::{DEPTH, callee, next_depth, publish::MAX_BYTES};
+use controller::HELPERS_PREFIX;
+use gateway::{Body, DrainedBody, line_response};
+use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header::ALLOW, request::Parts};
+use http_body_util::BodyExt;
+
+use super::kv::{KeyValueRequests, NoBody, Unanswered, below, receive};
+
+/// The path for calling a function.
+pub(crate) const CALL: &str = "/system/call";
+
+/// The path for publishing a message.
+pub(crate) const PUBLISH: &str = "/system/publish";
+
+type Refusal = Box<Response<Body>>;
+
+fn refusal(status: StatusCode, message: &Message) -> Refusal {
+    Box::new(line_response(status, message))
+}
+
+/// Turns a request for [`CALL`] into the invocation of the function that it names.
+pub(crate) async fn address_call(
+    store: &KeyValueRequests,
+    routes: &Routes,
+    parts: &mut Parts,
+    client: IpAddr,
+) -> Result<(), Refusal> {
+    let caller = caller(store, parts, CALL, client).await?;
+    let depth = next_depth(parts.headers.get(DEPTH).map(HeaderValue::as_bytes));
+    let depth = depth.map_err(|error| refusal(StatusCode::LOOP_DETECTED, &error))?;
+    let query = parts.uri.query().unwrap_or_default();
+    let name = form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == "name");
+    let name = name.unwrap_or_default().1;
+    let exists = |function: &FunctionName| routes.functions.contains_key(function);
+    let path = match callee::by_namespace(&name, caller.namespace(), exists) {
+        Some(callee) => Bytes::from(callee.path()),
+        None => {
+            let (lookup, ()) = Request::new(()).into_parts();
+            let path = format!("{HELPERS_PREFIX}call/{caller}?{query}");
+            let answer = store.ask_leader(&lookup, &path, &Bytes::new()).await;
+            let answer = answer.map_err(unanswered)?;
+            if !answer.status().is_success() {
+                return Err(Box::new(answer));
+            }
+            let found = answer.into_body().collect().await;
+            found.map_err(|_| unanswered(Unanswered::NoLeader))?.to_bytes()
+        }
+    };
+    parts.uri = Uri::from_maybe_shared(path).map_err(|_| {
+        let message = message!(
+            "gateway.path-too-long",
+            "the path and query are too long; send the data in the body instead"
+        );
+        refusal(StatusCode::URI_TOO_LONG, &message)
+    })?;
+    parts.headers.insert(DEPTH, u16::from(depth).into());
+    Ok(())
+}
+
+/// Handles a request for [`PUBLISH`].
+pub(crate) async fn publish(
+    store: &KeyValueRequests,
+    request: Request<DrainedBody>,
+    client: IpAddr,
+) -> Result<Response<Body>, Refusal> {
+    let (parts, body) = request.into_parts();
+    let caller = caller(store, &parts, PUBLISH, client).await?;
+    if parts.method != Method::POST {
+        let message = message!("helpers.use-post", "use POST to publish a message");
+        let mut refusal = refusal(StatusCode::METHOD_NOT_ALLOWED, &message);
+        refusal
+            .headers_mut()
+            .insert(ALLOW, HeaderValue::from_static("POST"));
+        return Err(refusal);
+    }
+    let _turn = store.turn(&caller).await;
+    let body = receive(body, MAX_BYTES).await.map_err(|error| match error {
+        NoBody::TooLarge => refusal(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            &message!(
+                "helpers.message-too-large",
+                "the message is larger than {size} KiB; send less data",
+                size = MAX_BYTES >> 10
+            ),
+        ),
+        NoBody::Incomplete => refusal(
+            StatusCode::REQUEST_TIMEOUT,
+            &message!(
+                "helpers.message-incomplete",
+                "the message was not received in full; send it again"
+            ),
+        ),
+    })?;
+    let query = parts.uri.query().unwrap_or_default();
+    let path = format!("{HELPERS_PREFIX}publish/{caller}?{query}");
+    store.ask_leader(&parts, &path, &body).await.map_err(unanswered)
+}
+
+/// Identifies the function that has sent a request for the path `base`.
+async fn caller(
+    store: &KeyValueRequests,
+    parts: &Parts,
+    base: &str,
+    client: IpAddr,
+) -> Result<FunctionName, Refusal> {
+    let rest = below(parts.uri.path(), base).unwrap_or_default();
+    let (function, _) = store.recognise(client, rest).await.ok_or_else(|| {
+        let message = message!(
+            "helpers.caller-not-a-function",
+            "only functions can use {path}; call it from inside a function",
+            path = base
+        );
+        refusal(StatusCode::FORBIDDEN, &message)
+    })?;
+    Ok(function)
+}
+
+fn unanswered(reason: Unanswered) -> Refusal {
+    match reason {
+        Unanswered::NoLeader => refusal(
+            StatusCode::SERVICE_UNAVAILABLE,
+            &message!(
+                "helpers.no-leader",
+                "there is currently no leader; try again in a moment"
+            ),
+        ),
+        Unanswered::Interrupted => refusal(
+            StatusCode::SERVICE_UNAVAILABLE,
+            &message!(
+                "helpers.outcome-unknown",
+                "the leader stopped responding, so the message may or may not have been published"
+            ),
+        ),
+        Unanswered::TooOld => refusal(
+            StatusCode::NOT_IMPLEMENTED,
+            &message!(
+                "helpers.leader-too-old",
+                "the leader does not support this yet; update that Pi"
+            ),
+        ),
+    }
+}
