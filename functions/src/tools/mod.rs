@@ -5,6 +5,7 @@
 
 mod digest;
 mod grep;
+mod helpers;
 mod lines;
 mod pattern;
 mod print;
@@ -39,6 +40,7 @@ macro_rules! tools {
 
 tools! {
     "base64" digest::base64, "Encodes base64, or decodes it with -d.";
+    "call" helpers::call, "Calls a function with the given data or its input, and prints the response (-t TYPE).";
     "cat" streams::cat, "Prints its input or the given files.";
     "cut" lines::cut, "Selects fields (-f, -d) or characters (-c, -b) from each line.";
     "date" system::date, "Prints the time in UTC, optionally in a +FORMAT.";
@@ -48,10 +50,12 @@ tools! {
     "grep" grep::grep, "Prints lines that match a pattern (-v -i -n -c -o -q -w -x -E -F).";
     "head" streams::head, "Prints the first lines (-n) or bytes (-c).";
     "hostname" system::hostname, "Prints the name of this computer or container.";
+    "kv" helpers::kv, "Uses the function's key-value store: get, set, add, delete or keys.";
     "md5sum" digest::md5sum, "Prints MD5 checksums.";
     "nl" lines::nl, "Numbers lines.";
     "printenv" system::printenv, "Prints all environment variables, or the given ones.";
     "printf" print::printf, "Formats and prints its arguments.";
+    "publish" helpers::publish, "Publishes the given data or its input to an MQTT topic.";
     "rev" streams::rev, "Reverses each line.";
     "sed" sed::sed, "Edits all, /matching/ or numbered lines with s/…/…/, d, p and q.";
     "seq" print::seq, "Prints a sequence of numbers.";
@@ -83,6 +87,9 @@ pub(crate) enum Failure {
     Usage(String),
     #[error("{0}")]
     Argument(#[from] lexopt::Error),
+    /// A server refused the request, or could not be reached.
+    #[error("{0}")]
+    Request(String),
     #[error("{0}: not found")]
     NotFound(String),
     #[error("{name}: {source}")]
@@ -111,7 +118,7 @@ impl Failure {
             Self::NotFound(_) => 127,
             // The status that a shell reports for a process that SIGPIPE ended.
             _ if self.is_broken_pipe() => 141,
-            Self::File { .. } | Self::Io(_) => 1,
+            Self::Request(_) | Self::File { .. } | Self::Io(_) => 1,
         }
     }
 }

@@ -190,7 +190,8 @@ fn the_table_leaves_no_tool_out() {
     let listed: serde_json::Value =
         serde_json::from_slice(&run(functions().args(["list", "--json"]), b"").stdout).unwrap();
     // Tools that never exit, report on this machine or fail are tested individually below.
-    let elsewhere = ["false", "hostname", "printenv", "yes"];
+    // Those that send requests are tested in runtimes/helpers.rs.
+    let elsewhere = ["false", "hostname", "printenv", "yes", "call", "kv", "publish"];
 
     for tool in listed["tools"].as_array().unwrap() {
         let tool = tool.as_str().unwrap();
