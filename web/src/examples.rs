@@ -30,7 +30,7 @@ macro_rules! examples {
 const EXAMPLES: &[(Runtime, &str, &str)] = examples! {
     Python in "python", ".py": "hello" "drawing" "dice" "picture" "chart" "page" "form" "counter" "weather" "letters" "light";
     JavaScript in "javascript", ".js": "hello" "dice" "picture" "chart" "page" "form" "counter" "weather" "letters" "light";
-    Shell in "shell", ".sh": "hello" "picture";
+    Shell in "shell", ".sh": "hello" "picture" "letters";
 };
 
 /// Lines that start like this are meant for the repository's linters, and are not shown to users.

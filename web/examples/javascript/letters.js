@@ -3,5 +3,5 @@
 const bramble = require("bramble");
 
 // figlet draws big letters. Deploy it from the "Store" first.
-// To call a classmate's function, add their namespace, as in hello.anna.
+// To call a classmate's function, put their name first, as in Ada/dice.
 console.log(await bramble.call("figlet", "Hello!"));

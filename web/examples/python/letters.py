@@ -3,5 +3,5 @@
 import bramble
 
 # figlet draws big letters. Deploy it from the "Store" first.
-# To call a classmate's function, add their namespace, as in hello.anna.
+# To call a classmate's function, put their name first, as in Ada/dice.
 print(bramble.call("figlet", "Hello!"))
