@@ -51,12 +51,19 @@ export function curlyDelimiters(text, language, earlier = new Map(), cursor = -1
   const isApostrophe = () => text[at] === "’" && LETTER.test(text.charAt(at - 1)) && LETTER.test(text.charAt(at + 1));
   const restOfLine = () => text.slice(at + 1, (text.indexOf("\n", at) + 1 || text.length + 1) - 1);
 
-  /** @param {string} quote */
-  const isTriple = (quote) => language === "python" && [0, 1, 2].every((offset) => straightOf(text.charAt(at + offset)) === quote);
+  /**
+   * Whether three straight or three curly quotes follow. A mixture, as in `"”"`, is a string that contains a quote.
+   * @param {string} quote
+   */
+  function isTriple(quote) {
+    const three = [...text.slice(at, at + 3)];
+    const isCurly = three.length === 3 && three.every((character) => familyOf(character)?.straight === quote);
+    return language === "python" && (isCurly || text.startsWith(quote.repeat(3), at));
+  }
 
   /** @param {string} quote */
   function isClosedLater(quote) {
-    const rest = (isShell ? text.slice(at + 1) : restOfLine()).replace(/\\./g, "");
+    const rest = restOfLine().replace(/\\./g, "");
     return [rest, rest.replace(/\s(#|\/\/).*/g, "")].some((part) => part.split(quote).length % 2 === 0);
   }
 
@@ -72,15 +79,19 @@ export function curlyDelimiters(text, language, earlier = new Map(), cursor = -1
     if (isClosedLater(opener)) return false;
     if (familyOf(earlier.get(start) ?? "") === family) return true;
     // The string opens with a straight quote and has no end yet, so the user may still be typing a quotation inside it.
+    // In the shell, it may also end on a later line.
+    if (isShell && text.includes(opener, at)) return false;
     const isPaired = [...text.slice(start, at)].some((other) => family.curly.includes(other) && other !== "’");
-    const isUndecided = cursor === at + 1 && character !== "”";
+    const isUndecided = cursor === at + 1 && (character !== "”" || !restOfLine());
     return !isPaired && !isUndecided && AFTER_STRING.test(restOfLine());
   }
 
   function scanString() {
     const start = at;
     const quote = straightOf(text.charAt(at));
-    const length = isTriple(quote) ? 3 : 1;
+    // While three curly quotes are being typed, the first two have already been straightened.
+    const isTyped = language === "python" && text.startsWith(quote + quote, at) && straightOf(text.charAt(at + 2)) === quote;
+    const length = isTriple(quote) || isTyped ? 3 : 1;
     const isMultiline = length === 3 || quote === "`" || (isShell && quote === text[start]);
     const isFormatted = language === "python" && /(^|\W)(fr?|rf)$/i.test(text.slice(Math.max(0, at - 3), at));
     const field = isFormatted ? "{" : quote === "`" ? "${" : null;

@@ -161,7 +161,7 @@ fn the_editor_shows_only_what_its_own_call_printed() {
 }
 
 /// Python code as it is typed or pasted, and as the editor stores it.
-const PYTHON: [(&str, &str); 10] = [
+const PYTHON: [(&str, &str); 12] = [
     ("print(“Hello”)", r#"print("Hello")"#),
     ("print(„Hallo“, ‚du‘)", r#"print("Hallo", 'du')"#),
     ("print(»Hallo«)", r#"print("Hallo")"#),
@@ -171,6 +171,8 @@ const PYTHON: [(&str, &str); 10] = [
     ("x = “””one”””", r#"x = """one""""#),
     (r#"print("Hello”)"#, r#"print("Hello")"#),
     (r#"print("a “b”, „c“", 'it’s')"#, r#"print("a “b”, „c“", 'it’s')"#),
+    (r#"x.strip("”")"#, r#"x.strip("”")"#),
+    (r#"x = """a “b”""""#, r#"x = """a “b”""""#),
     ("x = 1  # “one”", "x = 1  # “one”"),
 ];
 
