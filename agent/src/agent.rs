@@ -310,6 +310,7 @@ impl Agent {
                     secrets_dir: secrets::home(config.node),
                     sources_dir: sources::home(config.node),
                     root: config.root.clone(),
+                    mock_pins: config.virtual_board.is_some(),
                     image_store: self
                         .image_store
                         .clone()
@@ -324,6 +325,7 @@ impl Agent {
                     builtin_dir: config.builtin_dir.clone(),
                     secrets_dir: secrets::home(config.node),
                     sources_dir: sources::home(config.node),
+                    mock_pins: config.virtual_board.is_some(),
                     run_dir: config.state_dir.join("run"),
                     sandbox: sandbox.clone(),
                 });

@@ -16,6 +16,12 @@ def handle(event, context):
     return {"statusCode": 200, "body": json.dumps([two, authorities > 0])}
 "#;
 
+/// Uses every library of the kit. The boot test runs it too.
+pub(crate) const KIT: &str = include_str!("kit_handler.py");
+
+/// The response of [`KIT`].
+pub(crate) const KIT_ANSWER: &[u8] = b"the kit works";
+
 /// Uses features that the built-in shell lacks, and echoes the request.
 const SHELL: &str = r#"
 while read -r line; do
@@ -26,9 +32,14 @@ cat "${TMPDIR:-/tmp}/lines"
 
 /// Writes the function's source code under `sources`, as a node would.
 pub(crate) fn write(sources: &Path, function: &str) {
+    write_with(sources, function, PYTHON);
+}
+
+/// Writes the function's source code, with `python` as its Python handler.
+pub(crate) fn write_with(sources: &Path, function: &str, python: &str) {
     let home = sources.join(function);
     fs::create_dir_all(home.join("1")).unwrap();
-    fs::write(home.join("1/handler.py"), PYTHON).unwrap();
+    fs::write(home.join("1/handler.py"), python).unwrap();
     fs::write(home.join("1/handler.sh"), SHELL).unwrap();
     fs::write(home.join("current"), "1").unwrap();
     // Replicas run as other users, and need access regardless of the umask.

@@ -14,7 +14,10 @@ use bollard::models::{
 };
 
 use super::labels::Labels;
-use crate::engine::{GATEWAY_NAMES, OOM_SCORE, SOURCE_FILES};
+use crate::{
+    engine::{GATEWAY_NAMES, OOM_SCORE, SOURCE_FILES},
+    images::builtin::Kit,
+};
 
 /// The maximum number of processes and threads per replica, so that a runaway function cannot exhaust the node's.
 const PIDS: i64 = 512;
@@ -101,6 +104,17 @@ pub(super) fn mount_source(body: &mut ContainerCreateBody, directory: &Path) {
         soft: files,
         hard: files,
     }]);
+}
+
+/// Mounts the Python kit. The function's own environment variables take precedence over the kit's.
+pub(super) fn mount_kit(body: &mut ContainerCreateBody, kit: &Kit, mock_pins: bool, revision: Option<u32>) {
+    for (host, inside) in &kit.mounts {
+        mount(body, host, &inside.to_string_lossy());
+    }
+    let mut environment = kit.environment(Path::new("/"), mock_pins);
+    environment.extend(revision.map(|code| ("BRAMBLE_BOARD_REVISION", format!("{code:x}"))));
+    let written = environment.iter().map(|(name, value)| format!("{name}={value}"));
+    body.env.get_or_insert_default().splice(..0, written);
 }
 
 fn tmp(options: &str) -> HashMap<String, String> {
@@ -332,6 +346,23 @@ mod tests {
         assert_eq!(host.readonly_rootfs, Some(true));
         let tmp = &host.tmpfs.unwrap()["/tmp"];
         assert!(tmp.ends_with(",size=33554432"), "{tmp}");
+    }
+
+    #[test]
+    fn the_kit_is_read_only_and_a_function_can_override_its_variables() {
+        let mut kit = Kit::default();
+        kit.mounts.push(("/usr/lib/arm".into(), "/opt/kit/lib".into()));
+        let mut body = made(r#","envVars":{"GPIOZERO_PIN_FACTORY":"pigpio"}"#);
+        mount_kit(&mut body, &kit, true, Some(0xa0_2082));
+        assert_eq!(
+            body.host_config.unwrap().binds.unwrap(),
+            ["/usr/lib/arm:/opt/kit/lib:ro"]
+        );
+        let env = body.env.unwrap();
+        let last = |name: &str| env.iter().rev().find_map(|entry| entry.strip_prefix(name));
+        assert_eq!(last("BRAMBLE_PYTHON_KIT="), Some("/opt/kit/python"));
+        assert_eq!(last("BRAMBLE_BOARD_REVISION="), Some("a02082"));
+        assert_eq!(last("GPIOZERO_PIN_FACTORY="), Some("pigpio"));
     }
 
     #[test]

@@ -18,7 +18,7 @@ use std::{
 use bollard::{
     Docker,
     errors::Error,
-    models::{CreateImageInfo, ImageInspect},
+    models::{CreateImageInfo, ImageConfig, ImageInspect},
     query_parameters::{CreateImageOptionsBuilder, ImportImageOptions, PruneImagesOptionsBuilder},
 };
 use futures_util::StreamExt;
@@ -34,7 +34,7 @@ use crate::{
     engine::{EngineError, Progress},
     images::{
         Sources,
-        builtin::{self, Archive, Builtins, Programs},
+        builtin::{self, Archive, Builtins, Kit, Need, Programs},
     },
 };
 use api::{Platform, ToMessage, message, sync::DesiredReplica};
@@ -72,6 +72,13 @@ impl Images {
             sources,
             bringing: Mutex::new(()),
         }
+    }
+
+    /// Returns this node's Python kit if `image` uses it, and the node has Python.
+    pub(super) async fn kit_for(&self, image: &ImageConfig) -> Option<Kit> {
+        image.labels.as_ref()?.get(builtin::KIT_LABEL)?;
+        let python = self.builtin.programs.get(Some(Need::Python3)).await;
+        python.ok()??.kit.clone()
     }
 
     /// Ensures that the image of `desired` is on this node. Returns the name or id under which Docker runs it.

@@ -96,6 +96,8 @@ pub struct DockerConfig {
     pub sources_dir: PathBuf,
     /// The root of the file system in which devices for containers are found, normally `/`.
     pub root: PathBuf,
+    /// Whether gpiozero simulates its pins, as on a virtual Pi.
+    pub mock_pins: bool,
     /// Docker's images.
     pub image_store: DockerImageStore,
     /// The other sources of images.

@@ -66,9 +66,9 @@ impl DockerEngine {
             spec,
             &open.can,
         );
-        let user = images::inspect(&open.docker, &image).await?;
-        let user = user.and_then(|found| found.config?.user).unwrap_or_default();
-        create::allow(&mut body, &user);
+        let found = images::inspect(&open.docker, &image).await?;
+        let image_config = found.and_then(|found| found.config).unwrap_or_default();
+        create::allow(&mut body, image_config.user.as_deref().unwrap_or_default());
         body.image = Some(image.clone());
         if !spec.secrets.is_empty() {
             let secrets = self.config.secrets_dir.join(spec.name.to_string());
@@ -80,6 +80,12 @@ impl DockerEngine {
         }
         let given = devices::find(&self.config.root, &spec.devices(), &desired.devices)?;
         devices::give(&mut body, &given);
+        if let Some(kit) = self.images.kit_for(&image_config).await {
+            // gpiozero needs the board's revision, and Docker hides the device tree.
+            let board = (!given.is_empty()).then(|| hardware::board::read(&self.config.root));
+            let revision = board.and_then(|board| Some(board.revision?.code));
+            create::mount_kit(&mut body, &kit, self.config.mock_pins, revision);
+        }
         let name = create::container_name(replica, spec.name.name(), self.config.node);
         let options = CreateContainerOptionsBuilder::default().name(&name).build();
         let refused = |error: Error| match status(&error) {

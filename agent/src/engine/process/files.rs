@@ -100,6 +100,9 @@ impl Files {
                 _ => {}
             }
         }
+        for (_, inside) in program.kit.iter().flat_map(|kit| &kit.mounts) {
+            fs::create_dir_all(below(&root, inside))?;
+        }
         for file in &program.files {
             let place = below(&root, file);
             if file.is_dir() {

@@ -58,6 +58,8 @@ pub struct ProcessConfig {
     pub sources_dir: PathBuf,
     /// The address that the gateway's host names resolve to inside replicas.
     pub gateway: IpAddr,
+    /// Whether gpiozero simulates its pins, as on a virtual Pi.
+    pub mock_pins: bool,
     /// A directory for this engine alone; its contents are removed.
     pub run_dir: PathBuf,
     /// Program and first arguments that run [`sandbox::exec`]: `bramble sandbox`.
@@ -203,6 +205,7 @@ impl ProcessEngine {
         let source = desired
             .source
             .map(|_| self.config.sources_dir.join(spec.name.to_string()));
+        let kit = needed.as_ref().and_then(|program| program.kit.as_ref());
         let mut settings = Settings {
             memory: spec.memory_limit().map(Memory::bytes),
             files: source.is_some().then_some(SOURCE_FILES),
@@ -224,12 +227,21 @@ impl ProcessEngine {
             settings.source = source.clone();
             let shared = needed.iter().flat_map(|program| &program.files);
             settings.shared = shared.cloned().collect();
+            settings.mounts = kit.map(|kit| kit.mounts.clone()).unwrap_or_default();
         }
         let token = new_token().map_err(failed(message!(
             "engine.generate-token",
             "failed to generate a token for the replica"
         )))?;
         let mut command = self.sandbox(&settings);
+        if let Some(kit) = kit {
+            let root = if open.isolates {
+                "/".into()
+            } else {
+                self.files.root()
+            };
+            command.envs(kit.environment(&root, self.config.mock_pins));
+        }
         command
             .envs(image_env)
             // Uses the IP address, which works regardless of name resolution.

@@ -60,6 +60,8 @@ pub(super) struct Settings {
     pub(super) source: Option<PathBuf>,
     /// Host files and directories that the process can read at the same paths.
     pub(super) shared: Vec<PathBuf>,
+    /// Host directories that the process can read, each with the path at which it sees them.
+    pub(super) mounts: Vec<(PathBuf, PathBuf)>,
     /// Its host name in the namespaces.
     pub(super) hostname: Option<String>,
     /// User that it runs as.
@@ -96,8 +98,13 @@ impl Settings {
             .filter_map(|(name, value)| Some([OsString::from(name), value?]));
         let shared = self.shared.iter();
         let shared = shared.map(|path| ["--share".into(), path.clone().into_os_string()]);
+        let mounts = self
+            .mounts
+            .iter()
+            .map(|(host, inside)| format!("{}:{}", host.display(), inside.display()));
         options
             .chain(shared)
+            .chain(mounts.map(|mount| ["--mount".into(), mount.into()]))
             .flatten()
             .chain([OsString::from("--")])
             .chain(self.program.iter().cloned())
@@ -123,6 +130,10 @@ impl Settings {
                 Some("--secrets") => settings.secrets = Some(value.into()),
                 Some("--source") => settings.source = Some(value.into()),
                 Some("--share") => settings.shared.push(value.into()),
+                Some("--mount") => {
+                    let (host, inside) = text?.split_once(':').ok_or_else(|| wrong(&value))?;
+                    settings.mounts.push((host.into(), inside.into()));
+                }
                 Some("--hostname") => settings.hostname = Some(text?.to_owned()),
                 Some("--user") => settings.user = Some(text?.parse().map_err(|_| wrong(&value))?),
                 Some("--die-with") => settings.die_with = Some(text?.parse().map_err(|_| wrong(&value))?),
@@ -236,6 +247,9 @@ fn isolate(root: &Path, settings: &Settings) -> io::Result<()> {
     for path in &settings.shared {
         mount_to_read(path, &below(root, path))?;
     }
+    for (host, inside) in &settings.mounts {
+        mount_to_read(host, &below(root, inside))?;
+    }
     if let Some(hostname) = &settings.hostname {
         rustix::system::sethostname(hostname.as_bytes())?;
     }
@@ -302,6 +316,7 @@ mod tests {
             secrets: Some("/run/secrets/env".into()),
             source: Some("/run/sources/env".into()),
             shared: vec!["/usr/bin/python3.13".into(), "/usr/lib/python3.13".into()],
+            mounts: vec![("/usr/lib/arm".into(), "/opt/kit/lib".into())],
             hostname: Some("env-r7".to_owned()),
             user: Some(12_000),
             die_with: Some(42),

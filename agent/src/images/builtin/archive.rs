@@ -191,7 +191,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::images::builtin::{Need, Table};
+    use crate::images::builtin::{Kit, Need, Table};
 
     const TABLE: &str = r#"{"v":1,"functions":[
         {"name":"env","title":"Environment","sentence":"Prints it.","fprocess":"env","mode":"serializing"},
@@ -274,6 +274,7 @@ mod tests {
             version: "3.13.5".to_owned(),
             files: [library.clone()].into(),
             links: [("/usr/bin/python3".into(), "python3.13".into())].into(),
+            kit: Some(Kit::default()),
         });
         let builtins = builtins(&root);
 
@@ -289,6 +290,8 @@ mod tests {
         let (name, config, layers) = image(&Archive::new(&builtins, Some(&python)).unwrap());
         assert_eq!((name.as_str(), layers.len()), ("bramble/python:latest", 2));
         assert_eq!(config["config"]["Labels"]["bramble.program"], "3.13.5");
+        assert_eq!(config["config"]["Labels"]["bramble.kit"], "1");
+        assert!(layers[1].contains_key("opt/kit/lib"));
         let inside = |path: &Path| path.strip_prefix("/").unwrap().display().to_string();
         let os = (b"import posix".to_vec(), 1_000_000_000);
         assert_eq!(layers[1][&inside(&library.join("os.py"))], os);
@@ -307,6 +310,7 @@ mod tests {
             version: "2".to_owned(),
             files: [shell.clone()].into(),
             links: BTreeMap::new(),
+            kit: None,
         });
         let (name, _, layers) = image(&Archive::new(&builtins, Some(&program)).unwrap());
         assert_eq!(name, "bramble/shell:latest");

@@ -16,7 +16,7 @@ use api::text::hex;
 use sha2::{Digest, Sha256};
 use tar::{Builder, EntryType, Header};
 
-use super::{Builtins, Program, python};
+use super::{Builtins, Program, kit, python};
 
 const PASSWD: &str = "root:x:0:0:root:/root:/sbin/nologin\napp:x:12000:12000:app:/home/app:/sbin/nologin\n";
 const GROUP: &str = "root:x:0:\napp:x:12000:\n";
@@ -145,6 +145,13 @@ struct Copies<'a, 'b> {
 
 impl Copies<'_, '_> {
     fn program(&mut self, program: &Program) -> io::Result<()> {
+        if program.kit.is_some() {
+            // Otherwise Docker would write them to the card for each container.
+            for folder in kit::MOUNT_POINTS.map(Path::new) {
+                self.way_to(folder)?;
+                self.folder(folder)?;
+            }
+        }
         for (link, target) in &program.links {
             self.way_to(link)?;
             self.link(link, target)?;

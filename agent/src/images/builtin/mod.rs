@@ -8,6 +8,7 @@
 
 mod archive;
 pub(crate) mod elf;
+mod kit;
 mod layer;
 mod program;
 mod python;
@@ -31,6 +32,7 @@ use sha2::{Digest, Sha256};
 
 pub use archive::Archive;
 pub use elf::ElfError;
+pub use kit::{KIT_LABEL, Kit};
 pub use program::{Need, Program, Programs};
 pub use python::NoPython;
 pub use table::{Function, Mode, Table};
@@ -191,7 +193,13 @@ impl Builtins {
     /// to another version.
     pub fn labels(&self, program: Option<&Program>) -> BTreeMap<&'static str, String> {
         let version = program.map(|program| (PROGRAM_LABEL, program.version.clone()));
-        [(LABEL, self.hash.clone())].into_iter().chain(version).collect()
+        let kit = program.and_then(|program| program.kit.as_ref());
+        let kit = kit.map(|_| (KIT_LABEL, "1".to_owned()));
+        [(LABEL, self.hash.clone())]
+            .into_iter()
+            .chain(version)
+            .chain(kit)
+            .collect()
     }
 
     /// Lists the built-in functions as images, for an engine that runs them directly.

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use tokio::{sync::Mutex, task::spawn_blocking};
 
 use super::{
+    Kit,
     python::{self, NoPython},
     shell,
 };
@@ -36,6 +37,8 @@ pub struct Program {
     pub files: BTreeSet<PathBuf>,
     /// Links that lead to them, with their targets.
     pub links: BTreeMap<PathBuf, PathBuf>,
+    /// Python's kit, which is mounted instead of copied.
+    pub kit: Option<Kit>,
 }
 
 impl Program {
@@ -45,6 +48,7 @@ impl Program {
             version: String::new(),
             files: BTreeSet::new(),
             links: BTreeMap::new(),
+            kit: None,
         }
     }
 
@@ -91,7 +95,8 @@ impl Programs {
         let mut known = self.0.lock().await;
         let there = known
             .get(&need)
-            .filter(|program| program.files.iter().all(|file| file.exists()));
+            .filter(|program| program.files.iter().all(|file| file.exists()))
+            .filter(|program| program.kit.as_ref().is_none_or(Kit::is_current));
         if let Some(there) = there {
             return Ok(Some(there.clone()));
         }

@@ -42,6 +42,8 @@ json.dump(
         "program": sys.executable,
         "folders": folders,
         "libraries": libraries,
+        "multiarch": sysconfig.get_config_var("MULTIARCH") or "none",
+        "suffix": sysconfig.get_config_var("EXT_SUFFIX"),
         "certificates": ssl.get_default_verify_paths().openssl_cafile,
     },
     sys.stdout,

@@ -13,7 +13,10 @@ use api::{Message, ToMessage, message, text::hex};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 
-use super::program::{Need, Program};
+use super::{
+    Kit,
+    program::{Need, Program},
+};
 
 /// The path inside replicas. It is also the path of Debian's Python, which is preferred to others in `PATH`.
 const PROGRAM: &str = "/usr/bin/python3";
@@ -66,6 +69,10 @@ struct Needs {
     program: PathBuf,
     folders: Vec<PathBuf>,
     libraries: Vec<PathBuf>,
+    /// The name of the folder in `/usr/lib` that holds Debian's shared libraries.
+    multiarch: String,
+    /// The file name suffix of compiled modules.
+    suffix: String,
     certificates: PathBuf,
 }
 
@@ -102,6 +109,8 @@ fn with_files(needs: &Needs) -> io::Result<Program> {
         python.links.insert(certificates.clone(), CERTIFICATES.into());
     }
     let program = needs.program.canonicalize()?;
+    let libraries = Path::new("/usr/lib").join(&needs.multiarch);
+    python.kit = Some(Kit::find(&mut python, &program, &libraries, &needs.suffix));
     if program != Path::new(PROGRAM) {
         python.links.insert(PROGRAM.into(), program);
     }
@@ -111,6 +120,7 @@ fn with_files(needs: &Needs) -> io::Result<Program> {
     for file in python.files.iter().filter(|file| file.is_file()) {
         version.update(fs::read(file)?);
     }
+    version.update(format!("{:?}", python.links));
     python.version = hex(&version.finalize());
     Ok(python)
 }
@@ -148,6 +158,8 @@ mod tests {
             assert!(needs(part), "{part} is missing: {python:?}");
         }
         assert!(!needs("libtk") && !needs("lib-dynload"), "{python:?}");
+        // The kit is never copied.
+        assert!(!needs("dist-packages") && !needs("liblapack"), "{python:?}");
     }
 
     #[test]
@@ -161,6 +173,8 @@ mod tests {
                 program: library.clone(),
                 folders: Vec::new(),
                 libraries: Vec::new(),
+                multiarch: "none".to_owned(),
+                suffix: ".none".to_owned(),
                 certificates: library.clone(),
             };
             with_files(&needs).unwrap().version

@@ -47,7 +47,7 @@ fn at(path: &Path) -> io::Result<Program> {
 
 /// Extracts the paths from the loader's output. Each line is either `libc.so.6 => /lib/libc.so.6 (0x7f1c5e000000)` or a
 /// bare path.
-fn libraries(list: &str) -> impl Iterator<Item = &Path> {
+pub(super) fn libraries(list: &str) -> impl Iterator<Item = &Path> {
     let paths = list.lines().filter_map(|line| {
         let (library, _address) = line.split_once(" (0x")?;
         Some(Path::new(library.split_whitespace().last()?))

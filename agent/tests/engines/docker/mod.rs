@@ -393,6 +393,31 @@ fn a_function_gets_its_source_code_and_the_python_standard_library_or_a_real_she
 }
 
 #[test]
+fn a_python_function_can_use_the_kit_which_is_not_in_its_image() {
+    with_docker(async |world| {
+        let sources = tempfile::tempdir().unwrap();
+        written::write_with(sources.path(), "kit.openfaas-fn", written::KIT);
+        world.config.sources_dir = sources.path().to_owned();
+        world.config.mock_pins = true;
+        world.restart_agent().await;
+        let mut kit = desired("kit", "bramble/python:latest", r#","limits":{"memory":"128Mi"}"#);
+        kit.source = Some(1);
+        world.run(start(R1, kit)).await;
+        let address = world.ready(R1).await;
+        for _ in 0..2 {
+            let (_, body) = invoke(address, b"").await;
+            assert_eq!(body, written::KIT_ANSWER, "{}", String::from_utf8_lossy(&body));
+        }
+        let binds = world.inspect(R1).await.host_config.unwrap().binds.unwrap();
+        assert!(
+            binds.iter().any(|bind| bind.contains("dist-packages")),
+            "{binds:?}"
+        );
+        assert!(binds.iter().all(|bind| bind.ends_with(":ro")), "{binds:?}");
+    });
+}
+
+#[test]
 fn tmp_is_writable_and_executable_with_a_read_only_root() {
     with_docker(async |world| {
         let extra = r#","readOnlyRootFilesystem":true"#;

@@ -71,6 +71,7 @@ impl World {
             builtin_dir: builtin_dir(),
             secrets_dir: std::env::temp_dir().join("bramble-test-secrets"),
             sources_dir: sources,
+            mock_pins: true,
             gateway: Ipv4Addr::new(127, 88, 0, 7).into(),
             run_dir: directory.path().join("run"),
             sandbox,
@@ -352,6 +353,20 @@ async fn a_function_has_pythons_whole_standard_library_or_a_real_shell() {
     let torn = r#","envProcess":"sh -c 'cat | rev'""#;
     let address = world.start(ReplicaId(7), "bramble/sh", torn).await;
     assert_eq!(invoke(address, b"hello").await, (200, b"olleh".to_vec()));
+}
+
+#[tokio::test]
+async fn a_python_function_can_use_the_kit_within_the_default_memory_limit() {
+    let world = World::new().await;
+    let sources = world.directory.path().join("sources");
+    written::write_with(&sources, "test.openfaas-fn", written::KIT);
+    let address = world
+        .start(R1, "bramble/python", r#","limits":{"memory":"128Mi"}"#)
+        .await;
+    for _ in 0..2 {
+        let (_, body) = invoke(address, b"").await;
+        assert_eq!(body, written::KIT_ANSWER, "{}", String::from_utf8_lossy(&body));
+    }
 }
 
 #[tokio::test]

@@ -1,0 +1,252 @@
+//! Provides the Python kit: the libraries from the host's Debian packages that every Python function can import.
+//!
+//! The kit is not copied into the image. The image has only links, and the engine mounts the host's folders that they
+//! lead to. The links use names that Debian's updates do not change, so an image that was built on `bramble/python`
+//! uses the kit of whichever node runs it.
+
+use std::{
+    collections::BTreeSet,
+    fs, io,
+    path::{Path, PathBuf},
+    process::Command,
+    time::SystemTime,
+};
+
+use super::{program::Program, shell};
+
+/// The label of images that use the kit. Images that are built on them inherit it.
+pub const KIT_LABEL: &str = "bramble.kit";
+
+/// Debian's Python packages, on the host and in replicas. Only those with a link in [`MODULES`] can be imported.
+const PACKAGES: &str = "/usr/lib/python3/dist-packages";
+
+/// Fonts for Pillow, on the host and in replicas.
+const FONTS: &str = "/usr/share/fonts/truetype/dejavu";
+
+/// The host's shared libraries in replicas. At their usual path they would hide those of the image's Python.
+const LIBRARIES: &str = "/opt/kit/lib";
+
+/// The folder of links that is on Python's module path.
+const MODULES: &str = "/opt/kit/python";
+
+/// The folders that an image needs for the mounts.
+pub(super) const MOUNT_POINTS: [&str; 3] = [PACKAGES, FONTS, LIBRARIES];
+
+/// The kit's libraries, followed by their dependencies in Debian 12 and 13.
+const NAMES: [&str; 25] = [
+    "PIL",
+    "gpiod",
+    "gpiozero",
+    "numpy",
+    "paho",
+    "pygal",
+    "requests",
+    "serial",
+    "smbus2",
+    "certifi",
+    "chardet",
+    "charset_normalizer",
+    "colorzero",
+    "idna",
+    "importlib_metadata",
+    "jaraco",
+    "more_itertools",
+    "packaging",
+    "pkg_resources",
+    "platformdirs",
+    "setuptools",
+    "six.py",
+    "typing_extensions.py",
+    "urllib3",
+    "zipp",
+];
+
+/// The distributions whose metadata has another name than their module.
+const DISTRIBUTIONS: [&str; 3] = ["paho_mqtt", "pillow", "pyserial"];
+
+/// The part of the kit that this host has.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Kit {
+    /// The host's folders, each with the path at which replicas can read it.
+    pub mounts: Vec<(PathBuf, PathBuf)>,
+    /// The file name suffix of the host's compiled modules, which identifies its Python version and architecture.
+    suffix: String,
+    /// The time at which a package was last installed or removed.
+    changed: Option<SystemTime>,
+}
+
+impl Kit {
+    /// Finds the kit, and adds the links to it to `python`. `libraries` is the host's folder of shared libraries.
+    pub(super) fn find(python: &mut Program, program: &Path, libraries: &Path, suffix: &str) -> Self {
+        let packages = Path::new(PACKAGES);
+        for name in entries(packages) {
+            let link = Path::new(MODULES).join(&name);
+            python.links.insert(link, packages.join(name));
+        }
+        // If this fails, the compiled modules report what is missing when they are imported.
+        let needed = needed_libraries(program, libraries, suffix).unwrap_or_default();
+        for library in shell::libraries(&needed) {
+            _ = link_library(python, libraries, library);
+        }
+        let hosts = [packages, Path::new(FONTS), libraries].into_iter();
+        let mounts = hosts.zip(MOUNT_POINTS).filter(|(host, _)| host.is_dir());
+        Self {
+            mounts: mounts
+                .map(|(host, inside)| (host.into(), inside.into()))
+                .collect(),
+            suffix: suffix.to_owned(),
+            changed: changed(),
+        }
+    }
+
+    /// Returns whether the host's packages are unchanged since the kit was found.
+    pub(super) fn is_current(&self) -> bool {
+        self.changed == changed() && self.mounts.iter().all(|(host, _)| host.is_dir())
+    }
+
+    /// Returns the runtime's environment variables, for a replica that sees its image's files under `root`.
+    pub fn environment(&self, root: &Path, mock_pins: bool) -> Vec<(&'static str, String)> {
+        let modules = root.join(MODULES.trim_start_matches('/'));
+        let mut environment = vec![
+            ("BRAMBLE_PYTHON_KIT", modules.display().to_string()),
+            ("BRAMBLE_PYTHON_KIT_SUFFIX", self.suffix.clone()),
+        ];
+        environment.extend(mock_pins.then(|| ("GPIOZERO_PIN_FACTORY", "mock".to_owned())));
+        environment
+    }
+}
+
+fn changed() -> Option<SystemTime> {
+    fs::metadata(PACKAGES).and_then(|found| found.modified()).ok()
+}
+
+/// Returns the names of the kit's modules, whether or not they are installed, and of their metadata in `packages`.
+fn entries(packages: &Path) -> BTreeSet<String> {
+    let is_metadata = |name: &String| {
+        let distribution = name.split('-').next().unwrap_or_default().to_lowercase();
+        name.ends_with("-info")
+            && NAMES
+                .iter()
+                .chain(&DISTRIBUTIONS)
+                .any(|known| *known == distribution)
+    };
+    let installed = fs::read_dir(packages).into_iter().flatten().flatten();
+    let installed = installed.filter_map(|entry| entry.file_name().into_string().ok());
+    installed
+        .filter(is_metadata)
+        .chain(NAMES.map(str::to_owned))
+        .collect()
+}
+
+/// Returns the loader's list of the shared libraries that the kit's compiled modules need. None of their code runs.
+fn needed_libraries(program: &Path, libraries: &Path, suffix: &str) -> io::Result<String> {
+    let mut modules = Vec::new();
+    for name in NAMES {
+        compiled_modules(&Path::new(PACKAGES).join(name), suffix, 1, &mut modules);
+    }
+    if modules.is_empty() {
+        return Ok(String::new());
+    }
+    // Prefers the reference BLAS, because OpenBLAS allocates more for its buffers than a replica's default limit.
+    let preferred = ["blas", "lapack"].map(|name| libraries.join(name));
+    let output = Command::new(program)
+        .arg("--version")
+        .env_clear()
+        .env("LD_TRACE_LOADED_OBJECTS", "1")
+        .env(
+            "LD_PRELOAD",
+            std::env::join_paths(modules).map_err(io::Error::other)?,
+        )
+        .env(
+            "LD_LIBRARY_PATH",
+            std::env::join_paths(preferred).map_err(io::Error::other)?,
+        )
+        .output()?;
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+/// Collects the compiled modules in `folder` and in `depth` levels of subfolders.
+fn compiled_modules(folder: &Path, suffix: &str, depth: u8, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        // Pillow's module for Tk would add a dozen libraries.
+        if name.ends_with(suffix) && !name.starts_with("_imagingtk") {
+            found.push(entry.path());
+        } else if depth > 0 && name != "__pycache__" && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            compiled_modules(&entry.path(), suffix, depth - 1, found);
+        }
+    }
+}
+
+/// Lets the loader in a replica find `library`, which the host keeps in or below `libraries`.
+fn link_library(python: &mut Program, libraries: &Path, library: &Path) -> io::Result<()> {
+    let (file, name) = (library.canonicalize()?, library.file_name().unwrap_or_default());
+    if library.starts_with(PACKAGES) {
+        return Ok(());
+    }
+    // The link beside the file has no minor version in its name. Debian's alternatives are skipped, because they lead
+    // through /etc.
+    let beside = file.with_file_name(name);
+    let is_direct = fs::read_link(&beside).is_ok_and(|target| Some(target.as_os_str()) == file.file_name());
+    match if is_direct { &beside } else { &file }.strip_prefix(libraries) {
+        Ok(below) if !python.files.contains(&file) => {
+            let target = Path::new(LIBRARIES).join(below);
+            python.links.insert(libraries.join(name), target);
+            Ok(())
+        }
+        _ => python.add(library),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+    use crate::images::builtin::Need;
+
+    #[test]
+    fn only_the_kit_and_its_metadata_are_linked() {
+        let packages = tempfile::tempdir().unwrap();
+        let kit = ["numpy", "numpy-2.2.4.dist-info", "Pillow-9.4.0.egg-info"];
+        let others = ["pip", "pip-25.1.1.dist-info", "numpy_extra-1.dist-info"];
+        for name in kit.iter().chain(&others) {
+            fs::create_dir(packages.path().join(name)).unwrap();
+        }
+        let linked = entries(packages.path());
+        assert!(kit.iter().all(|name| linked.contains(*name)), "{linked:?}");
+        assert!(!others.iter().any(|name| linked.contains(*name)), "{linked:?}");
+        // Another node may have it.
+        assert!(linked.contains("requests"));
+    }
+
+    #[test]
+    fn shared_libraries_are_linked_by_names_that_survive_updates() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().canonicalize().unwrap();
+        let lib = root.join("lib");
+        fs::create_dir_all(lib.join("blas")).unwrap();
+        for file in ["lib/blas/libblas.so.3.12.1", "lib/libz.so.1.3", "libelsewhere.so"] {
+            fs::write(root.join(file), "").unwrap();
+        }
+        symlink("libblas.so.3.12.1", lib.join("blas/libblas.so.3")).unwrap();
+        symlink(lib.join("blas/libblas.so.3"), root.join("alternative")).unwrap();
+        symlink(root.join("alternative"), lib.join("libblas.so.3")).unwrap();
+        symlink("libz.so.1.3", lib.join("libz.so.1")).unwrap();
+
+        let mut python = Program::new(Need::Python3);
+        python.add(&lib.join("libz.so.1")).unwrap();
+        for library in ["lib/libblas.so.3", "lib/libz.so.1", "libelsewhere.so"] {
+            link_library(&mut python, &lib, &root.join(library)).unwrap();
+        }
+        let links = [
+            (lib.join("libblas.so.3"), "/opt/kit/lib/blas/libblas.so.3".into()),
+            (lib.join("libz.so.1"), "libz.so.1.3".into()),
+        ];
+        assert_eq!(python.links, links.into());
+        assert_eq!(
+            python.files,
+            [lib.join("libz.so.1.3"), root.join("libelsewhere.so")].into()
+        );
+    }
+}
