@@ -17,6 +17,8 @@ use std::io;
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
+use super::failure::Failure;
+
 pub(super) const LOAD: u32 = 0;
 pub(super) const CALL: u32 = 1;
 pub(super) const STOP: u32 = 2;
@@ -32,7 +34,7 @@ const NUMBERS: usize = 16;
 pub(super) const MOST: usize = 16 << 20;
 
 /// The most bytes of an answer's head, and of what is said at a crash.
-const MOST_HEAD: usize = 1 << 20;
+pub(super) const MOST_HEAD: usize = 1 << 20;
 
 /// One message.
 #[derive(Debug, Default)]
@@ -55,21 +57,13 @@ impl Frame {
         self.kind == CRASH
     }
 
-    /// An answer in place of an interpreter's, which says what failed and, where that is known, in which line of which file.
-    pub(super) fn failure(status: u16, place: Option<&(String, String)>, sentence: &str) -> Self {
-        let head = format!("{status}\ncontent-type: text/plain; charset=utf-8");
-        let (head, text) = match place {
-            Some((file, line)) => (
-                format!("{head}\nx-function-error: {file}:{line}"),
-                format!("{file}, line {line}: {sentence}\n"),
-            ),
-            None => (head, format!("{sentence}\n")),
-        };
+    /// Creates a response on behalf of an interpreter.
+    pub(super) fn answer(head: String, body: String) -> Self {
         Self {
             kind: ANSWER,
             call: 0,
             head: head.into(),
-            body: text.into(),
+            body: body.into(),
         }
     }
 
@@ -93,18 +87,15 @@ impl Frame {
                 ..Self::default()
             });
         }
-        let too_long = |what: &str, length: usize, most: usize| {
-            let (has, may) = (length.div_ceil(1 << 20), most >> 20);
-            (length > most).then(|| format!("{what} {has} MiB, but the limit is {may} MiB."))
-        };
-        let sentence = too_long("The response headers are", head_length, MOST_HEAD)
-            .or_else(|| too_long("The response is", body_length, MOST));
-        if let Some(sentence) = sentence {
+        let failure = (head_length > MOST_HEAD).then_some(Failure::HeadersTooLarge(head_length));
+        if let Some(failure) =
+            failure.or((body_length > MOST).then_some(Failure::ResponseTooLarge(body_length)))
+        {
             let rest = head_length as u64 + body_length as u64;
             tokio::io::copy(&mut from.take(rest), &mut tokio::io::sink()).await?;
             return Ok(Self {
                 call,
-                ..Self::failure(500, None, &sentence)
+                ..failure.frame()
             });
         }
         let mut head = vec![0; head_length];

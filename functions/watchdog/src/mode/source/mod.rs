@@ -11,6 +11,7 @@
 //! One interpreter takes several calls at a time. If it hangs, another one takes the next; the call that takes too long is answered with
 //! the line where it was, and its interpreter ends.
 
+mod failure;
 mod frame;
 mod interpreter;
 
@@ -32,6 +33,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
+use self::failure::Failure;
 use self::frame::{CALL, Frame, LOAD, MOST, STOP};
 use self::interpreter::Interpreter;
 use super::http::{START_PATIENCE, keep_end_to_end, time_limit};
@@ -41,6 +43,7 @@ use crate::children::{Children, Ended};
 use crate::config::{Config, Fprocess, LogFormat};
 use crate::duration::GoDuration;
 use crate::log::log;
+use crate::log_sink::{self, Stream};
 use crate::request::{Head, Request};
 
 /// How long all interpreters may be silent while a call waits for one, before another is started.
@@ -58,7 +61,10 @@ const HANDLERS: [&str; 3] = ["handler.py", "handler.js", "handler.sh"];
 /// The header by which a caller asks for an answer of this version of the code, or a later one: who has just saved it.
 const VERSION: Name = Name::new("x-function-version");
 
-/// How long such a caller waits.
+/// The header with which the editor asks for a call's lines to be marked in the log.
+const RUN: Name = Name::new("x-function-run");
+
+/// How long a caller waits for the version in [`VERSION`].
 const VERSION_PATIENCE: Duration = Duration::from_secs(5);
 
 pub(crate) struct Source {
@@ -75,40 +81,6 @@ pub(crate) struct Source {
     turns: Rc<Semaphore>,
     /// Shared with each call that waits for one.
     line: Rc<()>,
-}
-
-/// Why there is no answer, in words for the caller, who may be the author of the code.
-#[derive(Debug, thiserror::Error)]
-enum Failure {
-    #[error("This function's source code is not available yet: {0}.")]
-    NoCode(io::Error),
-    #[error("The function cannot be started: {0}.")]
-    NotStarted(io::Error),
-    #[error("The request is incomplete.")]
-    NoBody,
-    #[error("The request is too large: functions accept up to {} MiB.", MOST >> 20)]
-    TooLong,
-    #[error("The function was still running after {0} and was stopped.")]
-    TooSlow(GoDuration),
-    #[error(
-        "The function exited during this call ({0}). This can happen when it exceeds its memory limit; \
-         check its log for details."
-    )]
-    Ended(Ended),
-    #[error("The function returned `{0}`, which is neither a status such as 200 nor a header.")]
-    NoAnswer(String),
-}
-
-impl Failure {
-    fn status(&self) -> StatusCode {
-        match self {
-            Self::NoCode(_) => StatusCode::SERVICE_UNAVAILABLE,
-            Self::NoBody => StatusCode::REQUEST_TIMEOUT,
-            Self::TooLong => StatusCode::PAYLOAD_TOO_LARGE,
-            Self::TooSlow(_) => StatusCode::GATEWAY_TIMEOUT,
-            Self::NotStarted(_) | Self::Ended(_) | Self::NoAnswer(_) => StatusCode::INTERNAL_SERVER_ERROR,
-        }
-    }
 }
 
 impl Source {
@@ -139,9 +111,21 @@ impl Source {
     }
 
     pub(crate) async fn call(self: &Rc<Self>, request: Request, started: Instant) -> Response<Content> {
+        let is_run =
+            |id: &&str| (8..=32).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let last_line = request
+            .head
+            .text(RUN)
+            .filter(is_run)
+            .map(|id| format!("[run {id}]\n"));
         let mut response = self.answer(request).await.unwrap_or_else(|why| {
             log!("Function failed: {why}");
-            failed_with(why.status(), why)
+            // The interpreter logs the end of a call itself, unless it gave no response.
+            let has_responded = matches!(why, Failure::InvalidStatus(_) | Failure::InvalidHeader(_));
+            if let Some(line) = last_line.filter(|_| !has_responded) {
+                log_sink::write(Stream::Stderr, line.as_bytes());
+            }
+            response(why.frame()).unwrap_or_else(|_| failed_with(StatusCode::INTERNAL_SERVER_ERROR, why))
         });
         set_duration(&mut response.headers, started);
         response
@@ -152,8 +136,8 @@ impl Source {
         let limit = time_limit(&head, self.exec_timeout);
         let body = Limited::new(body, MOST).collect().await;
         let body = body.map_err(|why| match why.is::<LengthLimitError>() {
-            true => Failure::TooLong,
-            false => Failure::NoBody,
+            true => Failure::RequestTooLarge,
+            false => Failure::IncompleteRequest,
         })?;
         self.awaited(&head).await;
         let source = self.clone();
@@ -202,7 +186,7 @@ impl Source {
         let mut late = pin!(sleep(limit.saturating_add(patience)));
         let interpreter = tokio::select! {
             found = self.interpreter() => found?,
-            () = &mut late => return Err(Failure::TooSlow(GoDuration(limit))),
+            () = &mut late => return Err(Failure::TooSlow(GoDuration(limit), None)),
         };
         let (call, mut answer) = interpreter.begin(kind, head, body);
         let late = async {
@@ -220,15 +204,8 @@ impl Source {
             () = late => return self.stop(&interpreter, call, answer, GoDuration(limit)).await,
         };
         self.release();
-        answer.or_else(|_| {
-            let ended = interpreter.ended().unwrap_or(Ended::Exited(0));
-            let place = interpreter.crashed_in().ok_or(Failure::Ended(ended))?;
-            Ok(Frame::failure(
-                500,
-                Some(&place),
-                &format!("the interpreter exited here ({ended})."),
-            ))
-        })
+        let ended = || interpreter.ended().unwrap_or(Ended::Exited(0));
+        answer.map_err(|_| Failure::Ended(ended(), interpreter.crashed_in()))
     }
 
     /// Answers a call that takes too long with the line where it is. Its interpreter gets no more calls, and ends with its last one.
@@ -256,9 +233,7 @@ impl Source {
             interpreter.abort();
             _ = timeout(LAST_WORDS, answer).await;
         }
-        let place = interpreter.crashed_in().ok_or(Failure::TooSlow(limit))?;
-        let sentence = format!("this was still running after {limit} and was stopped.");
-        Ok(Frame::failure(504, Some(&place), &sentence))
+        Err(Failure::TooSlow(limit, interpreter.crashed_in()))
     }
 
     /// An interpreter of the current version that can take a call.
@@ -365,15 +340,15 @@ fn described(head: Head) -> Vec<u8> {
 /// The answer in a message: status and headers, a line each, and the body.
 fn response(frame: Frame) -> Result<Response<Content>, Failure> {
     let mut lines = frame.head.split(|byte| *byte == b'\n');
-    let wrong = |line: &[u8]| Failure::NoAnswer(String::from_utf8_lossy(line).into_owned());
+    let text = |line: &[u8]| String::from_utf8_lossy(line).into_owned();
     let status = lines.next().unwrap_or_default();
     let status = StatusCode::from_bytes(status)
         .ok()
         .filter(|status| !status.is_informational())
-        .ok_or_else(|| wrong(status))?;
+        .ok_or_else(|| Failure::InvalidStatus(text(status)))?;
     let mut headers = HeaderMap::new();
     for line in lines {
-        let (name, value) = header(line).ok_or_else(|| wrong(line))?;
+        let (name, value) = header(line).ok_or_else(|| Failure::InvalidHeader(text(line)))?;
         headers.append(name, value);
     }
     let mut response = Response::new(status, Content::Whole(frame.body));
@@ -420,7 +395,8 @@ mod tests {
     fn an_invalid_response_is_reported_with_its_line() {
         for (head, line) in [
             ("fine", "`fine`"),
-            ("100", "`100`"),
+            ("100", "`100` as its status"),
+            ("6", "join them into one string"),
             ("", "``"),
             ("200\nmy header: x", "`my header: x`"),
         ] {

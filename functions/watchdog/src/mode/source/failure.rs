@@ -1,0 +1,228 @@
+//! The errors that the watchdog reports when an interpreter gives no usable response.
+//!
+//! The reader may be the author of the code, so the editor translates them using `web/texts/de/runtime/watchdog.toml`.
+
+use std::fmt::{self, Write as _};
+use std::io;
+
+use super::frame::{Frame, MOST, MOST_HEAD};
+use super::interpreter::Place;
+use crate::children::Ended;
+use crate::duration::GoDuration;
+
+/// The maximum length of an argument in `x-function-error-i18n`, in characters.
+const LONGEST_ARGUMENT: usize = 200;
+
+/// The maximum length of that header's value, in bytes.
+const LONGEST_HEADER: usize = 2 << 10;
+
+#[derive(Debug)]
+pub(super) enum Failure {
+    NoCode(io::Error),
+    NotStarted(io::Error),
+    IncompleteRequest,
+    RequestTooLarge,
+    /// The size in bytes.
+    ResponseTooLarge(usize),
+    /// The size in bytes.
+    HeadersTooLarge(usize),
+    TooSlow(GoDuration, Option<Place>),
+    Ended(Ended, Option<Place>),
+    InvalidStatus(String),
+    InvalidHeader(String),
+}
+
+/// An id, an English text with placeholders, and their values.
+struct Sentence(&'static str, &'static str, Vec<(&'static str, String)>);
+
+impl Failure {
+    fn status(&self) -> u16 {
+        match self {
+            Self::NoCode(_) => 503,
+            Self::IncompleteRequest => 408,
+            Self::RequestTooLarge => 413,
+            Self::TooSlow(..) => 504,
+            _ => 500,
+        }
+    }
+
+    fn place(&self) -> Option<&Place> {
+        match self {
+            Self::TooSlow(_, place) | Self::Ended(_, place) => place.as_ref(),
+            _ => None,
+        }
+    }
+
+    fn sentence(&self) -> Sentence {
+        let mib = |bytes: usize| bytes.div_ceil(1 << 20).to_string();
+        match self {
+            Self::NoCode(error) => Sentence(
+                "watchdog.no-code",
+                "This function's source code is not available yet: {error}.",
+                vec![("error", error.to_string())],
+            ),
+            Self::NotStarted(error) => Sentence(
+                "watchdog.not-started",
+                "The function cannot be started: {error}.",
+                vec![("error", error.to_string())],
+            ),
+            Self::IncompleteRequest => Sentence(
+                "watchdog.incomplete-request",
+                "The request is incomplete.",
+                vec![],
+            ),
+            Self::RequestTooLarge => Sentence(
+                "watchdog.request-too-large",
+                "The request is too large: functions accept up to {limit} MiB.",
+                vec![("limit", mib(MOST))],
+            ),
+            Self::ResponseTooLarge(size) => Sentence(
+                "watchdog.response-too-large",
+                "The response is {size} MiB, but the limit is {limit} MiB.",
+                vec![("size", mib(*size)), ("limit", mib(MOST))],
+            ),
+            Self::HeadersTooLarge(size) => Sentence(
+                "watchdog.headers-too-large",
+                "The response headers are {size} MiB, but the limit is {limit} MiB.",
+                vec![("size", mib(*size)), ("limit", mib(MOST_HEAD))],
+            ),
+            Self::TooSlow(limit, None) => Sentence(
+                "watchdog.timeout",
+                "The function was still running after {limit} and was stopped.",
+                vec![("limit", limit.to_string())],
+            ),
+            Self::TooSlow(limit, Some(_)) => Sentence(
+                "watchdog.timeout-here",
+                "this was still running after {limit} and was stopped.",
+                vec![("limit", limit.to_string())],
+            ),
+            Self::Ended(reason, None) => Sentence(
+                "watchdog.exited",
+                "The function exited during this call ({reason}). This can happen when it exceeds its memory limit; \
+                 check its log for details.",
+                vec![("reason", reason.to_string())],
+            ),
+            Self::Ended(reason, Some(_)) => Sentence(
+                "watchdog.exited-here",
+                "the interpreter exited here ({reason}).",
+                vec![("reason", reason.to_string())],
+            ),
+            Self::InvalidStatus(status) => Sentence(
+                "watchdog.invalid-status",
+                "The function returned `{status}` as its status, but a status must be a number such as 200 or 404. \
+                 To respond with several values, join them into one string.",
+                vec![("status", status.clone())],
+            ),
+            Self::InvalidHeader(header) => Sentence(
+                "watchdog.invalid-header",
+                "The function returned `{header}`, which is not a valid header. Use only letters, digits and \
+                 hyphens in its name, and no control characters in its value.",
+                vec![("header", header.clone())],
+            ),
+        }
+    }
+
+    /// Returns the response, in the form that an interpreter would send it.
+    pub(super) fn frame(&self) -> Frame {
+        let mut head = format!("{}\ncontent-type: text/plain; charset=utf-8", self.status());
+        // A header cannot contain control characters, but a file name can.
+        if let Some((file, line)) = self.place().filter(|(file, _)| !file.contains(char::is_control)) {
+            _ = write!(head, "\nx-function-error: {file}:{line}");
+        }
+        let Sentence(id, _, arguments) = self.sentence();
+        let arguments: Vec<String> = arguments
+            .iter()
+            .map(|(name, value)| format!(r#""{name}":"{}""#, escaped(value)))
+            .collect();
+        let json = format!(r#"{{"id":"{id}","args":{{{}}}}}"#, arguments.join(","));
+        if json.len() <= LONGEST_HEADER {
+            _ = write!(head, "\nx-function-error-i18n: {json}");
+        }
+        Frame::answer(head, format!("{self}\n"))
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some((file, line)) = self.place() {
+            write!(f, "{file}, line {line}: ")?;
+        }
+        let Sentence(_, text, arguments) = self.sentence();
+        let fill = |text: String, (name, value): &(&str, String)| text.replace(&format!("{{{name}}}"), value);
+        f.write_str(&arguments.iter().fold(text.to_owned(), fill))
+    }
+}
+
+/// Returns the start of `text` as the content of a JSON string in ASCII.
+fn escaped(text: &str) -> String {
+    let mut json = String::new();
+    for letter in text.chars().take(LONGEST_ARGUMENT) {
+        if matches!(letter, ' '..='~') && !matches!(letter, '"' | '\\') {
+            json.push(letter);
+        } else {
+            for unit in letter.encode_utf16(&mut [0; 2]) {
+                _ = write!(json, "\\u{unit:04x}");
+            }
+        }
+    }
+    json
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+    use std::time::Duration;
+
+    use super::*;
+
+    fn placeholders(text: &str) -> BTreeSet<&str> {
+        text.split('{')
+            .skip(1)
+            .filter_map(|rest| rest.split('}').next())
+            .collect()
+    }
+
+    #[test]
+    fn every_sentence_is_translated_with_the_same_placeholders() {
+        let place = || Some(("handler.py".to_owned(), "3".to_owned()));
+        let failures = [
+            Failure::NoCode(io::ErrorKind::NotFound.into()),
+            Failure::NotStarted(io::ErrorKind::NotFound.into()),
+            Failure::IncompleteRequest,
+            Failure::RequestTooLarge,
+            Failure::ResponseTooLarge(1),
+            Failure::HeadersTooLarge(1),
+            Failure::TooSlow(GoDuration(Duration::ZERO), None),
+            Failure::TooSlow(GoDuration(Duration::ZERO), place()),
+            Failure::Ended(Ended::Exited(1), None),
+            Failure::Ended(Ended::Exited(1), place()),
+            Failure::InvalidStatus(String::new()),
+            Failure::InvalidHeader(String::new()),
+        ];
+        let mut english = BTreeMap::new();
+        for Sentence(id, text, arguments) in failures.iter().map(Failure::sentence) {
+            assert_eq!(
+                placeholders(text),
+                arguments.iter().map(|(name, _)| *name).collect(),
+                "{id}"
+            );
+            english.insert(id, placeholders(text));
+        }
+        let german = include_str!("../../../../../web/texts/de/runtime/watchdog.toml").lines();
+        let german = german.filter_map(|line| line.strip_prefix('"')?.split_once("\" = "));
+        assert_eq!(
+            english,
+            german.map(|(id, text)| (id, placeholders(text))).collect()
+        );
+    }
+
+    #[test]
+    fn the_id_header_is_ascii_json_of_limited_length() {
+        let head =
+            |status: &str| String::from_utf8(Failure::InvalidStatus(status.to_owned()).frame().head).unwrap();
+        let json = r#"{"id":"watchdog.invalid-status","args":{"status":"\u0022\u00fc\ud83c\udf53\u000d"}}"#;
+        assert!(head("\"ü🍓\r").ends_with(&format!("\nx-function-error-i18n: {json}")));
+        assert!(head(&"x".repeat(5000)).contains(&format!("\"{}\"", "x".repeat(200))));
+        assert!(!head(&"🍓".repeat(200)).contains("i18n"));
+    }
+}
