@@ -1,16 +1,21 @@
 //! The runtime for shell scripts. `handler.sh` runs once per call, with the request in its standard input and environment, as if a
 //! watchdog had started it. Its output is the response.
 
-use std::collections::HashSet;
-use std::io::{self, BufRead, BufReader, Read, Write};
+mod explain;
+mod log;
+
+use std::collections::HashMap;
+use std::io::{self, Read, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Builder};
-use std::{fs, mem};
+use std::{env, fs, mem};
 
 use percent_encoding::percent_decode_str;
 
+use self::explain::Response;
+use self::log::Log;
 use super::TEXT;
 use super::channel::{self, ASK, CALL, Frame, Outbox, STOP};
 use crate::tools::Failure;
@@ -29,8 +34,18 @@ const STACK: usize = 256 << 10;
 /// Most bytes that are read of an answer: one more than it may have, which the watchdog explains.
 const MOST_OUTPUT: u64 = (16 << 20) + 1;
 
-/// Longer lines of the log are passed on in pieces.
-const LONGEST_LINE: u64 = 64 << 10;
+/// The maximum number of bytes of a failed script's output that are logged.
+const LOGGED_OUTPUT: usize = 64 << 10;
+
+const HTML: &str = "text/html; charset=utf-8";
+
+/// The elements that an HTML fragment can start with. Browsers only draw an SVG without a namespace as part of a page.
+const ELEMENTS: &str = "a article audio b blockquote body br button canvas center code details div dl em fieldset figure font \
+    footer form h1 h2 h3 h4 h5 h6 head header hr html i iframe img input label li link main marquee meta nav ol p pre script \
+    section select small span strong style svg table textarea title u ul video";
+
+const BASH_NOTICE: &str =
+    "handler.sh asks for Bash, but functions run in a POSIX shell, which does not support Bash syntax.";
 
 /// The calls under way, and the way to answer them.
 struct Calls {
@@ -40,7 +55,7 @@ struct Calls {
 
 #[derive(Default)]
 struct State {
-    open: HashSet<u32>,
+    open: HashMap<u32, Log>,
     /// Whether the watchdog is waiting for a notification that it can send another call.
     is_asked: bool,
 }
@@ -51,11 +66,13 @@ impl Calls {
     }
 
     /// Answers a call, unless that has been done.
-    fn end(&self, call: u32, answer: io::Result<(String, Vec<u8>)>) {
-        let was_open = self.state().open.remove(&call);
-        if was_open {
-            let cannot = |why| channel::failure(500, None, &format!("{SCRIPT} cannot run: {why}."));
+    fn end(&self, call: u32, answer: io::Result<Response>) {
+        let log = self.state().open.remove(&call);
+        if let Some(log) = log {
+            let cannot =
+                |why: io::Error| explain::failure(500, None, "cannot-run", &[("error", &why.to_string())]);
             let (head, body) = answer.unwrap_or_else(cannot);
+            log.finish();
             self.outbox.answer(call, &head, &body);
         }
         self.tell_if_free();
@@ -77,14 +94,18 @@ pub(super) fn run() -> Result<u8, Failure> {
     let (mut inbox, outbox) = channel::open()?;
     let state = Mutex::default();
     let calls = Arc::new(Calls { outbox, state });
+    if fs::read_to_string(SCRIPT).is_ok_and(|script| explain::asks_for_bash(&script)) {
+        _ = writeln!(io::stderr(), "{BASH_NOTICE}");
+    }
     loop {
         let frame = inbox.receive();
         let call = frame.call;
         match frame.kind {
             CALL => {
-                calls.state().open.insert(call);
+                let log = Log::of(&frame.head);
+                calls.state().open.insert(call, log.clone());
                 let its = calls.clone();
-                let begun = small_thread().spawn(move || its.end(call, answer(&frame)));
+                let begun = small_thread().spawn(move || its.end(call, answer(&frame, &log)));
                 if let Err(why) = begun {
                     calls.end(call, Err(why));
                 }
@@ -95,9 +116,11 @@ pub(super) fn run() -> Result<u8, Failure> {
             }
             STOP => {
                 let limit = String::from_utf8_lossy(&frame.body);
-                let sentence = format!("{SCRIPT} was still running after {limit} and was stopped.");
                 // The watchdog ends this process next, and with it what the script has started.
-                calls.end(call, Ok(channel::failure(504, None, &sentence)));
+                calls.end(
+                    call,
+                    Ok(explain::failure(504, None, "timeout", &[("limit", &limit)])),
+                );
             }
             _ => calls.outbox.answer(call, "", b""),
         }
@@ -109,9 +132,21 @@ fn small_thread() -> Builder {
 }
 
 /// Runs the script.
-fn answer(frame: &Frame) -> io::Result<(String, Vec<u8>)> {
+fn answer(frame: &Frame, log: &Log) -> io::Result<Response> {
+    let template = env::var("handler_template").unwrap_or_default();
+    if !matches!(template.as_str(), "" | "bramble") {
+        return Ok(explain::failure(
+            500,
+            None,
+            "unknown-template",
+            &[("value", &template)],
+        ));
+    }
     // A shell would take the end of a line from Windows for a part of the last word.
     let script = fs::read_to_string(SCRIPT)?.replace("\r\n", "\n");
+    if log.is_marked() && explain::asks_for_bash(&script) {
+        log.relay(BASH_NOTICE.as_bytes(), |_| ());
+    }
     let shell = if Path::new(SHELL).exists() { SHELL } else { "sh" };
     let mut child = Command::new(shell)
         .args(["-c", &script, SCRIPT])
@@ -124,11 +159,16 @@ fn answer(frame: &Frame) -> io::Result<(String, Vec<u8>)> {
     let (Some(mut stdin), Some(stdout), Some(stderr)) = streams else {
         return Err(io::ErrorKind::BrokenPipe.into());
     };
-    let (mut output, mut last) = (Vec::new(), String::new());
+    let (mut output, mut error) = (Vec::new(), String::new());
+    let note_error = |line: &str| {
+        if !explain::is_bash_condition(&error) {
+            line.clone_into(&mut error);
+        }
+    };
     let read = thread::scope(|scope| {
         // A script may end before it has read everything.
         small_thread().spawn_scoped(scope, move || _ = stdin.write_all(&frame.body))?;
-        small_thread().spawn_scoped(scope, || last = relay(stderr))?;
+        small_thread().spawn_scoped(scope, || log.relay(stderr, note_error))?;
         stdout.take(MOST_OUTPUT).read_to_end(&mut output)
     });
     if read.is_err() {
@@ -136,43 +176,57 @@ fn answer(frame: &Frame) -> io::Result<(String, Vec<u8>)> {
     }
     let status = child.wait()?;
     // One that prints without end was ended by that.
-    if read? as u64 == MOST_OUTPUT || status.success() {
-        return Ok((format!("200\ncontent-type: {}", kind(&output)), output));
+    if read? as u64 == MOST_OUTPUT || status.success() && !explain::is_bash_condition(&error) {
+        let kind = if template.is_empty() {
+            page_or_text(&output)
+        } else {
+            detected(&output)
+        };
+        return Ok((format!("200\ncontent-type: {kind}"), output));
     }
-    Ok(match place(&last) {
-        Some((line, sentence)) => channel::failure(500, Some((SCRIPT, line)), &format!("{sentence}.")),
-        None => channel::failure(500, None, &format!("{SCRIPT} failed ({status}). {last}")),
-    })
-}
-
-/// Passes on to the log what a script says there, and returns the last line.
-fn relay(from: impl Read) -> String {
-    let (mut from, mut line, mut last) = (BufReader::new(from), Vec::new(), String::new());
-    while let Ok(1..) = from.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut line) {
-        _ = io::stderr().write_all(&line);
-        last = String::from_utf8_lossy(&line).trim_end().to_owned();
-        line.clear();
+    if log.is_marked() {
+        log.relay(&output[output.len().saturating_sub(LOGGED_OUTPUT)..], |_| ());
     }
-    last
+    Ok(explain::failed(&script, &status.to_string(), &error))
 }
 
-/// Line and sentence of what the shell itself says: `handler.sh: 3: shout: not found`, with more words from some shells. Other
-/// programs only say what is wrong.
-fn place(last: &str) -> Option<(&str, &str)> {
-    let said = last.strip_prefix(SCRIPT)?.strip_prefix(": ")?;
-    let said = said.trim_start_matches("-c: ").trim_start_matches("line ");
-    let (line, sentence) = said.split_once(": ")?;
-    line.parse::<u32>().ok()?;
-    Some((line, sentence))
-}
-
-fn kind(output: &[u8]) -> &'static str {
+/// Returns the content type of a script's output if `handler_template` is not set.
+fn page_or_text(output: &[u8]) -> &'static str {
     let start = output.trim_ascii_start();
     let is_page = ["<!doctype html", "<html"].iter().any(|begin| {
         let found = start.get(..begin.len());
         found.is_some_and(|found| found.eq_ignore_ascii_case(begin.as_bytes()))
     });
-    if is_page { "text/html; charset=utf-8" } else { TEXT }
+    if is_page { HTML } else { TEXT }
+}
+
+/// Returns the content type of a script's output, recognising pictures and HTML fragments.
+fn detected(output: &[u8]) -> &'static str {
+    match output {
+        [0x89, b'P', b'N', b'G', ..] => return "image/png",
+        [0xff, 0xd8, 0xff, ..] => return "image/jpeg",
+        [b'G', b'I', b'F', b'8', b'7' | b'9', b'a', ..] => return "image/gif",
+        [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => return "image/webp",
+        _ => {}
+    }
+    let start = output.trim_ascii_start();
+    let start = String::from_utf8_lossy(&start[..start.len().min(1024)]).to_lowercase();
+    // The first element, after any XML declaration, document type and comments.
+    let mut tags = start
+        .strip_prefix('<')
+        .into_iter()
+        .flat_map(|rest| rest.split('<'));
+    let first = tags.find(|tag| !tag.starts_with(['?', '!']));
+    let name = first.and_then(|tag| tag.split_once([' ', '\t', '\r', '\n', '/', '>']));
+    match name {
+        Some(("svg", _)) if !start.starts_with("<!doctype html") && start.contains("xmlns") => {
+            "image/svg+xml"
+        }
+        Some((name, _)) if !start.starts_with("<?xml") && ELEMENTS.split(' ').any(|known| known == name) => {
+            HTML
+        }
+        _ => page_or_text(output),
+    }
 }
 
 /// The variables that a watchdog sets for a process: `Http_Method`, `Http_Path`, `Http_Query`, and `Http_Content_Type` for a header.
@@ -181,7 +235,9 @@ fn variables(head: &str) -> Vec<(String, String)> {
     let mut next = || lines.next().unwrap_or_default();
     let (method, target) = (next(), next());
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let path = percent_decode_str(path).decode_utf8_lossy().into_owned();
+    let decoded = percent_decode_str(path).decode_utf8_lossy();
+    // A variable cannot contain a null byte.
+    let path = if decoded.contains('\0') { path } else { &decoded }.to_owned();
     let of_headers = lines.filter_map(|line| {
         let (name, value) = line.split_once(": ")?;
         let words = name.split('-').map(|word| {
@@ -221,30 +277,29 @@ mod tests {
     }
 
     #[test]
-    fn every_shell_reports_the_line_of_an_error() {
-        for (said, line, sentence) in [
-            ("handler.sh: 3: shout: not found", "3", "shout: not found"),
+    fn pictures_and_fragments_are_only_detected_on_request() {
+        let rows: [(&[u8], &str, &str); 9] = [
+            (b"\n<!DOCTYPE html><p>", HTML, HTML),
+            (b"<b>bold</b>", TEXT, HTML),
+            (b"<!-- note -->\n<H1 id=a>", TEXT, HTML),
+            (b"<svg><circle/></svg>", TEXT, HTML),
             (
-                "handler.sh: line 12: shout: command not found",
-                "12",
-                "shout: command not found",
+                b"<?xml version='1.0'?>\n<svg xmlns='http://www.w3.org/2000/svg'/>",
+                TEXT,
+                "image/svg+xml",
             ),
-            (
-                "handler.sh: -c: line 4: syntax error: unexpected end of file",
-                "4",
-                "syntax error: unexpected end of file",
-            ),
-        ] {
-            assert_eq!(place(said), Some((line, sentence)));
+            (b"\x89PNG\r\n\x1a\n", TEXT, "image/png"),
+            (b"<?xml version='1.0'?><a/>", TEXT, TEXT),
+            (b"<name> is missing", TEXT, TEXT),
+            (b"a <b>", TEXT, TEXT),
+        ];
+        for (output, unset, selected) in rows {
+            assert_eq!(
+                (page_or_text(output), detected(output)),
+                (unset, selected),
+                "{}",
+                output.escape_ascii()
+            );
         }
-        for said in ["", "cat: handler.sh: 3: no", "handler.sh: no: 3", "handler.sh: 3"] {
-            assert_eq!(place(said), None, "{said}");
-        }
-    }
-
-    #[test]
-    fn a_page_is_sent_as_a_page() {
-        assert_eq!(kind(b"\n<!DOCTYPE html><p>"), "text/html; charset=utf-8");
-        assert_eq!(kind(b"<b>"), TEXT);
     }
 }

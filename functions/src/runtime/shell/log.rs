@@ -1,0 +1,54 @@
+//! Writes one call's lines to the log, marked with the call's `X-Function-Run` header if it has one.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+
+/// Longer lines are logged in pieces, which leave room for the mark within the watchdog's own limit.
+const LONGEST_LINE: u64 = 60 << 10;
+
+/// The log of one call.
+#[derive(Clone, Debug)]
+pub(super) struct Log {
+    run: Option<String>,
+}
+
+impl Log {
+    /// Returns the log for the request with this head.
+    pub(super) fn of(head: &str) -> Self {
+        let run = head
+            .lines()
+            .find_map(|line| line.strip_prefix("x-function-run: "));
+        let is_valid =
+            |id: &&str| (8..=32).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+        Self {
+            run: run.filter(is_valid).map(str::to_owned),
+        }
+    }
+
+    /// Whether the editor is waiting for this call's lines.
+    pub(super) fn is_marked(&self) -> bool {
+        self.run.is_some()
+    }
+
+    /// Logs each line of `from`, including an unfinished last one, and passes it to `inspect`.
+    pub(super) fn relay(&self, from: impl Read, mut inspect: impl FnMut(&str)) {
+        let mark = self
+            .run
+            .as_ref()
+            .map(|id| format!("[run {id}] "))
+            .unwrap_or_default();
+        let (mut from, mut line) = (BufReader::new(from), Vec::new());
+        while let Ok(1..) = from.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut line) {
+            let text = line.strip_suffix(b"\n").unwrap_or(&line);
+            _ = io::stderr().write_all(&[mark.as_bytes(), text, b"\n"].concat());
+            inspect(String::from_utf8_lossy(text).trim_end());
+            line.clear();
+        }
+    }
+
+    /// Logs the end of the call.
+    pub(super) fn finish(&self) {
+        if let Some(id) = &self.run {
+            _ = io::stderr().write_all(format!("[run {id}]\n").as_bytes());
+        }
+    }
+}
