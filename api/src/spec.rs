@@ -24,6 +24,7 @@ use crate::{
     openfaas::FunctionDeployment,
     secrets::check_name,
     source::Runtime,
+    templates::{HANDLER_TEMPLATE, check_conventions},
     units::{Cpu, Memory, Written},
 };
 
@@ -200,6 +201,9 @@ impl FunctionSpec {
         // An update need not send the source code again.
         if let Some(runtime) = Runtime::of_image(image) {
             set_memory(runtime, &mut limits, &mut requests);
+            if let Some(value) = env.get(HANDLER_TEMPLATE) {
+                check_conventions(runtime, value).map_err(SpecError::Conventions)?;
+            }
         }
         let mut spec = Self {
             name,

@@ -5,7 +5,13 @@
 //!
 //! Not here: the Git repository that clients clone (`controller`), and packaging a folder (`cli`).
 
-use crate::source::Runtime;
+use crate::{Message, ToMessage, message, source::Runtime};
+
+/// The environment variable that selects the conventions for calling a handler and sending its result.
+pub const HANDLER_TEMPLATE: &str = "handler_template";
+
+/// The value of [`HANDLER_TEMPLATE`] for new functions.
+pub const OWN_CONVENTIONS: &str = "bramble";
 
 /// A template.
 #[derive(Debug)]
@@ -72,6 +78,71 @@ pub fn find(name: &str) -> Option<&'static Template> {
     TEMPLATES.iter().find(|template| template.name == name)
 }
 
+/// Returns the value of [`HANDLER_TEMPLATE`] for a stack file's `lang`, if a runtime can follow that template.
+pub fn conventions_of(lang: &str) -> Option<&'static str> {
+    let lang = lang.strip_suffix("-debian").unwrap_or(lang);
+    let version = lang
+        .strip_prefix("node")
+        .and_then(|version| version.parse::<u8>().ok());
+    match version {
+        Some(18..=24) => Some("node22"),
+        _ => ["python3-http", "python3-flask", "python3", "node"]
+            .into_iter()
+            .find(|name| *name == lang),
+    }
+}
+
+/// Returns the template `lang`, or else the one whose example handler also works with OpenFaaS's template of that name.
+pub fn nearest(lang: &str) -> Option<&'static Template> {
+    find(match conventions_of(lang) {
+        Some("python3-flask") => "python3",
+        Some("node22") => "node",
+        other => other.unwrap_or(lang),
+    })
+}
+
+/// A value of [`HANDLER_TEMPLATE`] that the function's runtime does not support.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
+pub struct UnknownConventions {
+    runtime: Runtime,
+    value: String,
+}
+
+impl ToMessage for UnknownConventions {
+    fn message(&self) -> Message {
+        message!(
+            "templates.unknown-handler-template",
+            "handler_template is `{value}`, but {runtime} functions only support: {supported}",
+            value = self.value,
+            runtime = self.runtime.to_string(),
+            supported = conventions(self.runtime).join(", ")
+        )
+    }
+}
+
+fn conventions(runtime: Runtime) -> &'static [&'static str] {
+    match runtime {
+        Runtime::Python => &[OWN_CONVENTIONS, "python3-http", "python3-flask", "python3"],
+        Runtime::JavaScript => &[OWN_CONVENTIONS, "node22", "node"],
+        Runtime::Shell => &[OWN_CONVENTIONS],
+    }
+}
+
+/// Checks a value of [`HANDLER_TEMPLATE`]. An empty value is the same as none.
+///
+/// # Errors
+/// [`UnknownConventions`] lists the values that `runtime` supports.
+pub fn check_conventions(runtime: Runtime, value: &str) -> Result<(), UnknownConventions> {
+    match value.is_empty() || conventions(runtime).contains(&value) {
+        true => Ok(()),
+        false => Err(UnknownConventions {
+            runtime,
+            value: value.to_owned(),
+        }),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::{fs, path::Path};
@@ -101,6 +172,54 @@ mod tests {
         let mut known: Vec<String> = files.collect();
         known.sort();
         assert_eq!(known, there);
+    }
+
+    #[test]
+    fn each_lang_selects_conventions_that_its_runtime_supports() {
+        for (lang, selected, template) in [
+            ("python3-http", "python3-http", "python3-http"),
+            ("python3-http-debian", "python3-http", "python3-http"),
+            ("python3-flask", "python3-flask", "python3"),
+            ("python3-flask-debian", "python3-flask", "python3"),
+            ("python3-debian", "python3", "python3"),
+            ("node", "node", "node"),
+            ("node18", "node22", "node"),
+            ("node24", "node22", "node"),
+        ] {
+            let nearest = nearest(lang).unwrap();
+            assert_eq!((conventions_of(lang), nearest.name), (Some(selected), template));
+            assert_eq!(check_conventions(nearest.runtime.unwrap(), selected), Ok(()));
+        }
+        assert_eq!(
+            (conventions_of("shell"), nearest("shell").unwrap().name),
+            (None, "shell")
+        );
+        assert!(
+            ["go", "node12", "shell-debian", ""]
+                .iter()
+                .all(|lang| nearest(lang).is_none())
+        );
+    }
+
+    #[test]
+    fn a_deployment_is_refused_only_if_its_runtime_does_not_support_the_value() {
+        let check = |image: &str, value: &str| {
+            let deployment =
+                serde_json::json!({"service": "f", "image": image, "envVars": {HANDLER_TEMPLATE: value}});
+            crate::FunctionSpec::check(&serde_json::from_value(deployment).unwrap(), "")
+        };
+        for (image, value) in [
+            ("bramble/shell", "bramble"),
+            ("bramble/python", ""),
+            ("own/image", "any"),
+        ] {
+            assert!(check(image, value).is_ok(), "{image}: {value}");
+        }
+        let refusal = check("bramble/javascript", "python3").unwrap_err().to_string();
+        assert!(
+            refusal.ends_with("JavaScript functions only support: bramble, node22, node"),
+            "{refusal}"
+        );
     }
 
     #[test]

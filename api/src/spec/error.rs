@@ -9,6 +9,7 @@ use crate::{
     schedule::{self, ScheduleError},
     secrets::SecretError,
     source::SourceError,
+    templates::UnknownConventions,
     topic::TopicError,
     units::{Memory, QuantityError},
 };
@@ -61,6 +62,8 @@ pub enum SpecError {
     Duration(&'static str, String),
     /// An invalid number of requests for the watchdog.
     MaxInflight(String),
+    /// An invalid value of `handler_template`.
+    Conventions(UnknownConventions),
     /// A label with an invalid value.
     Label {
         /// Its name.
@@ -176,6 +179,7 @@ impl ToMessage for SpecError {
                     text
                 ),
             ),
+            Self::Conventions(error) => in_field("envVars", error),
             Self::Label { key, text, expected } => message!(
                 "spec.invalid-label",
                 "label {key} is `{text}`, but it must be {expected}",

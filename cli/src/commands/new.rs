@@ -4,9 +4,9 @@ use std::{fs, io, path::Path};
 
 use api::{
     FunctionName,
-    templates::{self, TEMPLATES},
+    templates::{self, HANDLER_TEMPLATE, OWN_CONVENTIONS, TEMPLATES},
 };
-use clap::{Args, builder::PossibleValuesParser};
+use clap::Args;
 
 use super::{
     failure::Failure,
@@ -27,8 +27,8 @@ pub(crate) struct NewArgs {
     #[arg(required_unless_present = "list")]
     name: Option<String>,
 
-    /// Template to use
-    #[arg(long, value_name = "TEMPLATE", required_unless_present = "list", value_parser = names())]
+    /// Template to use, such as python3-http, node or shell
+    #[arg(long, value_name = "TEMPLATE", required_unless_present = "list", value_parser = known_lang)]
     lang: Option<String>,
 
     /// List the available templates
@@ -36,14 +36,18 @@ pub(crate) struct NewArgs {
     list: bool,
 }
 
-fn names() -> PossibleValuesParser {
-    PossibleValuesParser::new(TEMPLATES.iter().map(|template| template.name))
+fn known_lang(lang: &str) -> Result<String, String> {
+    let names: Vec<&str> = TEMPLATES.iter().map(|template| template.name).collect();
+    match templates::nearest(lang) {
+        Some(_) => Ok(lang.to_owned()),
+        None => Err(format!("use one of these templates: {}", names.join(", "))),
+    }
 }
 
 /// Writes the files of a new function into this folder, and adds it to the stack file.
 pub(crate) fn create(args: &NewArgs, out: &Out) -> Result<(), Failure> {
-    let template = args.lang.as_deref().and_then(templates::find);
-    let (Some(name), Some(template), false) = (&args.name, template, args.list) else {
+    let lang = args.lang.as_deref().unwrap_or_default();
+    let (Some(name), Some(template), false) = (&args.name, templates::nearest(lang), args.list) else {
         return list(out);
     };
     FunctionName::new(name, "").map_err(|error| Failure::usage(error.to_string()))?;
@@ -59,7 +63,7 @@ pub(crate) fn create(args: &NewArgs, out: &Out) -> Result<(), Failure> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         read => Some(read.map_err(|error| cannot(Path::new(stack_file), error))?),
     };
-    let stack = with_function(written.as_deref(), name, template.name)
+    let stack = with_function(written.as_deref(), name, lang)
         .map_err(|why| Failure::failed(format!("{stack_file}: {why}")))?;
     let mut files = Vec::new();
     for (path, text) in template.files {
@@ -101,7 +105,20 @@ fn list(out: &Out) -> Result<(), Failure> {
 /// The reason that it cannot be added, and the fix.
 fn with_function(written: Option<&str>, name: &str, lang: &str) -> Result<String, String> {
     let functions = |text: &str| Stack::parse(text, None).map(Stack::functions);
-    let function = format!("  {name}:\n    lang: {lang}\n    handler: ./{name}\n    image: {name}:latest\n");
+    let mut function =
+        format!("  {name}:\n    lang: {lang}\n    handler: ./{name}\n    image: {name}:latest\n");
+    if templates::nearest(lang).is_some_and(|template| template.runtime.is_some()) {
+        function.push_str(
+            &[
+                "    environment:\n      ",
+                HANDLER_TEMPLATE,
+                ": ",
+                OWN_CONVENTIONS,
+                "\n",
+            ]
+            .concat(),
+        );
+    }
     let Some(written) = written else {
         let gateway = gateway::LOCAL;
         return Ok(format!(
@@ -131,7 +148,8 @@ mod tests {
         assert_eq!(
             first,
             "version: 1.0\nprovider:\n  name: openfaas\n  gateway: http://127.0.0.1:8080\nfunctions:\n  hello:\n    \
-             lang: python3-http\n    handler: ./hello\n    image: hello:latest\n"
+             lang: python3-http\n    handler: ./hello\n    image: hello:latest\n    environment:\n      \
+             handler_template: bramble\n"
         );
         let second = with_function(Some(&first), "dice", "node").unwrap();
         let functions = Stack::parse(&second, None).unwrap().functions();

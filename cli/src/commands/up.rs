@@ -6,8 +6,11 @@
 //!   source   packages them as source code, which needs no build
 //!   build    sends them to the bramble to build an image
 //! ```
+//!
+//! `conventions` selects how a runtime calls the handler.
 
 mod build;
+mod conventions;
 mod folder;
 mod shared;
 mod source;
@@ -76,6 +79,8 @@ struct Project {
     /// The stack file, if the user named one.
     file: Option<String>,
     configuration: Configuration,
+    /// Whether there is no stack file, so that `lang` was guessed from the handler's name.
+    is_bare_folder: bool,
 }
 
 /// The plan for one function.
@@ -84,6 +89,8 @@ struct Plan {
     deployment: FunctionDeployment,
     /// The build context, if the function needs an image.
     context: Option<Context>,
+    /// Whether this command, rather than the user, decided on the function's `handler_template`.
+    selects_conventions: bool,
 }
 
 /// Builds the images that are needed, deploys the functions and waits until they are ready.
@@ -96,7 +103,11 @@ pub(crate) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
         .as_ref()
         .and_then(|stack| stack.gateway().map(str::to_owned));
     let configuration = stack.as_ref().map(Stack::configuration).unwrap_or_default();
-    let project = Project { file, configuration };
+    let project = Project {
+        file,
+        configuration,
+        is_bare_folder: stack.is_none(),
+    };
     let functions = match stack {
         Some(stack) => Selection::new(args.filter.clone(), None)?.of(stack)?,
         None if args.filter.is_some() => {
@@ -112,7 +123,15 @@ pub(crate) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
         plans.push(plan(&name, function, &project, &args, out)?);
     }
     let api = args.target.connect_with(&logins, gateway.as_deref()).await?;
-    for Plan { deployment, context } in &plans {
+    for Plan {
+        deployment,
+        context,
+        selects_conventions,
+    } in &plans
+    {
+        if *selects_conventions {
+            conventions::report_change(&api, deployment, out).await;
+        }
         if let Some(context) = context {
             context.build(&api, &deployment.image, out).await?;
         }
@@ -190,6 +209,7 @@ fn plan(
         return Ok(Plan {
             deployment: deploy::of_stack(name, function, &args.spec, out)?,
             context: None,
+            selects_conventions: false,
         });
     }
     let about = |failure: Failure| Failure::new(failure.exit, format!("{name}: {}", failure.words));
@@ -213,6 +233,7 @@ fn plan(
     for note in unused_settings(lang, &function, &project.configuration, is_source) {
         out.note(format!("{name}: {note}"));
     }
+    let chosen = Some(lang).filter(|_| !project.is_bare_folder);
     let why = match source {
         Some(Ok(source)) => {
             out.line(format!(
@@ -223,10 +244,12 @@ fn plan(
             function.lang = None;
             function.image = Some(source.runtime.image().to_owned());
             let mut deployment = deploy::of_stack(name, function, &args.spec, out)?;
+            let selects_conventions = conventions::select(&mut deployment, source.runtime, chosen)?;
             deployment.source = Some(source);
             return Ok(Plan {
                 deployment,
                 context: None,
+                selects_conventions,
             });
         }
         Some(Err(why)) => Some(why),
@@ -246,9 +269,15 @@ fn plan(
         out.line(format!("{name} needs an image: {why}."))?;
     }
     function.image.get_or_insert_with(|| format!("{name}:latest"));
+    let mut deployment = deploy::of_stack(name, function, &args.spec, out)?;
+    let selects_conventions = match conventions::runtime_of_image(lang) {
+        Some(runtime) => conventions::select(&mut deployment, runtime, chosen)?,
+        None => false,
+    };
     Ok(Plan {
-        deployment: deploy::of_stack(name, function, &args.spec, out)?,
+        deployment,
         context: Some(context),
+        selects_conventions,
     })
 }
 
@@ -304,7 +333,14 @@ fn as_source(
     copied: &[String],
     args: &UpArgs,
 ) -> Option<Result<Source, String>> {
-    let runtime = templates::find(lang)?.runtime.filter(|_| !args.build)?;
+    // A template that the user has fetched takes precedence over a built-in one with another name.
+    let is_fetched = stack::source::template(lang).is_some();
+    let template = if is_fetched {
+        templates::find(lang)
+    } else {
+        templates::nearest(lang)
+    };
+    let runtime = template?.runtime.filter(|_| !args.build)?;
     let for_images = [
         ("build_args", function.build_args.is_some()),
         ("build_options", function.build_options.is_some()),
@@ -351,12 +387,15 @@ mod tests {
     fn text_for_a_runtime_is_deployed_as_it_is_and_built_only_on_request() {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("handler.js"), "module.exports = 1").unwrap();
-        let Plan { deployment, context } = planned(folder.path(), "node", &["-e", "SIDES=6"]);
+        let Plan {
+            deployment, context, ..
+        } = planned(folder.path(), "node", &["-e", "SIDES=6"]);
         assert!(context.is_none());
         assert_eq!(
             serde_json::to_value(&deployment).unwrap(),
             serde_json::json!({
-                "service": "dice", "image": "bramble/javascript", "envVars": {"SIDES": "6"}, "labels": {}, "annotations": {},
+                "service": "dice", "image": "bramble/javascript", "envVars": {"SIDES": "6", "handler_template": "node"},
+                "labels": {}, "annotations": {},
                 "source": {"runtime": "javascript", "files": {"handler.js": "module.exports = 1"}},
             })
         );
@@ -365,6 +404,39 @@ mod tests {
         assert_eq!(built.deployment.image, "ghcr.io/me/dice:1");
         let built = planned(folder.path(), "node", &["--fprocess", "node x.js"]);
         assert!(built.context.is_some() && built.deployment.source.is_none());
+    }
+
+    #[test]
+    fn lang_selects_the_conventions_unless_the_user_does() {
+        let folder = tempfile::tempdir().unwrap();
+        for file in ["handler.py", "handler.js", "handler.sh"] {
+            fs::write(folder.path().join(file), "").unwrap();
+        }
+        let rows: [(&str, &[&str], Option<&str>, bool); 7] = [
+            ("python3", &[], Some("python3"), true),
+            ("python3-flask-debian", &[], Some("python3-flask"), true),
+            ("node20", &[], Some("node22"), true),
+            ("node20", &["--build"], Some("node22"), true),
+            ("shell", &[], None, true),
+            (
+                "node",
+                &["-e", "handler_template=bramble"],
+                Some("bramble"),
+                false,
+            ),
+            ("node", &["-e", "handler_template="], Some(""), false),
+        ];
+        for (lang, flags, value, is_automatic) in rows {
+            let plan = planned(folder.path(), lang, flags);
+            assert_eq!(plan.context.is_some(), flags == ["--build"], "{lang}");
+            let variables = plan.deployment.env_vars.unwrap();
+            let found = variables.get("handler_template").map(String::as_str);
+            assert_eq!(
+                (found, plan.selects_conventions),
+                (value, is_automatic),
+                "{lang} {flags:?}"
+            );
+        }
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::{fmt::Write as _, io};
 use api::{
     Timestamp,
     source::{Runtime, Source},
-    templates::TEMPLATES,
+    templates::{HANDLER_TEMPLATE, TEMPLATES},
 };
 use cluster::{State, functions::Function};
 use serde_json::{Value, json};
@@ -73,7 +73,12 @@ fn entry(name: &str, function: &Function, source: Option<&Source>) -> String {
         }
     }
     add("fprocess", json!(spec.process));
-    add("environment", json!(spec.env));
+    let mut environment = spec.env.clone();
+    if source.is_some() {
+        // Otherwise `lang` would select other conventions than those that the function was written for.
+        environment.entry(HANDLER_TEMPLATE.to_owned()).or_default();
+    }
+    add("environment", json!(environment));
     add("labels", json!(spec.labels));
     add("annotations", json!(spec.annotations));
     let constraints = spec.constraints.iter();
@@ -192,7 +197,7 @@ mod tests {
         assert!(stack.starts_with("# Zoë\nversion: 1.0\n"), "{stack}");
         for line in [
             "  dice:\n    lang: \"python3-http\"\n    handler: \"./dice\"\n    image: \"dice:latest\"\n",
-            "    environment: {\"PRICE\":\"5$$ \\\\\"each\\\\\"\"}\n",
+            "    environment: {\"PRICE\":\"5$$ \\\\\"each\\\\\"\",\"handler_template\":\"\"}\n",
             "  cows:\n    skip_build: true\n    image: \"bramble/cows:latest\"\n",
         ] {
             assert!(stack.contains(line), "{line} in {stack}");

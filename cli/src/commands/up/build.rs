@@ -161,7 +161,7 @@ impl Context {
 
 /// Returns the built-in template `lang`, if it can build a function with the files `own`.
 fn of_bramble(lang: &str, own: &Files) -> Result<&'static Template, Failure> {
-    let template = templates::find(lang).ok_or_else(|| {
+    let template = templates::nearest(lang).ok_or_else(|| {
         let names: Vec<&str> = TEMPLATES.iter().map(|template| template.name).collect();
         Failure::not_found(format!(
             "template {lang} was not found: fetch it with `faas-cli template store pull {lang}`, or use a \
@@ -322,7 +322,7 @@ mod tests {
         fs::write(folder.path().join("packages"), "requests").unwrap();
         let packages = ("requirements.txt".to_owned(), folder.path().join("packages"));
         for (lang, own, expected) in [
-            ("node22", Files::new(), "faas-cli template store pull node22"),
+            ("ruby", Files::new(), "faas-cli template store pull ruby"),
             ("dockerfile", Files::new(), "no Dockerfile"),
             ("python3", Files::new(), "no handler.py"),
             ("python3", [packages].into(), "require Internet access"),

@@ -57,6 +57,27 @@ fn a_function_is_written_deployed_and_changed_without_docker() {
     );
     assert!(operator.succeeds("up project").contains("as source code"));
     assert_eq!(operator.type_in(&["invoke", "cc"], "").out, "hello from common");
+
+    // A folder without a stack file selects no template. `lang` does, and the change is reported.
+    std::fs::create_dir(operator.home.path().join("classic")).unwrap();
+    operator.file(
+        "classic/handler.py",
+        "def handle(req):\n    print('Hello ' + req)\n",
+    );
+    operator.succeeds("up classic");
+    assert_eq!(operator.type_in(&["invoke", "classic"], "Ada").out, "");
+    operator.file(
+        "classic.yaml",
+        "provider: {name: openfaas}\nfunctions: {classic: {lang: python3, handler: ./classic}}\n",
+    );
+    let done = operator.does("up classic.yaml");
+    assert!(
+        done.code == 0 && done.err.contains("conventions of the template python3"),
+        "{done:?}"
+    );
+    demo.wait("the classic response", || {
+        (operator.type_in(&["invoke", "classic"], "Ada").out == "Hello Ada\n").then_some(())
+    });
 }
 
 #[test]
@@ -65,7 +86,7 @@ fn an_invalid_project_is_rejected_before_anything_is_sent() {
     operator.file("notes.txt", "");
     operator.file(
         "stack.yaml",
-        "provider:\n  name: openfaas\nfunctions:\n  a:\n    lang: node22\n    handler: .\n",
+        "provider:\n  name: openfaas\nfunctions:\n  a:\n    lang: ruby\n    handler: .\n",
     );
     std::fs::create_dir(operator.home.path().join("empty")).unwrap();
     operator.file(
@@ -74,7 +95,7 @@ fn an_invalid_project_is_rejected_before_anything_is_sent() {
     );
     for (line, code, words) in [
         ("up outside.yaml", 2, "`../common` is not inside the project"),
-        ("up", 5, "a: template node22 was not found"),
+        ("up", 5, "a: template ruby was not found"),
         ("up empty", 5, "nothing to deploy in"),
         ("up empty --filter a", 2, "this folder has none"),
         ("up nowhere", 5, "nowhere"),
