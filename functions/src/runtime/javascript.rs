@@ -1,7 +1,7 @@
 //! The runtime for JavaScript: QuickJS, a small engine within this program.
 //!
 //! ```text
-//!   watchdog ──► listen (a thread) ──► serve (the engine's thread) ──► calls.js, web.js, explain.js, the function's code
+//!   watchdog ──► listen (a thread) ──► serve (the engine's thread) ──► calls.js, node/*.js, the function's code
 //!                                        ▲                                 │ host: the log, files, timers, requests
 //!                                        └────── what the code waits for ◄─┘
 //! ```
@@ -9,6 +9,7 @@
 //! The listening thread can interrupt code that never ends. Whatever else takes too long is the watchdog's affair.
 
 mod host;
+mod modules;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -16,31 +17,24 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::{mem, thread};
 
-use bytes::Bytes;
-use hyper::http::response::Parts;
-use rquickjs::context::EvalOptions;
-use rquickjs::function::IntoArgs;
+use rquickjs::function::{Func, IntoArgs};
 use rquickjs::{Context, Ctx, Error, Function, IntoJs, Object, Persistent, Runtime, TypedArray, Value};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
+use self::host::{Content, Finished};
+use self::modules::{OWN, evaluate};
 use super::channel::{self, ASK, CALL, Frame, Inbox, LOAD, Outbox};
 use crate::tools::Failure;
 
 const CALLS: &str = include_str!("javascript/calls.js");
-const WEB: &str = include_str!("javascript/web.js");
 const EXPLAIN: &str = include_str!("javascript/explain.js");
-
-/// The name of these files in the engine, which no file of a function can have.
-const OWN: &str = "<bramble>";
 
 /// An event for the engine's thread.
 enum Event {
     Asked(Frame),
-    /// A timer has run out.
-    Waited(u32),
-    /// A request to another server has an answer, or a sentence says why not.
-    Fetched(u32, Result<(Parts, Bytes), String>),
+    /// A timer or request has finished.
+    Finished(Finished),
 }
 
 /// The calls that the two threads are handling; 0 means none.
@@ -120,20 +114,15 @@ fn start<'js>(
     rejections: &Rejections,
 ) -> Result<Object<'js>, Error> {
     let own = |text: &str| evaluate(ctx, OWN, text).and_then(|value| value.get::<Function<'js>>());
-    let host = host::object(ctx, events, outbox)?;
-    let calls: Object<'js> = own(CALLS)?.call((host, own(EXPLAIN)?, own(WEB)?))?;
+    let (events, outbox) = (events.clone(), outbox.clone());
+    let host = host::object(ctx, move |finished| _ = events.send(Event::Finished(finished)))?;
+    let answer = move |call: u32, head: String, body: Content| outbox.answer(call, &head, &body.0);
+    host.set("answer", Func::from(answer))?;
+    let require = modules::install(ctx, &host)?;
+    let calls: Object<'js> = own(CALLS)?.call((require, own(EXPLAIN)?))?;
     let reject: Function<'js> = calls.get("reject")?;
     *rejections.borrow_mut() = Some(Persistent::save(ctx, reject));
     Ok(calls)
-}
-
-/// Runs the text of a file.
-fn evaluate<'js>(ctx: &Ctx<'js>, file: &str, text: &str) -> Result<Value<'js>, Error> {
-    let mut options = EvalOptions::default();
-    // As in Node.js, where a file asks for it if it wants to be strict.
-    options.strict = false;
-    options.filename = Some(file.to_owned());
-    ctx.eval_with_options(text, options)
 }
 
 /// Text where it is that, else bytes.
@@ -181,19 +170,7 @@ async fn serve(
                 let limit = String::from_utf8_lossy(&body).into_owned();
                 run_in(calls, "stop", (call, limit, mem::take(&mut interrupted)))
             }
-            Event::Waited(id) => run_in(calls, "settle", (id,)),
-            Event::Fetched(id, Ok((head, body))) => {
-                let headers = head.headers.iter().map(|(name, value)| {
-                    vec![
-                        name.as_str().to_owned(),
-                        String::from_utf8_lossy(value.as_bytes()).into_owned(),
-                    ]
-                });
-                let headers: Vec<_> = headers.collect();
-                content(ctx, body.into())
-                    .and_then(|body| run_in(calls, "settle", (id, "", head.status.as_u16(), headers, body)))
-            }
-            Event::Fetched(id, Err(sentence)) => run_in(calls, "settle", (id, sentence)),
+            Event::Finished(finished) => run_in(calls, "settle", (finished,)),
         };
         // Run the pending promise jobs.
         loop {

@@ -1,10 +1,21 @@
 // Loads a function's code and answers its calls. javascript.rs calls what this returns.
-(function (host, explain, makeWeb) {
+(function (require, explain) {
   "use strict";
   const TEXT = "text/plain; charset=utf-8";
-  const web = makeWeb(host, uncaught);
-  const environment = Object.fromEntries(host.environment);
-  globalThis.process = { env: environment, argv: [], platform: "linux", cwd: () => "." };
+  const host = require("./node/host.js");
+  const { isBytes, asText, asContent } = require("./node/bytes.js");
+  const { open: openFile, sources } = require("./node/loader.js");
+  const { located, settle, waiting } = require("./node/pending.js");
+  require("./node/hooks.js").uncaught = uncaught;
+
+  function shown(value) {
+    if (typeof value !== "object" || value === null) return String(value);
+    try {
+      return isBytes(value) ? `${value.byteLength} bytes` : JSON.stringify(value);
+    } catch {
+      return String(value);
+    }
+  }
 
   /** A mistake that no line raises, such as an answer that cannot be sent. */
   class Wrong extends Error {}
@@ -12,7 +23,7 @@
   // What a function remembers, whichever replica is called
 
   async function ask(method, path, body) {
-    const store = environment.kv_url || "http://gateway:8080/kv";
+    const store = process.env.kv_url || "http://gateway:8080/kv";
     const answer = await fetch(`${store}/${path}`, { method, body });
     if (answer.status >= 400 && answer.status !== 404) throw new Error((await answer.text()).trim());
     return answer;
@@ -22,69 +33,19 @@
     return encodeURIComponent(key);
   }
   globalThis.kv = {
-    get: web.located(async (key, otherwise = null) => {
+    get: located(async (key, otherwise = null) => {
       const answer = await ask("GET", quoted(key));
       return answer.ok ? answer.json() : otherwise;
     }),
-    set: web.located(async (key, value) => void (await ask("PUT", quoted(key), JSON.stringify(value ?? null)))),
-    add: web.located(async (key, number = 1) => (await ask("POST", `${quoted(key)}?add=${number}`)).json()),
-    delete: web.located(async (key) => void (await ask("DELETE", quoted(key)))),
-    keys: web.located(async (prefix = "") => (await ask("GET", `?prefix=${encodeURIComponent(prefix)}`)).json()),
-  };
-
-  // The function's own files
-
-  const modules = new Map();
-  const sources = new Map();
-
-  function readFileSync(path, encoding) {
-    const content = host.read(String(path));
-    if (content === undefined) throw new Error(`the file \`${path}\` does not exist`);
-    return encoding ? web.asText(content) : web.asBytes(content);
-  }
-  const fs = {
-    readFileSync,
-    existsSync: (path) => host.read(String(path)) !== undefined,
-    promises: { readFile: async (path, encoding) => readFileSync(path, encoding) },
-  };
-  const builtin = { fs, "fs/promises": fs.promises };
-
-  const requirer = (folder) => (name) => {
-    const known = builtin[name.replace(/^node:/, "")];
-    if (known) return known;
-    if (!name.startsWith(".")) {
-      throw new Wrong(`the module \`${name}\` is not available. You can only require \`fs\` and the function's own files. Use \`fetch\` to call other servers`);
-    }
-    const path = [];
-    for (const part of [...folder, ...name.split("/")]) {
-      if (part === "..") path.pop();
-      else if (part !== "." && part !== "") path.push(part);
-    }
-    const file = path.join("/");
-    const found = [file, `${file}.js`, `${file}.json`, `${file}/index.js`].find(fs.existsSync);
-    if (!found) throw new Wrong(`the function has no file \`${file}\``);
-    return load(found);
+    set: located(async (key, value) => void (await ask("PUT", quoted(key), JSON.stringify(value ?? null)))),
+    add: located(async (key, number = 1) => (await ask("POST", `${quoted(key)}?add=${number}`)).json()),
+    delete: located(async (key) => void (await ask("DELETE", quoted(key)))),
+    keys: located(async (prefix = "") => (await ask("GET", `?prefix=${encodeURIComponent(prefix)}`)).json()),
   };
 
   function load(file) {
-    const known = modules.get(file);
-    if (known) return known.exports;
-    const text = readFileSync(file, "utf8");
-    if (file.endsWith(".json")) return JSON.parse(text);
-    const module = { exports: {} };
-    modules.set(file, module);
-    sources.set(file, text);
-    try {
-      // On the line of the text, so that its lines keep their numbers.
-      const run = host.compile(file, `(function (exports, require, module, __filename, __dirname) {${text}\n})`);
-      const folder = file.split("/").slice(0, -1);
-      run(module.exports, requirer(folder), module, file, folder.join("/") || ".");
-    } catch (error) {
-      // The next call tries again.
-      modules.delete(file);
-      throw error;
-    }
-    return module.exports;
+    const { exports, namespace } = openFile(file);
+    return namespace ? namespace.default : exports;
   }
 
   // Answers
@@ -95,7 +56,7 @@
   function send(number, status, headers, content) {
     if (!open.delete(number)) return;
     const lines = [status, ...Object.entries(headers).map(([name, value]) => `${name}: ${value}`)];
-    host.answer(number, web.asText(lines.join("\n")), ...web.carried(content));
+    host.answer(number, asText(lines.join("\n")), asContent(content));
   }
 
   /** Answers with what failed, and in which line where that is known. */
@@ -118,9 +79,9 @@
 
   function failed(number, reason) {
     console.error(reason);
-    if (!(reason instanceof Error)) return fail(number, 500, `the code threw an exception: ${web.shown(reason)}`);
+    if (!(reason instanceof Error)) return fail(number, 500, `the code threw an exception: ${shown(reason)}`);
     const place = placeIn(reason.stack);
-    const sentence = reason instanceof Wrong ? reason.message : explain(reason, place, place && sources.get(place[0]));
+    const sentence = reason instanceof Wrong || reason.code === "MODULE_NOT_FOUND" ? reason.message : explain(reason, place, place && sources.get(place[0]));
     fail(number, 500, sentence, place ?? (reason instanceof Wrong ? ["handler.js", 1] : null));
   }
 
@@ -134,7 +95,7 @@
     let [kind, content] = [TEXT, value];
     if (value === undefined || value === null) {
       content = "";
-    } else if (web.isBytes(value)) {
+    } else if (isBytes(value)) {
       kind = "application/octet-stream";
     } else if (typeof value === "object") {
       [kind, content] = ["application/json", JSON.stringify(value)];
@@ -181,7 +142,7 @@
 
   /** The body as that template gives it: by its type. */
   function parsed(content, kind) {
-    if (typeof content !== "string") return web.asBytes(content);
+    if (typeof content !== "string") return Buffer.from(content);
     if (kind.includes("x-www-form-urlencoded") && content.includes("=")) return Object.fromEntries(new URLSearchParams(content));
     if (!kind.includes("json") || content === "") return content;
     try {
@@ -197,7 +158,7 @@
       try {
         if (reason instanceof Error) failed(number, reason);
         else if (reason === undefined || reason === null) succeed(number, context, value);
-        else send(number, context.statusCode === 200 ? 500 : context.statusCode, { "content-type": TEXT }, `${web.shown(reason)}\n`);
+        else send(number, context.statusCode === 200 ? 500 : context.statusCode, { "content-type": TEXT }, `${shown(reason)}\n`);
       } catch (error) {
         failed(number, error);
       }
@@ -234,9 +195,9 @@
   function stop(number, limit, stack) {
     if (!open.has(number)) return;
     const place = placeIn(stack);
-    console.error(`Stopped after ${limit}:\n${stack || web.waiting()}`.trimEnd());
+    console.error(`Stopped after ${limit}:\n${stack || waiting()}`.trimEnd());
     if (place) fail(number, 504, `this was still running after ${limit} and was stopped. Check for an infinite loop here or below`, place);
-    else fail(number, 504, `the function was still waiting after ${limit} and was stopped`, placeIn(web.waiting()));
+    else fail(number, 504, `the function was still waiting after ${limit} and was stopped`, placeIn(waiting()));
   }
 
   /** An error that code cannot catch, such as a lack of memory, has left calls without an answer: `number`, or all where it is 0. */
@@ -257,5 +218,5 @@
     reasons.forEach(uncaught);
   }
 
-  return { load: () => load("handler.js"), call, stop, broken, settle: web.settle, reject, tellRejected };
+  return { load: () => load("handler.js"), call, stop, broken, settle, reject, tellRejected };
 });

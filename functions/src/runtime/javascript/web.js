@@ -1,26 +1,7 @@
-// What browsers and Node.js give to JavaScript beyond the language: text and bytes, addresses, the log, timers, requests.
-//
-// `host` has what only Rust can do (host.rs). It carries content as text or, where that is not UTF-8, as a Uint8Array; in the other
-// direction bytes are a text with a character for each. `uncaught` is told of errors that nobody waits for.
-(function (host, uncaught) {
-  "use strict";
-
-  const isBytes = (value) => value instanceof Uint8Array || value instanceof ArrayBuffer;
-
-  function binary(bytes) {
-    bytes = new Uint8Array(bytes);
-    let text = "";
-    for (let at = 0; at < bytes.length; at += 4096) text += String.fromCharCode(...bytes.subarray(at, at + 4096));
-    return text;
-  }
-  const asText = (content) => (isBytes(content) ? host.decode(binary(content)) : String(content).toWellFormed());
-  /** Bytes whose `toString` is their text, as in Node.js. */
-  function asBytes(content) {
-    const bytes = isBytes(content) ? new Uint8Array(content) : host.encode(asText(content));
-    return Object.defineProperty(bytes, "toString", { value: () => asText(bytes) });
-  }
-  /** Content as `host` takes it, and whether that stands for bytes. */
-  const carried = (content) => (isBytes(content) ? [binary(content), true] : [asText(content), false]);
+// Text, URLs and requests.
+  const host = require("./node/host.js");
+  const { isBytes, asText, asBytes, asContent } = require("./node/bytes.js");
+  const { begin, holds, located } = require("./node/pending.js");
 
   class TextEncoder {
     encode(text = "") {
@@ -98,10 +79,10 @@
 
   class URL {
     constructor(address, base = "") {
-      const parts = host.url(String(address), String(base));
+      const parts = host.parseUrl(String(address), String(base) || undefined);
       if (!parts) throw new TypeError(`\`${address}\` is not a valid URL`);
       let query;
-      [this.protocol, this.host, this.hostname, this.port, this.pathname, query, this.hash] = parts;
+      [, , this.protocol, , , this.host, this.hostname, this.port, this.pathname, query, this.hash] = parts;
       this.searchParams = new URLSearchParams(query);
     }
     get search() {
@@ -121,61 +102,6 @@
       return this.href;
     }
   }
-
-  // The log
-
-  function shown(value) {
-    if (value instanceof Error) return `${value}\n${value.stack}`.trimEnd();
-    if (typeof value !== "object" || value === null) return String(value);
-    try {
-      return isBytes(value) ? `${value.byteLength} bytes` : JSON.stringify(value);
-    } catch {
-      return String(value);
-    }
-  }
-  const printer = (isError) => (...values) => host.print(asText(values.map(shown).join(" ")), isError);
-  const [log, error] = [printer(false), printer(true)];
-  const console = { log, info: log, debug: log, warn: error, error };
-
-  // What takes time: each has a number, under which `host` reports its end
-
-  const pending = new Map();
-  let last = 0;
-
-  function begin(start, done) {
-    const id = ++last;
-    // Where it began says which line waits, if it takes too long.
-    pending.set(id, { done, stack: new Error().stack });
-    start(id);
-    return id;
-  }
-
-  /** Called when what has this number has ended. */
-  function settle(id, ...results) {
-    const one = pending.get(id);
-    pending.delete(id);
-    try {
-      one?.done(...results);
-    } catch (error) {
-      uncaught(error);
-    }
-  }
-
-  const timer = (repeats) => (action, milliseconds, ...values) => {
-    if (typeof action !== "function") throw new TypeError("a timer needs a function, such as `() => …`");
-    const wait = (id) => host.wait(id, Math.max(Number(milliseconds) || 0, repeats ? 1 : 0));
-    const id = begin(wait, () => {
-      if (repeats) {
-        pending.set(id, one);
-        wait(id);
-      }
-      action(...values);
-    });
-    const one = pending.get(id);
-    return id;
-  };
-  const [setTimeout, setInterval] = [timer(false), timer(true)];
-  const clear = (id) => void pending.delete(id);
 
   // Requests to other servers
 
@@ -199,15 +125,6 @@
     }
   }
 
-  /** An asynchronous function whose errors have the lines that called it, too: the engine forgets them while it waits. */
-  const located = (work) => (...values) => {
-    const { stack } = new Error();
-    return work(...values).catch((error) => {
-      error.stack += stack;
-      throw error;
-    });
-  };
-
   const fetch = located(async (address, { method = "GET", headers = {}, body = "" } = {}) => {
     const sent = new Headers(headers);
     if (body instanceof URLSearchParams) {
@@ -217,9 +134,10 @@
     }
     let url = new URL(address);
     for (let redirections = 0; redirections < 6; redirections++) {
-      const [failure, status, received, content] = await new Promise((resolve) => {
-        const start = (id) => host.fetch(id, method.toUpperCase(), url.href.replace(/#.*/, ""), [...sent].flat(), ...carried(body ?? ""));
-        begin(start, (...results) => resolve(results));
+      const { failure, status, headers: received, body: content } = await new Promise((resolve) => {
+        const start = (id) => host.fetch(id, method.toUpperCase(), url.href.replace(/#.*/, ""), [...sent].flat(), asContent(body ?? ""));
+        holds.set(start, new Error().stack);
+        begin(start, (finished) => holds.delete(start) && resolve(finished));
       });
       if (failure) throw new Error(failure);
       const response = new Response(url.href, status, received, content);
@@ -234,13 +152,4 @@
     throw new Error(`${url.host} redirected too many times`);
   });
 
-  Object.assign(globalThis, {
-    ...{ TextDecoder, TextEncoder, URL, URLSearchParams, Headers, console, fetch, setTimeout, setInterval },
-    ...{ setImmediate: (action, ...values) => setTimeout(action, 0, ...values), global: globalThis },
-    ...{ clearTimeout: clear, clearInterval: clear, clearImmediate: clear },
-  });
-
-  /** Where the code began what it waits for longest. */
-  const waiting = () => [...pending.values()][0]?.stack ?? "";
-  return { isBytes, asText, asBytes, carried, shown, located, settle, waiting };
-});
+  module.exports = { TextDecoder, TextEncoder, URL, URLSearchParams, Headers, fetch };

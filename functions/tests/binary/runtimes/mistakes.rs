@@ -158,7 +158,7 @@ fn mistakes_in_javascript_are_explained_with_their_line() {
         (
             "import x from 'x'".to_owned(),
             1,
-            "write `const name = require(\"./file\")` instead of `import`.",
+            "the module `x` is not available",
         ),
         (
             "const axios = require('axios');".to_owned(),

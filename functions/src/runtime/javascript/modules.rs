@@ -1,0 +1,61 @@
+//! Bramble's own JavaScript files. Each is a CommonJS module that is compiled when it is first required.
+
+use rquickjs::context::EvalOptions;
+use rquickjs::function::Func;
+use rquickjs::{Ctx, Error, Exception, Function, Object, Value};
+
+/// The name of these files in stack traces, which no file of a function can have.
+pub(super) const OWN: &str = "<bramble>";
+
+macro_rules! files {
+    ($($name:literal,)*) => { &[$(($name, include_str!($name))),*] };
+}
+
+/// The files by their path in this folder. node/registry.js lists those that a function can require.
+const FILES: &[(&str, &str)] = files![
+    "node/buffer.js",
+    "node/bytes.js",
+    "node/console.js",
+    "node/errors.js",
+    "node/esm.js",
+    "node/events.js",
+    "node/format.js",
+    "node/fs.js",
+    "node/hooks.js",
+    "node/inspect.js",
+    "node/loader.js",
+    "node/missing.js",
+    "node/path.js",
+    "node/pending.js",
+    "node/process.js",
+    "node/registry.js",
+    "node/timers.js",
+    "node/tokens.js",
+    "web.js",
+];
+
+/// Gives a fresh context the globals of Node.js. Returns the `require` of Bramble's own files, for paths such as `./node/loader.js`.
+pub(super) fn install<'js>(ctx: &Ctx<'js>, host: &Object<'js>) -> Result<Function<'js>, Error> {
+    let boot: Function<'js> = evaluate(ctx, OWN, include_str!("node/boot.js"))?.get()?;
+    boot.call((host.clone(), Func::from(compile)))
+}
+
+fn compile<'js>(ctx: Ctx<'js>, name: String) -> Result<Value<'js>, Error> {
+    let Some((_, text)) = FILES.iter().find(|(known, _)| *known == name) else {
+        return Err(Exception::throw_internal(
+            &ctx,
+            &format!("{name} is not listed in modules.rs"),
+        ));
+    };
+    let wrapped = format!("(function (exports, require, module) {{'use strict';{text}\n}})");
+    evaluate(&ctx, OWN, &wrapped)
+}
+
+/// Runs the text of a file.
+pub(super) fn evaluate<'js>(ctx: &Ctx<'js>, file: &str, text: &str) -> Result<Value<'js>, Error> {
+    let mut options = EvalOptions::default();
+    // As in Node.js, a file is strict only if it asks to be.
+    options.strict = false;
+    options.filename = Some(file.to_owned());
+    ctx.eval_with_options(text, options)
+}

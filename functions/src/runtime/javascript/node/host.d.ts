@@ -1,0 +1,57 @@
+// The functions that host.rs and the files in host/ provide. Bramble's own files get them with `require("./host.js")`.
+
+/** Bytes, or a string that stands for its UTF-8 encoding. */
+export type Content = string | Uint8Array;
+
+/** A timer or request that has finished. A request has either `failure` or the other fields. */
+export interface Finished {
+  id: number;
+  failure?: string;
+  status: number;
+  statusText: string;
+  headers: [string, string][];
+  body: Uint8Array;
+}
+
+export const environment: [string, string][];
+/** The absolute path of the function's folder, which is the working directory. */
+export const folder: string;
+export const architecture: string;
+export const pid: number;
+
+/** Writes to standard output or standard error, without adding a newline. */
+export function write(content: Content, isError: boolean): void;
+/** Sends the response to a call. */
+export function answer(call: number, head: string, body: Content): void;
+/** Runs a script and returns its value. */
+export function compile(file: string, text: string): any;
+export function encode(text: string): Uint8Array<ArrayBuffer>;
+export function decode(bytes: Uint8Array, isStrict: false): string;
+export function decode(bytes: Uint8Array, isStrict: boolean): string | undefined;
+export function promiseState(promise: Promise<unknown>): ["pending" | "fulfilled" | "rejected", unknown];
+
+export function wait(id: number, milliseconds: number): void;
+export function fetch(id: number, method: string, url: string, namesAndValues: string[], body: Content): void;
+export function cancel(id: number): void;
+
+/** Decodes percent signs, leaving invalid ones as they are. */
+export function unescape(text: string): string;
+/** Returns href, origin, protocol, username, password, host, hostname, port, pathname, search and hash. */
+export function parseUrl(text: string, base: string | undefined): string[] | undefined;
+export function changeUrl(href: string, part: string, value: string): string[] | undefined;
+export function domainToUnicode(domain: string): string;
+
+/** These throw the number of the system's error. */
+export const files: {
+  read(path: string): Uint8Array<ArrayBuffer>;
+  write(path: string, content: Content, flag: string, mode: number): void;
+  stat(path: string): number[];
+  lstat(path: string): number[];
+  access(path: string, mode: number): void;
+  list(path: string): string[];
+  realpath(path: string): string;
+  mkdir(path: string): void;
+  rmdir(path: string): void;
+  unlink(path: string): void;
+  rename(from: string, to: string): void;
+};
