@@ -4,7 +4,7 @@ from time import sleep
 
 from gpiozero import LED
 
-# Connect an LED and a resistor to GPIO 17, and ask an admin to allow the pins.
+# On a real Pi, connect an LED and a resistor to GPIO 17, and ask an admin to allow the pins.
 # Then add the annotation bramble.devices with the value gpio under "Replicas and settings".
 with LED(17) as led:
     for _ in range(3):
