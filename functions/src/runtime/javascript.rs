@@ -6,15 +6,18 @@
 //!                                        └────── what the code waits for ◄─┘
 //! ```
 //!
+//! Each call of a script gets a separate engine ([`isolated`]).
+//!
 //! The listening thread can interrupt code that never ends. Whatever else takes too long is the watchdog's affair.
 
 mod host;
+mod isolated;
 mod modules;
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::{mem, thread};
 
 use rquickjs::function::{Func, IntoArgs};
@@ -23,12 +26,8 @@ use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use self::host::{Content, Finished};
-use self::modules::{OWN, evaluate};
 use super::channel::{self, ASK, CALL, Frame, Inbox, LOAD, Outbox};
 use crate::tools::Failure;
-
-const CALLS: &str = include_str!("javascript/calls.js");
-const EXPLAIN: &str = include_str!("javascript/explain.js");
 
 /// An event for the engine's thread.
 enum Event {
@@ -44,13 +43,15 @@ struct Halt {
     running: AtomicU32,
     /// The call that takes too long.
     wanted: AtomicU32,
+    /// Set when an engine that serves a single call has responded.
+    is_over: AtomicBool,
 }
 
 impl Halt {
     /// Whether the engine is to interrupt what it runs.
     fn is_due(&self) -> bool {
         let (running, wanted) = (self.running.load(Relaxed), self.wanted.load(Relaxed));
-        wanted != 0 && (running == 0 || running == wanted)
+        self.is_over.load(Relaxed) || (wanted != 0 && (running == 0 || running == wanted))
     }
 }
 
@@ -66,7 +67,17 @@ pub(super) fn run() -> Result<u8, Failure> {
     let halt = Arc::new(Halt::default());
     let (to, shared) = (events.clone(), halt.clone());
     thread::Builder::new().spawn(move || listen(inbox, &to, &shared))?;
+    engine(&events, coming, &halt, &Arc::new(outbox), None).map(|()| 0)
+}
 
+/// Runs an engine on this thread. With `isolated`, which is the kind of code for calls.js, it stops after one call.
+fn engine(
+    events: &UnboundedSender<Event>,
+    coming: UnboundedReceiver<Event>,
+    halt: &Arc<Halt>,
+    outbox: &Arc<Outbox>,
+    isolated: Option<String>,
+) -> Result<(), Failure> {
     let no_engine = |why: Error| Failure::Usage(format!("the engine cannot start: {why}"));
     let engine = Runtime::new().map_err(no_engine)?;
     let shared = halt.clone();
@@ -84,13 +95,14 @@ pub(super) fn run() -> Result<u8, Failure> {
         .enable_all()
         .build_local(LocalOptions::default())?;
     let served = context.with(|ctx| {
-        let outbox = Rc::new(outbox);
-        let calls = start(&ctx, &events, &outbox, &rejections)?;
-        tasks.block_on(serve(&calls, coming, &halt, &outbox))
+        let calls = start(&ctx, events, halt, outbox, isolated)?;
+        let reject: Function<'_> = calls.get("reject")?;
+        *rejections.borrow_mut() = Some(Persistent::save(&ctx, reject));
+        tasks.block_on(serve(&calls, coming, halt, outbox))
     });
     // Before the engine itself.
     drop(rejections.take());
-    served.map(|()| 0).map_err(no_engine)
+    served.map_err(no_engine)
 }
 
 /// Reads what the watchdog sends, while the engine may be busy.
@@ -106,23 +118,27 @@ fn listen(mut inbox: Inbox, events: &UnboundedSender<Event>, halt: &Halt) {
     }
 }
 
-/// Prepares the engine. The result has the functions that calls.js returns.
+/// Prepares the engine. The result has the functions that calls.js exports.
 fn start<'js>(
     ctx: &Ctx<'js>,
     events: &UnboundedSender<Event>,
-    outbox: &Rc<Outbox>,
-    rejections: &Rejections,
+    halt: &Arc<Halt>,
+    outbox: &Arc<Outbox>,
+    isolated: Option<String>,
 ) -> Result<Object<'js>, Error> {
-    let own = |text: &str| evaluate(ctx, OWN, text).and_then(|value| value.get::<Function<'js>>());
-    let (events, outbox) = (events.clone(), outbox.clone());
+    let (events, halt, outbox) = (events.clone(), halt.clone(), outbox.clone());
     let host = host::object(ctx, move |finished| _ = events.send(Event::Finished(finished)))?;
-    let answer = move |call: u32, head: String, body: Content| outbox.answer(call, &head, &body.0);
+    let is_isolated = isolated.is_some();
+    match isolated {
+        Some(kind) => host.set("isolated", kind)?,
+        None => isolated::add_to(&host, &outbox)?,
+    }
+    let answer = move |call: u32, head: String, body: Content| {
+        outbox.answer(call, &head, &body.0);
+        halt.is_over.store(is_isolated, Relaxed);
+    };
     host.set("answer", Func::from(answer))?;
-    let require = modules::install(ctx, &host)?;
-    let calls: Object<'js> = own(CALLS)?.call((require, own(EXPLAIN)?))?;
-    let reject: Function<'js> = calls.get("reject")?;
-    *rejections.borrow_mut() = Some(Persistent::save(ctx, reject));
-    Ok(calls)
+    modules::install(ctx, &host)?.call(("./calls.js",))
 }
 
 /// Text where it is that, else bytes.
@@ -174,6 +190,10 @@ async fn serve(
         };
         // Run the pending promise jobs.
         loop {
+            if halt.is_over.load(Relaxed) {
+                ctx.catch();
+                return Ok(());
+            }
             if let Err(why) = outcome {
                 if !why.is_exception() {
                     return Err(why);
@@ -183,16 +203,20 @@ async fn serve(
                 if halt.wanted.swap(0, Relaxed) == 0 {
                     run_in(calls, "broken", (halt.running.load(Relaxed), reason))?;
                 } else if let Some(error) = reason.as_object() {
-                    interrupted = error.get("stack").unwrap_or_default();
+                    // Not empty, even if no line was running.
+                    interrupted = error.get::<_, String>("stack").unwrap_or_default() + "\n";
                 }
             }
+            let is_stopping = !interrupted.is_empty() || halt.wanted.load(Relaxed) != 0;
             outcome = match ctx.drain_jobs() {
-                Ok(()) => break,
+                Ok(()) => match calls.get::<_, Function<'_>>("idle")?.call((is_stopping,)) {
+                    Ok(false) if !halt.is_over.load(Relaxed) => break,
+                    more => more.map(drop),
+                },
                 Err(job) => Err(ctx.throw(job.into_value(ctx)?)),
             };
         }
         halt.running.store(0, Relaxed);
-        run_in(calls, "tellRejected", ())?;
     }
     Ok(())
 }

@@ -1,222 +1,174 @@
-// Loads a function's code and answers its calls. javascript.rs calls what this returns.
-(function (require, explain) {
-  "use strict";
-  const TEXT = "text/plain; charset=utf-8";
-  const host = require("./node/host.js");
-  const { isBytes, asText, asContent } = require("./node/bytes.js");
-  const { open: openFile, sources } = require("./node/loader.js");
-  const { located, settle, waiting } = require("./node/pending.js");
-  require("./node/hooks.js").uncaught = uncaught;
+// Decides how a function's code is run, and handles the events that javascript.rs reports.
+//
+// A handler of the form `(event, context)` is loaded once, in the main engine. For each call of a script or a classic handler, the
+// main engine starts another one (isolated.rs), in which `host.isolated` is "script" or "classic".
+require("./calls/origin.js");
+const { Call } = require("./calls/call.js");
+const { Log } = require("./calls/log.js");
+const owner = require("./calls/owner.js");
+const hooks = require("./node/hooks.js");
+const host = require("./node/host.js");
+const pending = require("./node/pending.js");
+const { located } = pending;
 
-  function shown(value) {
-    if (typeof value !== "object" || value === null) return String(value);
-    try {
-      return isBytes(value) ? `${value.byteLength} bytes` : JSON.stringify(value);
-    } catch {
-      return String(value);
-    }
+// What a function remembers, whichever replica is called
+
+async function ask(method, path, body) {
+  const store = process.env.kv_url || "http://gateway:8080/kv";
+  const answer = await fetch(`${store}/${path}`, { method, body });
+  if (answer.status >= 400 && answer.status !== 404) throw new Error((await answer.text()).trim());
+  return answer;
+}
+function quoted(key) {
+  if (String(key) === "") throw new TypeError("the key must not be empty");
+  return encodeURIComponent(key);
+}
+globalThis.kv = {
+  get: located(async (key, otherwise = null) => {
+    const answer = await ask("GET", quoted(key));
+    return answer.ok ? answer.json() : otherwise;
+  }),
+  set: located(async (key, value) => void (await ask("PUT", quoted(key), JSON.stringify(value ?? null)))),
+  add: located(async (key, number = 1) => (await ask("POST", `${quoted(key)}?add=${number}`)).json()),
+  delete: located(async (key) => void (await ask("DELETE", quoted(key)))),
+  keys: located(async (prefix = "") => (await ask("GET", `?prefix=${encodeURIComponent(prefix)}`)).json()),
+};
+
+const { handler_template: template = "", RAW_BODY, content_type: contentType } = Object.fromEntries(host.environment);
+const settings = { template, isExpress: template === "node22", isRaw: RAW_BODY === "true", contentType };
+
+const mistake = (id, values) => new (require("./calls/mistake.js").Mistake)(id, values);
+
+/** The call that the running code belongs to, if it has no response yet. */
+const current = () => (host.isolated ? [...Call.open.values()][0] : owner.call?.isOpen ? owner.call : undefined);
+
+/** The log of code that belongs to no open call. */
+const background = new Log();
+hooks.write = (content, isError) => (current()?.log ?? background).write(content, isError);
+hooks.uncaught = (error) => uncaught(error, owner.call, "uncaughtException");
+hooks.exit = () => {
+  throw mistake("exit-in-handler");
+};
+
+// Loading
+
+/** "script", "classic" or "handler", once it is known. */
+let kind;
+/** The handler, and whether it takes a callback in place of the context. */
+let loaded;
+
+/** Works out the kind from the source code alone, because running a script would have side effects. */
+function inspect() {
+  const { codeOf, exportedLiteral, exportsHandler, signature } = require("./calls/source.js");
+  let code;
+  try {
+    code = codeOf(host.decode(host.files.read("handler.js"), false));
+  } catch (error) {
+    throw typeof error === "number" ? mistake("no-file", { file: "handler.js" }) : error;
   }
+  if (!exportsHandler(code)) return "script";
+  const literal = template === "node" && exportedLiteral(code);
+  if (literal && signature(literal, true).classic) return "classic";
+  owner.follow();
+  return "handler";
+}
 
-  /** A mistake that no line raises, such as an answer that cannot be sent. */
-  class Wrong extends Error {}
-
-  // What a function remembers, whichever replica is called
-
-  async function ask(method, path, body) {
-    const store = process.env.kv_url || "http://gateway:8080/kv";
-    const answer = await fetch(`${store}/${path}`, { method, body });
-    if (answer.status >= 400 && answer.status !== 404) throw new Error((await answer.text()).trim());
-    return answer;
+/** Loads a handler, and then runs `next`. Returns a promise if the file uses `await` outside a function. */
+function load(next = () => {}) {
+  if (!["", "bramble", "node22", "node"].includes(template)) throw mistake("template", { value: template });
+  kind ??= inspect();
+  if (kind !== "handler" || loaded) return next();
+  let module;
+  try {
+    module = require("./node/loader.js").open("handler.js");
+  } catch (error) {
+    // A classic handler may need the request's variables in order to load.
+    if (template !== "node") throw error;
+    kind = "classic";
+    return next();
   }
-  function quoted(key) {
-    if (String(key) === "") throw new TypeError("the key must not be empty");
-    return encodeURIComponent(key);
-  }
-  globalThis.kv = {
-    get: located(async (key, otherwise = null) => {
-      const answer = await ask("GET", quoted(key));
-      return answer.ok ? answer.json() : otherwise;
-    }),
-    set: located(async (key, value) => void (await ask("PUT", quoted(key), JSON.stringify(value ?? null)))),
-    add: located(async (key, number = 1) => (await ask("POST", `${quoted(key)}?add=${number}`)).json()),
-    delete: located(async (key) => void (await ask("DELETE", quoted(key)))),
-    keys: located(async (prefix = "") => (await ask("GET", `?prefix=${encodeURIComponent(prefix)}`)).json()),
+  const finish = () => {
+    const handler = require("./calls/handler.js").handlerOf(module);
+    if (!handler) throw mistake("no-handler");
+    const { codeOf, signature } = require("./calls/source.js");
+    const { classic, callsSecond } = signature(codeOf(Function.prototype.toString.call(handler)), template === "node");
+    if (classic) kind = "classic";
+    loaded = { handler, callsSecond };
+    next();
   };
+  return module.ready ? module.ready.then(finish) : finish();
+}
 
-  function load(file) {
-    const { exports, namespace } = openFile(file);
-    return namespace ? namespace.default : exports;
+// Calls
+
+function call(number, head, content) {
+  if (kind === "script" || kind === "classic") return host.isolate(kind, number, head, content);
+  const one = (owner.call = new Call(number, head, content));
+  const next = () => {
+    if (kind === "handler") return require("./calls/handler.js").run(one, loaded.handler, loaded.callsSecond, settings);
+    one.log.flush();
+    if (Call.open.delete(number)) host.isolate(kind, number, head, content);
+  };
+  try {
+    if (host.isolated) require("./calls/script.js").run(one, host.isolated === "script", settings);
+    else load(next)?.catch((error) => one.fail(error));
+  } catch (error) {
+    one.fail(error);
   }
+}
 
-  // Answers
+/** Responds to a call that takes too long. `stack` is where its code was interrupted, or empty. */
+function stop(number, limit, stack) {
+  const head = host.stopIsolated?.(number, limit);
+  const one = head ? new Call(number, head, "") : Call.open.get(number);
+  if (!one) return;
+  const [running, waiting] = [stack || one.interruptedAt || "", pending.waiting()];
+  const frames = (running || waiting).replace(/^.*<bramble>.*\n?/gm, "");
+  one.report(`Stopped after ${limit}:\n${frames}`.trimEnd());
+  one.respond(require("./calls/failures.js").timedOut(limit, running, waiting));
+}
 
-  /** The calls under way. */
-  const open = new Set();
+/** An error that code cannot catch, such as a lack of memory, has left calls without a response: `number`, or all if it is 0. */
+function broken(number, reason) {
+  const known = current() ?? Call.open.get(number);
+  for (const one of known ? [known] : number ? [] : [...Call.open.values()]) one.fail(reason);
+}
 
-  function send(number, status, headers, content) {
-    if (!open.delete(number)) return;
-    const lines = [status, ...Object.entries(headers).map(([name, value]) => `${name}: ${value}`)];
-    host.answer(number, asText(lines.join("\n")), asContent(content));
-  }
+/** Handles an error that no code has caught. It fails the call that caused it or, if that is not known, the only open one. */
+function uncaught(reason, cause, event) {
+  if (require("./node/process.js").emit(event, reason)) return;
+  const one = cause ?? (Call.open.size === 1 ? [...Call.open.values()][0] : undefined);
+  if (one?.isOpen) one.fail(reason);
+  else background.write(`${require("./node/format.js").format("Uncaught exception:", reason)}\n`, true);
+}
 
-  /** Answers with what failed, and in which line where that is known. */
-  function fail(number, status, sentence, place) {
-    const headers = { "content-type": TEXT };
-    if (place) {
-      headers["x-function-error"] = place.join(":");
-      sentence = `${place[0]}, line ${place[1]}: ${sentence}`;
-    }
-    send(number, status, headers, /[.!?]$/.test(sentence) ? `${sentence}\n` : `${sentence}.\n`);
-  }
+/** The rejected promises that have no handler yet. */
+const rejected = new Map();
 
-  /** The innermost of the function's own lines in a stack. */
-  function placeIn(stack) {
-    for (const [, file, line] of String(stack).matchAll(/([^\s()]+):(\d+):\d+\)?$/gm)) {
-      if (sources.has(file)) return [file, line];
-    }
-    return null;
-  }
+function reject(promise, reason, isHandled) {
+  if (isHandled) rejected.delete(promise);
+  else rejected.set(promise, [reason, owner.call]);
+}
 
-  function failed(number, reason) {
-    console.error(reason);
-    if (!(reason instanceof Error)) return fail(number, 500, `the code threw an exception: ${shown(reason)}`);
-    const place = placeIn(reason.stack);
-    const sentence = reason instanceof Wrong || reason.code === "MODULE_NOT_FOUND" ? reason.message : explain(reason, place, place && sources.get(place[0]));
-    fail(number, 500, sentence, place ?? (reason instanceof Wrong ? ["handler.js", 1] : null));
-  }
-
-  /** An error that nobody waits for. Where one call is under way it is that one's. */
-  function uncaught(reason) {
-    if (open.size === 1) failed([...open][0], reason);
-    else console.error("Uncaught exception:", reason);
-  }
-
-  function succeed(number, context, value) {
-    let [kind, content] = [TEXT, value];
-    if (value === undefined || value === null) {
-      content = "";
-    } else if (isBytes(value)) {
-      kind = "application/octet-stream";
-    } else if (typeof value === "object") {
-      [kind, content] = ["application/json", JSON.stringify(value)];
-    } else if (typeof value === "function" || typeof value === "symbol") {
-      throw new Wrong(`the response is a ${typeof value}, which cannot be sent: return a string, a number, bytes or an object`);
-    } else if (/^\s*<(!doctype )?html/i.test(value)) {
-      kind = "text/html; charset=utf-8";
-    }
-    const headers = { ...context.headerValues };
-    if (!Object.keys(headers).some((name) => name.toLowerCase() === "content-type")) headers["content-type"] = kind;
-    if (Object.entries(headers).some((pair) => /[\r\n]/.test(pair.join()))) {
-      throw new Wrong("a response header contains a line break");
-    }
-    send(number, context.statusCode, headers, content);
-  }
-
-  // Calls
-
-  /** As in OpenFaaS's template for Node.js. */
-  class Context {
-    #done;
-    statusCode = 200;
-    headerValues = {};
-    constructor(done) {
-      this.#done = done;
-    }
-    status(code) {
-      if (!code) return this.statusCode;
-      this.statusCode = code;
-      return this;
-    }
-    headers(values) {
-      if (!values) return this.headerValues;
-      this.headerValues = values;
-      return this;
-    }
-    succeed(value) {
-      this.#done(undefined, value);
-    }
-    fail(reason) {
-      this.#done(reason ?? "the function failed");
-    }
-  }
-
-  /** The body as that template gives it: by its type. */
-  function parsed(content, kind) {
-    if (typeof content !== "string") return Buffer.from(content);
-    if (kind.includes("x-www-form-urlencoded") && content.includes("=")) return Object.fromEntries(new URLSearchParams(content));
-    if (!kind.includes("json") || content === "") return content;
+/** Runs whenever no promise jobs are left, and returns whether it may have added some. While `isStopping`, no call counts as finished. */
+function idle(isStopping) {
+  const unhandled = [...rejected.values()];
+  rejected.clear();
+  owner.call = undefined;
+  for (const [reason, cause] of unhandled) pending.guarded(() => uncaught(reason, cause, "unhandledRejection"));
+  background.flush();
+  if (unhandled.length > 0) return true;
+  for (const one of pending.isIdle() && !isStopping ? Call.open.values() : []) {
     try {
-      return JSON.parse(content);
+      if (!one.interruptedAt) one.onIdle();
     } catch (error) {
-      throw new Wrong(`the request has a JSON content type, but its body is not valid JSON: ${error.message}`);
+      one.fail(error);
     }
   }
+  return false;
+}
 
-  function call(number, head, content) {
-    open.add(number);
-    const done = (reason, value) => {
-      try {
-        if (reason instanceof Error) failed(number, reason);
-        else if (reason === undefined || reason === null) succeed(number, context, value);
-        else send(number, context.statusCode === 200 ? 500 : context.statusCode, { "content-type": TEXT }, `${shown(reason)}\n`);
-      } catch (error) {
-        failed(number, error);
-      }
-    };
-    const context = new Context(done);
-    try {
-      const handle = load("handler.js");
-      if (typeof handle !== "function") {
-        throw new Wrong("`module.exports` is not a function. Define it as `module.exports = async (event, context) => {`");
-      }
-      const [method, target, ...lines] = head.split("\n");
-      const [path, query = ""] = target.split(/\?(.*)/s);
-      const sent = new Headers(lines.map((line) => line.split(/: (.*)/s)));
-      const asked = new URLSearchParams(query);
-      // As in OpenFaaS's template, a name that is repeated has a list.
-      const valueOf = (name, all = asked.getAll(name)) => (all.length > 1 ? all : all[0]);
-      const event = {
-        method,
-        path: host.unescape(path),
-        query: Object.fromEntries([...asked].map(([name]) => [name, valueOf(name)])),
-        headers: Object.fromEntries([...sent].map(([name]) => [name, sent.get(name)])),
-        body: parsed(content, sent.get("content-type") ?? ""),
-      };
-      const result = handle(event, context, done);
-      // With a third value the function may answer later, by calling it.
-      if (result === undefined && handle.length > 2) return;
-      Promise.resolve(result).then((value) => open.has(number) && done(undefined, value), (reason) => failed(number, reason));
-    } catch (error) {
-      failed(number, error);
-    }
-  }
+/** Loads the code ahead of the first call. If that fails, the first call tries again and reports the error. */
+const prepare = () => void load()?.catch(() => {});
 
-  /** Answers a call that takes too long. `stack` is where its code was interrupted, or empty. */
-  function stop(number, limit, stack) {
-    if (!open.has(number)) return;
-    const place = placeIn(stack);
-    console.error(`Stopped after ${limit}:\n${stack || waiting()}`.trimEnd());
-    if (place) fail(number, 504, `this was still running after ${limit} and was stopped. Check for an infinite loop here or below`, place);
-    else fail(number, 504, `the function was still waiting after ${limit} and was stopped`, placeIn(waiting()));
-  }
-
-  /** An error that code cannot catch, such as a lack of memory, has left calls without an answer: `number`, or all where it is 0. */
-  function broken(number, reason) {
-    for (const one of number ? [number] : [...open]) failed(one, reason);
-  }
-
-  // Promises that fail while nobody waits for them
-
-  const rejected = new Map();
-  function reject(promise, reason, isHandled) {
-    if (isHandled) rejected.delete(promise);
-    else rejected.set(promise, reason);
-  }
-  function tellRejected() {
-    const reasons = [...rejected.values()];
-    rejected.clear();
-    reasons.forEach(uncaught);
-  }
-
-  return { load: () => load("handler.js"), call, stop, broken, settle, reject, tellRejected };
-});
+module.exports = { load: prepare, call, stop, broken, settle: pending.settle, reject, idle };

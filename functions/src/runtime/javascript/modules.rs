@@ -5,7 +5,7 @@ use rquickjs::function::Func;
 use rquickjs::{Ctx, Error, Exception, Function, Object, Value};
 
 /// The name of these files in stack traces, which no file of a function can have.
-pub(super) const OWN: &str = "<bramble>";
+const OWN: &str = "<bramble>";
 
 macro_rules! files {
     ($($name:literal,)*) => { &[$(($name, include_str!($name))),*] };
@@ -13,6 +13,25 @@ macro_rules! files {
 
 /// The files by their path in this folder. node/registry.js lists those that a function can require.
 const FILES: &[(&str, &str)] = files![
+    "calls.js",
+    "calls/call.js",
+    "calls/failures.js",
+    "calls/forms.js",
+    "calls/handler.js",
+    "calls/input.js",
+    "calls/log.js",
+    "calls/media.js",
+    "calls/messages.js",
+    "calls/mistake.js",
+    "calls/origin.js",
+    "calls/output.js",
+    "calls/owner.js",
+    "calls/readline.js",
+    "calls/request.js",
+    "calls/response.js",
+    "calls/script.js",
+    "calls/source.js",
+    "explain.js",
     "node/buffer.js",
     "node/bytes.js",
     "node/console.js",

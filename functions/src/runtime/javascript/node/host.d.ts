@@ -23,6 +23,12 @@ export const pid: number;
 export function write(content: Content, isError: boolean): void;
 /** Sends the response to a call. */
 export function answer(call: number, head: string, body: Content): void;
+/** The kind of code, in an engine that serves a single call. */
+export const isolated: "script" | "classic" | undefined;
+/** Passes a call to a fresh engine. */
+export function isolate(kind: "script" | "classic", call: number, head: string, body: Content): void;
+/** Stops such a call. Returns its head if it has not started. */
+export function stopIsolated(call: number, limit: string): string | undefined;
 /** Runs a script and returns its value. */
 export function compile(file: string, text: string): any;
 export function encode(text: string): Uint8Array<ArrayBuffer>;

@@ -52,7 +52,7 @@ function framesOf(error) {
 /** @param {object} value @returns {string | null} */
 function classOf(value) {
   for (let link = value; link; link = Object.getPrototypeOf(link)) {
-    const type = Object.getOwnPropertyDescriptor(link, "constructor")?.value;
+    const type = link === Promise.prototype ? Promise : Object.getOwnPropertyDescriptor(link, "constructor")?.value;
     if (typeof type === "function" && type.name && Object.prototype.isPrototypeOf.call(type.prototype ?? {}, value)) return type.name;
   }
   return Object.getPrototypeOf(value) ? "Object" : null;

@@ -9,6 +9,8 @@ exports.builtIn = {
   "fs/promises": () => require("./fs.js").promises,
   path: () => require("./path.js"),
   process: () => require("./process.js"),
+  readline: () => require("../calls/readline.js"),
+  "readline/promises": () => require("../calls/readline.js").promises,
 };
 
 /**

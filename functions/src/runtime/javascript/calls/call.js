@@ -1,0 +1,62 @@
+// One call, from its request to its response.
+const { asText } = require("../node/bytes.js");
+const host = require("../node/host.js");
+const { Log } = require("./log.js");
+const { isFromEngine } = require("./origin.js");
+const { parse } = require("./request.js");
+
+class Call {
+  /** The calls that have no response yet, by their number. @type {Map<number, Call>} */
+  static open = new Map();
+
+  /** The status that the handler has set. */
+  status = () => 200;
+  /** Runs when no timer or request is pending. */
+  onIdle = () => {};
+  /** Runs before an error is logged. */
+  onFailure = () => {};
+  /** The stack at the time limit. */
+  interruptedAt = "";
+
+  /** @param {number} number @param {string} head @param {host.Content} content */
+  constructor(number, head, content) {
+    this.number = number;
+    this.request = parse(head, content);
+    this.log = new Log(this.request.headers.find(([name]) => name === "x-function-run")?.[1]);
+    Call.open.set(number, this);
+  }
+
+  get isOpen() {
+    return Call.open.has(this.number);
+  }
+
+  /** Sends the response, unless the call already has one. @param {import("./response.js").Reply} reply */
+  respond({ status, headers, content }) {
+    if (!Call.open.delete(this.number)) return;
+    this.log.close();
+    host.answer(this.number, asText([status, ...headers.map((pair) => pair.join(": "))].join("\n")), content);
+  }
+
+  /** Logs an error. @param {unknown} reason */
+  report(reason) {
+    this.onFailure();
+    this.log.flush();
+    this.log.write(`${require("../node/format.js").format(reason)}\n`, true);
+  }
+
+  /**
+   * Logs an error and responds with its explanation. A status that the handler has set for a failure is kept.
+   * @param {unknown} reason
+   */
+  fail(reason, status = this.status() >= 400 ? this.status() : 500) {
+    // Some promises catch the interruption at the time limit. The request to stop the call follows.
+    if (reason instanceof Error && reason.name === "InternalError" && reason.message === "interrupted" && isFromEngine(reason)) {
+      this.interruptedAt = String(reason.stack);
+      return;
+    }
+    this.report(reason);
+    if (this.isOpen) this.respond(require("./failures.js").explained(status, reason));
+  }
+}
+
+module.exports = { Call };

@@ -1,0 +1,76 @@
+// Turns an error into a response that names the line and explains the cause.
+const { isBytes } = require("../node/bytes.js");
+const { sources } = /** @type {any} */ (require("../node/loader.js"));
+const { Mistake } = require("./mistake.js");
+const { TEXT } = require("./response.js");
+
+/** @typedef {[file: string, line: number]} Place */
+/** @typedef {import("./response.js").Reply} Reply */
+
+/**
+ * Returns the innermost line of the function's own code in a stack.
+ * @param {unknown} stack
+ * @returns {Place | undefined}
+ */
+function placeIn(stack) {
+  for (const [, named, bare, line] of String(stack).matchAll(/^\s*at (?:.*? \((.+)|(.+)):(\d+):\d+\)?$/gm)) {
+    const text = sources.get(named ?? bare);
+    // The engine can report the end of the wrapper that follows the last line.
+    if (text !== undefined) return [named ?? bare, Math.min(Number(line), text.trimEnd().split("\n").length)];
+  }
+}
+
+/** Describes a value that is not an error. @param {unknown} value */
+function shown(value) {
+  if (typeof value !== "object" || value === null) return String(value);
+  try {
+    return isBytes(value) ? `${value.byteLength} bytes` : JSON.stringify(value);
+  } catch {
+    return String(value);
+  }
+}
+
+/**
+ * @param {number} status
+ * @param {Error} error An explanation, or the original error.
+ * @param {Place} [place]
+ * @returns {Reply}
+ */
+function failure(status, error, place) {
+  const isPlain = error instanceof Mistake || error.constructor === Error;
+  const sentence = isPlain ? String(error.message) : `${error.name}: ${error.message}`;
+  const translation = error instanceof Mistake && error.header;
+  /** @type {[string, string][]} */
+  const headers = [["content-type", TEXT]];
+  if (place) headers.push(["x-function-error", place.join(":")]);
+  if (translation) headers.push(["x-function-error-i18n", translation]);
+  const start = place ? `${place[0]}, line ${place[1]}: ` : "";
+  return { status, headers, content: `${start}${sentence}${/[.!?]$/.test(sentence) ? "" : "."}\n` };
+}
+
+/**
+ * Returns the response for anything that the code has thrown.
+ * @param {number} status
+ * @param {unknown} reason
+ */
+function explained(status, reason) {
+  if (!(reason instanceof Error)) return failure(status, new Mistake("thrown", { value: shown(reason).replace(/\.$/, "") }));
+  const place = placeIn(reason.stack);
+  if (reason instanceof Mistake) return failure(status, reason, place ?? ["handler.js", 1]);
+  const [id, values, line] = require("../explain.js")(reason, place && sources.get(place[0]), place?.[1]) || [];
+  return failure(status, id ? new Mistake(id, values) : reason, place && [place[0], line ?? place[1]]);
+}
+
+/**
+ * Returns the response for a call that has taken too long.
+ * @param {string} limit
+ * @param {string} running The stack at which the code was interrupted, if it was running.
+ * @param {string} waiting The stack that started what it was waiting for.
+ */
+function timedOut(limit, running, waiting) {
+  const place = placeIn(running);
+  if (running) return failure(504, new Mistake(place ? "still-running" : "still-busy", { limit }), place);
+  return failure(504, new Mistake("still-waiting", { limit }), placeIn(waiting));
+}
+
+module.exports = { shown, failure, explained, timedOut };

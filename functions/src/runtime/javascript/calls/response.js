@@ -1,0 +1,77 @@
+// Turns a handler's result into a response.
+const { asBytes, asContent, isBytes } = require("../node/bytes.js");
+
+/** @typedef {{status: number, headers: [string, string][], content: string | Uint8Array}} Reply */
+
+const TEXT = "text/plain; charset=utf-8";
+const HTML = "text/html; charset=utf-8";
+const JSON_TYPE = "application/json";
+const BYTES = "application/octet-stream";
+
+/** Express accepts a file extension in place of a content type. @type {Record<string, string>} */
+const EXTENSIONS = {
+  ...{ css: "text/css", csv: "text/csv", html: "text/html", js: "text/javascript", text: "text/plain", txt: "text/plain" },
+  ...{ json: JSON_TYPE, pdf: "application/pdf", xml: "application/xml" },
+  ...{ gif: "image/gif", jpeg: "image/jpeg", jpg: "image/jpeg", png: "image/png", svg: "image/svg+xml" },
+};
+
+/** @param {string} id @param {Record<string, unknown>} [values] */
+const unsendable = (id, values) => new (require("./mistake.js").Mistake)(id, values);
+
+/** Returns the type of a picture or a page. @param {string | Uint8Array} content @returns {string | undefined} */
+function detected(content) {
+  if (typeof content === "string" && !/^\s*</.test(content)) return;
+  return require("./media.js").detect(asBytes(content));
+}
+
+/** Returns a result's content, and whether that is JSON. @param {unknown} value @returns {[string | Uint8Array, boolean]} */
+function contentOf(value) {
+  if (typeof value === "function" || typeof value === "symbol") throw unsendable("unsendable", { type: typeof value });
+  const isJson = typeof value === "object" && value !== null && !isBytes(value);
+  return [asContent(isJson ? JSON.stringify(value) : (value ?? "")), isJson];
+}
+
+/** Returns the content type of a string or bytes. @param {string | Uint8Array} content @param {string} template */
+function typeOf(content, template) {
+  const found = template ? detected(content) : undefined;
+  if (typeof content !== "string") return found && (template !== "node22" || found !== HTML) ? found : BYTES;
+  return found ?? (template === "node22" || /^\s*<(!doctype )?html/i.test(content) ? HTML : TEXT);
+}
+
+/** Completes a content type that the handler has set, as Express does. @param {string} type @param {boolean} isText */
+function expressType(type, isText) {
+  const full = EXTENSIONS[type.replace(/^\./, "")] ?? type;
+  const plain = full.replace(/\s*;\s*charset=[^;]*/i, "");
+  return isText || (plain === full && /^(text\/|application\/(json|javascript)\b)/i.test(full)) ? `${plain}; charset=utf-8` : full;
+}
+
+/**
+ * @param {unknown} value
+ * @param {{statusCode: number, headerValues: any}} context
+ * @param {string} template The value of `handler_template`.
+ * @returns {Reply}
+ */
+function replyOf(value, { statusCode, headerValues }, template) {
+  const isExpress = template === "node22";
+  const isScalar = isExpress && (typeof value === "number" || typeof value === "boolean");
+  const [content, isJson] = isScalar ? [JSON.stringify(value), true] : contentOf(value);
+  /** @type {[string, unknown][]} */
+  let given = typeof headerValues?.getSetCookie === "function" || headerValues instanceof Map ? [...headerValues] : Object.entries({ ...headerValues });
+  if (isExpress && !headerValues?.getSetCookie) given = [...new Map(given.map(([name, one]) => [name.toLowerCase(), one]))];
+  /** @type {[string, string][]} */
+  const headers = given.flatMap(([name, values]) => [values].flat().map((one) => /** @type {[string, string]} */ ([name, `${one}`])));
+  if (headers.some((pair) => /[\r\n]/.test(pair.join()))) throw unsendable("header-line-break");
+
+  const isType = (/** @type {[string, string]} */ [name]) => name.toLowerCase() === "content-type";
+  if (isExpress && [204, 205, 304].includes(Number(statusCode))) {
+    return { status: statusCode, headers: headers.filter((header) => !isType(header)), content: "" };
+  }
+  const type = headers.find(isType);
+  const isEmpty = value === undefined || value === null;
+  if (type && isExpress) type[1] = expressType(type[1], typeof content === "string" && value !== undefined);
+  else if (!type && isJson) headers.push(["content-type", isExpress ? expressType(JSON_TYPE, true) : JSON_TYPE]);
+  else if (!type && !(isExpress && isEmpty)) headers.push(["content-type", typeOf(content, template)]);
+  return { status: statusCode, headers, content };
+}
+
+module.exports = { TEXT, JSON_TYPE, BYTES, detected, contentOf, replyOf };

@@ -1,0 +1,109 @@
+//! Runs each call of a script or a classic handler in a fresh engine on a separate thread, so that calls share nothing.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread;
+
+use rquickjs::function::Func;
+use rquickjs::{Error, Object};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::task::spawn_local;
+
+use super::host::Content;
+use super::{Event, Halt, engine};
+use crate::runtime::channel::{self, CALL, Frame, Outbox, STOP};
+
+/// The most engines at a time. Further calls wait for their turn.
+const MOST: usize = 32;
+
+/// The engine limits itself to 1 MiB of stack, and the host's functions run on top of that.
+const STACK: usize = 4 << 20;
+
+enum Call {
+    Waiting(Frame),
+    Running(UnboundedSender<Event>, Arc<Halt>),
+}
+
+struct Calls {
+    open: RefCell<HashMap<u32, Call>>,
+    turns: Semaphore,
+    outbox: Arc<Outbox>,
+}
+
+/// Adds `isolate` and `stopIsolated` to the main engine's host.
+pub(super) fn add_to(host: &Object<'_>, outbox: &Arc<Outbox>) -> Result<(), Error> {
+    let calls = Rc::new(Calls {
+        open: RefCell::default(),
+        turns: Semaphore::new(MOST),
+        outbox: outbox.clone(),
+    });
+    let shared = calls.clone();
+    let isolate = move |kind: String, call: u32, head: String, body: Content| {
+        let frame = Frame {
+            kind: CALL,
+            call,
+            head,
+            body: body.0,
+        };
+        shared.open.borrow_mut().insert(call, Call::Waiting(frame));
+        spawn_local(shared.clone().run(call, kind));
+    };
+    host.set("isolate", Func::from(isolate))?;
+    host.set(
+        "stopIsolated",
+        Func::from(move |call, limit| calls.stop(call, limit)),
+    )
+}
+
+impl Calls {
+    async fn run(self: Rc<Self>, call: u32, kind: String) {
+        let _turn = self.turns.acquire().await;
+        let Some(Call::Waiting(frame)) = self.open.borrow_mut().remove(&call) else {
+            return;
+        };
+        let (events, coming) = unbounded_channel();
+        _ = events.send(Event::Asked(frame));
+        let halt = Arc::new(Halt::default());
+        // No call has this number, so a time limit does not interrupt the engine while it starts.
+        halt.running.store(u32::MAX, Relaxed);
+        self.open
+            .borrow_mut()
+            .insert(call, Call::Running(events.clone(), halt.clone()));
+
+        let (report, ended) = oneshot::channel();
+        let (shared, outbox) = (halt.clone(), self.outbox.clone());
+        let work = move || _ = report.send(engine(&events, coming, &shared, &outbox, Some(kind)));
+        let why = match thread::Builder::new().stack_size(STACK).spawn(work) {
+            Ok(_) => ended.await.ok().and_then(Result::err).map(|why| why.to_string()),
+            Err(why) => Some(why.to_string()),
+        };
+        self.open.borrow_mut().remove(&call);
+        if !halt.is_over.load(Relaxed) {
+            let why = why.unwrap_or_else(|| "see the function's log".to_owned());
+            let (head, body) = channel::failure(500, None, &format!("The script could not be run: {why}."));
+            self.outbox.answer(call, &head, &body);
+        }
+    }
+
+    /// Makes a running call respond that it has taken too long. For a call that is still waiting, this returns the request's head
+    /// instead, and the caller must respond.
+    fn stop(&self, call: u32, limit: String) -> Option<String> {
+        match self.open.borrow_mut().remove(&call)? {
+            Call::Waiting(frame) => Some(frame.head),
+            Call::Running(events, halt) => {
+                halt.wanted.store(call, Relaxed);
+                _ = events.send(Event::Asked(Frame {
+                    kind: STOP,
+                    call,
+                    head: String::new(),
+                    body: limit.into_bytes(),
+                }));
+                None
+            }
+        }
+    }
+}
