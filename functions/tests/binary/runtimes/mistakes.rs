@@ -127,7 +127,7 @@ fn mistakes_in_javascript_are_explained_with_their_line() {
         (
             within("return event.boddy();"),
             2,
-            "the value called with `(…)` is not a function.",
+            "`event.boddy` is not a function.",
         ),
         (within("return JSON.parse('{');"), 2, "this is not valid JSON: "),
         (

@@ -3,6 +3,7 @@
 
 mod examples;
 mod handlers;
+mod javascript;
 mod limits;
 mod mistakes;
 mod versions;
@@ -33,10 +34,17 @@ struct Written {
 impl Written {
     /// Starts a runtime with its first version. `limit` is how long a call may take.
     fn start(runtime: &str, limit: &str, files: &[(&str, &str)]) -> Self {
+        Self::start_with(runtime, limit, &[], files)
+    }
+
+    /// Starts a runtime with additional environment variables.
+    fn start_with(runtime: &str, limit: &str, variables: &[(&str, &str)], files: &[(&str, &str)]) -> Self {
         let folder = TempDir::new().unwrap();
         save(&folder, 1, files);
         let (address, stored) = servers::store();
         let programs = Programs::find();
+        // Put this before `fprocess` to send the function's output to a file.
+        programs.put_script("logged", r#"exec "$@" >>"$TMPDIR/log" 2>&1"#);
         let mut function = programs.described(runtime);
         let env = function["env"].as_object_mut().unwrap();
         let path = |path: &Path| json!(path.to_str().unwrap());
@@ -47,6 +55,11 @@ impl Written {
         env.insert("exec_timeout".to_owned(), json!(limit));
         env.insert("kv_url".to_owned(), json!(address));
         env.insert("Greeting".to_owned(), json!("hello"));
+        env.extend(
+            variables
+                .iter()
+                .map(|(name, value)| ((*name).to_owned(), json!(value))),
+        );
         Self {
             running: programs.start(&function),
             programs,

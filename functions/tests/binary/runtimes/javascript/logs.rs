@@ -1,0 +1,94 @@
+//! The editor can tell which lines of the log a call wrote.
+
+use std::thread;
+
+use super::{log_until, start};
+
+/// Returns the lines of a run, without their prefix.
+fn lines_of<'a>(log: &'a str, run: &str) -> Vec<&'a str> {
+    let tag = format!("[run {run}]");
+    log.lines().filter_map(|line| line.strip_prefix(&tag)).collect()
+}
+
+#[test]
+fn each_line_is_tagged_with_its_own_call_even_if_calls_wait_for_each_other() {
+    let handler = r#"
+const gate = Promise.withResolvers();
+let arrived = 0;
+module.exports = async ({ body }) => {
+  process.stdout.write(`${body} starts`);
+  if (++arrived === 3) gate.resolve();
+  await gate.promise;
+  console.log(`\n${body} passed`);
+  await gate.promise.then(() => console.error(`${body} then`));
+  await new Promise((done) => setTimeout(() => done(console.log(`${body} timer`)), 1));
+  await kv.get("nothing");
+  process.stdout.write(`${body} unfinished`);
+  return "done";
+};
+"#;
+    let function = start(&[], &[("handler.js", handler)]);
+    let runs = ["aaaaaaaa", "0123456789abcdef", "invalid"];
+    thread::scope(|scope| {
+        for run in runs {
+            let function = &function;
+            scope.spawn(move || {
+                let answer = function
+                    .running
+                    .ask("POST", "", &[("X-Function-Run", run)], run.as_bytes());
+                assert_eq!(answer.text(), "done");
+            });
+        }
+    });
+    let log = log_until(&function, "invalid unfinished\n");
+    for run in &runs[..2] {
+        let mut expected = ["starts", "passed", "then", "timer", "unfinished"]
+            .map(|word| format!(" {run} {word}"))
+            .to_vec();
+        expected.push(String::new());
+        assert_eq!(lines_of(&log, run), expected, "{log}");
+    }
+    assert_eq!(
+        log.lines().filter(|line| line.starts_with("invalid ")).count(),
+        5,
+        "{log}"
+    );
+}
+
+#[test]
+fn a_script_that_fails_logs_what_it_printed_and_its_error() {
+    let function = start(
+        &[],
+        &[("handler.js", "console.log('before');\nif (prompt()) missing();\n")],
+    );
+    let call = |run, body| function.running.ask("POST", "", &[("X-Function-Run", run)], body);
+    assert_eq!(call("11111111", b"").text(), "before\n");
+    let failed = call("22222222", b"fail");
+    assert!(failed.status == 500 && !failed.text().contains("before"));
+    let log = log_until(&function, "[run 22222222]\n");
+    assert_eq!(lines_of(&log, "11111111"), [""]);
+    let lines = lines_of(&log, "22222222");
+    assert_eq!(lines[..2], [" before", " ReferenceError: missing is not defined"]);
+    assert!(lines[2].contains("handler.js:2"), "{log}");
+}
+
+#[test]
+fn an_error_in_a_timer_fails_only_the_call_that_set_it() {
+    let handler = r#"
+module.exports = async ({ path }) => {
+  if (path === "/fail") setTimeout(() => { throw new Error("mine"); }, 1);
+  else await kv.set("waits", true);
+  while (!(await kv.get("go"))) await new Promise((done) => setTimeout(done, 10));
+  return "fine";
+};
+"#;
+    let function = start(&[], &[("handler.js", handler)]);
+    thread::scope(|scope| {
+        let other = scope.spawn(|| function.running.get("").text());
+        function.remembers("waits");
+        let failed = function.running.get("/fail").text();
+        function.remember("go", "true");
+        assert_eq!(failed, "handler.js, line 3: mine.\n");
+        assert_eq!(other.join().unwrap(), "fine");
+    });
+}

@@ -1,0 +1,31 @@
+//! Tests how the JavaScript runtime runs scripts and handlers.
+
+mod explanations;
+mod logs;
+mod scripts;
+mod templates;
+
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use super::{PATIENCE, Written};
+
+/// Starts a function with these environment variables. Its log goes to a file.
+fn start(variables: &[(&str, &str)], files: &[(&str, &str)]) -> Written {
+    let logged = "logged functions runtime javascript";
+    let variables = [variables, &[("fprocess", logged)]].concat();
+    Written::start_with("javascript", "60s", &variables, files)
+}
+
+/// Returns the log as soon as it contains `text`.
+fn log_until(function: &Written, text: &str) -> String {
+    let until = Instant::now() + PATIENCE;
+    loop {
+        let log = fs::read_to_string(function.folder.path().join("log")).unwrap_or_default();
+        if log.contains(text) {
+            return log;
+        }
+        assert!(Instant::now() < until, "the log never contained {text}");
+        thread::sleep(Duration::from_millis(5));
+    }
+}

@@ -1,0 +1,204 @@
+//! Requests and responses, with and without `handler_template`.
+
+use super::super::{Written, told};
+use super::start;
+
+const FORM: &str = "application/x-www-form-urlencoded";
+const TEXT: &str = "text/plain; charset=utf-8";
+const HTML: &str = "text/html; charset=utf-8";
+const JSON: &str = "application/json";
+const BYTES: &str = "application/octet-stream";
+const SVG: &str = "image/svg+xml";
+
+fn with(template: &str, handler: &str) -> Written {
+    start(&[("handler_template", template)], &[("handler.js", handler)])
+}
+
+fn post(function: &Written, kind: &str, body: &[u8]) -> String {
+    function
+        .running
+        .ask("POST", "", &[("Content-Type", kind)], body)
+        .text()
+}
+
+#[test]
+fn the_template_decides_how_a_body_is_parsed() {
+    let handler = "module.exports = async (event) => [event.body]";
+    let functions = [Written::javascript(handler), with("node22", handler)];
+    let (cats, lines) = (r#"{"pet":["cat","dog"]}"#, r#""1\n2""#);
+    for (kind, body, expected) in [
+        (FORM, &b"pet=cat&pet=dog"[..], [cats, cats]),
+        (
+            FORM,
+            b"a[b]=1&c[]=2",
+            [r#"{"a[b]":"1","c[]":"2"}"#, r#"{"a":{"b":"1"},"c":["2"]}"#],
+        ),
+        (FORM, b"__proto__[a]=1", [r#"{"__proto__[a]":"1"}"#, "{}"]),
+        (FORM, b"Ada", [r#""Ada""#, r#"{"Ada":""}"#]),
+        (JSON, b"", [r#""""#, "{}"]),
+        (JSON, b"\xef\xbb\xbf[1]", ["[1]", "[1]"]),
+        ("application/x-ndjson", b"1\n2", [lines, lines]),
+        ("application/x-ndjson", b"1", ["1", r#""1""#]),
+        (
+            "text/plain; charset=iso-8859-1",
+            b"\xfc",
+            [r#"{"type":"Buffer","data":[252]}"#, r#""ü""#],
+        ),
+    ] {
+        for (function, expected) in functions.iter().zip(expected) {
+            assert_eq!(post(function, kind, body), format!("[{expected}]"), "{kind}");
+        }
+    }
+    for function in &functions {
+        let answer = function
+            .running
+            .ask("POST", "", &[("Content-Type", JSON)], b"{oops");
+        let (status, place, text) = told(&answer);
+        assert!(
+            (status, place) == (400, "") && text.contains("not valid JSON"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn raw_body_is_the_exact_bytes() {
+    let handler = "module.exports = async (event) => event.body.toString('base64')";
+    let function = start(&[("RAW_BODY", "true")], &[("handler.js", handler)]);
+    assert_eq!(post(&function, JSON, b"{oops"), "e29vcHM=");
+    assert_eq!(
+        post(&Written::javascript(handler), "image/jpeg", b"\xff\xd8\xff"),
+        "/9j/"
+    );
+}
+
+#[test]
+fn a_handler_gets_the_fields_and_files_of_a_form() {
+    let function = Written::javascript("module.exports = (event) => [event.form, Object.keys(event).length]");
+    assert_eq!(
+        post(&function, FORM, b"a=%C3%BC+1&b"),
+        r#"[{"a":"ü 1","b":""},5]"#
+    );
+    assert_eq!(post(&function, TEXT, b"a=1"), "[{},5]");
+    let body = b"--x\r\nContent-Disposition: form-data; name=\"pet\"\r\n\r\n\xc3\xbc\r\n\
+        --x\r\nContent-Disposition: form-data; name=pet\r\n\r\n\r\n\
+        --x\r\nContent-Disposition: form-data; filename=\"a;b.png\"; name=\"photo\"\r\nContent-Type: image/png\r\n\r\n\xff\r\n\r\n\
+        --x--\r\n";
+    let photo = r#"{"filename":"a;b.png","type":"image/png","data":{"type":"Buffer","data":[255,13,10]}}"#;
+    assert_eq!(
+        post(&function, "multipart/form-data; boundary=\"x\"", body),
+        format!(r#"[{{"pet":["ü",""],"photo":{photo}}},5]"#)
+    );
+}
+
+#[test]
+fn content_types_are_only_detected_if_the_deployment_selects_it() {
+    let handler = "module.exports = async (event, context) => eval(event.body)";
+    let functions = [
+        Written::javascript(handler),
+        with("bramble", handler),
+        with("node22", handler),
+    ];
+    let script = Written::javascript("process.stdout.write(eval(input()))");
+    let png = "Buffer.from('89504e470d0a1a0a', 'hex')";
+    let typed = "context.headers({ 'Content-Type': 'a/b' }); Buffer.from('<svg/>')";
+    for (code, kinds) in [
+        ("'<h1>Hi</h1>'", [TEXT, HTML, HTML]),
+        ("'<!DOCTYPE html>'", [HTML, HTML, HTML]),
+        ("'<3 and <b>'", [TEXT, TEXT, HTML]),
+        ("'<note>XML</note>'", [TEXT, TEXT, HTML]),
+        (
+            "'<?xml version=\"1.0\"?> <!-- a --><svg xmlns=\"x\"></svg> '",
+            [TEXT, SVG, SVG],
+        ),
+        (png, [BYTES, "image/png", "image/png"]),
+        ("Buffer.from([255, 0])", [BYTES, BYTES, BYTES]),
+        (typed, ["a/b", "a/b", "a/b"]),
+    ] {
+        let kind =
+            |function: &Written| function.running.post("", code.as_bytes()).headers["content-type"].clone();
+        assert_eq!(functions.each_ref().map(kind), kinds, "{code}");
+        assert!(code == typed || kind(&script) == kinds[1], "{code}");
+    }
+}
+
+#[test]
+fn a_failure_keeps_the_status_that_the_handler_set() {
+    let handler = "module.exports = async (event, context) => context.status(400).fail(new Error('no name'))";
+    let answer = Written::javascript(handler).running.get("");
+    assert_eq!(
+        told(&answer),
+        (400, "handler.js:1", "handler.js, line 1: no name.\n".to_owned())
+    );
+    let answer = with("node22", handler).running.get("");
+    assert_eq!(told(&answer), (400, "", "Error: no name".to_owned()));
+}
+
+#[test]
+fn classic_handlers_get_the_body_and_variables_and_others_keep_their_event() {
+    let functions = [Written::javascript(""), with("node", "")];
+    let cases = [
+        (
+            "(input, callback) => callback(null, input + process.env.Http_Query)",
+            ["Adaa=1"; 2],
+        ),
+        (
+            "async (context, callback) => ({ said: context })",
+            ["{\"said\":\"Ada\"}", "{\"said\":\"Ada\"}\n"],
+        ),
+        (
+            "async function (text, done) { setTimeout(() => done(null, text), 5); }",
+            ["Ada"; 2],
+        ),
+        (
+            "(input, cb) => { console.log('printed'); cb(null, input); }",
+            ["Ada", "printed\nAda"],
+        ),
+        ("require('./classic')", ["/b c"; 2]),
+        ("async (input) => typeof input", ["object", "string"]),
+        ("async (event, context) => typeof event", ["object"; 2]),
+        ("async (request) => request.method", ["POST"; 2]),
+        ("async ({ method }) => method", ["POST"; 2]),
+        ("(event, callback) => callback(null, event.method)", ["POST"; 2]),
+    ];
+    let classic = "module.exports = (input, callback) => callback(null, process.env.Http_Path)";
+    for (version, (handler, responses)) in (2..).zip(cases) {
+        for (function, expected) in functions.iter().zip(responses) {
+            let text = format!("module.exports = {handler};");
+            function.save(version, &[("handler.js", &text), ("classic.js", classic)]);
+            assert_eq!(
+                function.running.post("/b%20c?a=1", b"Ada").text(),
+                expected,
+                "{handler}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_handler_can_be_exported_in_several_ways_and_keeps_its_variables() {
+    let function = Written::javascript("");
+    let forms = [
+        "module['exports'] = count",
+        "exports = module.exports = count",
+        "exports.handler = count",
+        "export default count",
+        "await 0; export { count as handle }",
+    ];
+    for (version, form) in (2..).zip(forms) {
+        let text =
+            format!("let calls = /[/'\"]/.test(`${{'}}'}}`) ? 9 : 0; const count = () => ++calls; {form}");
+        function.save(version, &[("handler.js", &text)]);
+        assert_eq!(
+            [(); 2].map(|()| function.running.get("").text()),
+            ["1", "2"],
+            "{form}"
+        );
+    }
+}
+
+#[test]
+fn a_template_for_another_language_is_an_error() {
+    let answer = with("python3", "console.log(1)").running.get("");
+    assert!(answer.status == 500 && answer.text().contains("`handler_template` is `python3`"));
+}
