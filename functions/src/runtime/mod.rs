@@ -1,7 +1,7 @@
 //! The runtimes of functions that users write as source code (docs/functions/writing.md).
 //!
 //! ```text
-//!   functions runtime python FOLDER       becomes the interpreter `python3` (python/serve.py)
+//!   functions runtime python FOLDER       becomes the interpreter `python3` (python/start.py)
 //!   functions runtime javascript FOLDER   a small engine within this program (javascript)
 //!   functions runtime shell FOLDER        a process for each call (shell)
 //! ```

@@ -1,4 +1,4 @@
-//! The runtime for Python: `python3`, whichever version of 3.9 or later `PATH` has, running a small script (python/serve.py).
+//! The runtime for Python: `python3`, whichever version of 3.9 or later `PATH` has, running the package in `python/_bramble`.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -20,8 +20,27 @@ const MODULES: &[(&str, &str)] = &[
     ("bramble", include_str!("python/bramble.py")),
     // The runtime.
     ("_bramble", include_str!("python/_bramble/__init__.py")),
-    ("_bramble.explain", include_str!("python/explain.py")),
-    ("_bramble.serve", include_str!("python/serve.py")),
+    ("_bramble.calls", include_str!("python/_bramble/calls.py")),
+    ("_bramble.channel", include_str!("python/_bramble/channel.py")),
+    ("_bramble.explain", include_str!("python/_bramble/explain.py")),
+    ("_bramble.failure", include_str!("python/_bramble/failure.py")),
+    ("_bramble.flask_context", include_str!("python/_bramble/flask_context.py")),
+    ("_bramble.form", include_str!("python/_bramble/form.py")),
+    ("_bramble.handler", include_str!("python/_bramble/handler.py")),
+    ("_bramble.layout", include_str!("python/_bramble/layout.py")),
+    ("_bramble.main", include_str!("python/_bramble/main.py")),
+    ("_bramble.media", include_str!("python/_bramble/media.py")),
+    ("_bramble.outline", include_str!("python/_bramble/outline.py")),
+    ("_bramble.pictures", include_str!("python/_bramble/pictures.py")),
+    ("_bramble.probes", include_str!("python/_bramble/probes.py")),
+    ("_bramble.processes", include_str!("python/_bramble/processes.py")),
+    ("_bramble.request", include_str!("python/_bramble/request.py")),
+    ("_bramble.response", include_str!("python/_bramble/response.py")),
+    ("_bramble.script", include_str!("python/_bramble/script.py")),
+    ("_bramble.syntax", include_str!("python/_bramble/syntax.py")),
+    ("_bramble.texts", include_str!("python/_bramble/texts.py")),
+    ("_bramble.threads", include_str!("python/_bramble/threads.py")),
+    ("_bramble.to_json", include_str!("python/_bramble/to_json.py")),
 ];
 
 /// Its own standard library alone, whatever the environment says; no compiled files, since the folder is read-only; texts in UTF-8.

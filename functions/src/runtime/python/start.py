@@ -17,7 +17,7 @@ posix.set_inheritable(int(sources), False)
 end, begin = posix.pipe()
 if not posix.fork():
     with open(begin, "wb") as pipe:
-        marshal.dump({name: compiled(name) for name in ("_bramble", "_bramble.serve")}, pipe)
+        marshal.dump({name: compiled(name) for name in ("_bramble", "_bramble.calls", "_bramble.channel", "_bramble.main", "_bramble.threads")}, pipe)
     posix._exit(0)
 posix.close(begin)
 with open(end, "rb") as pipe:
@@ -26,6 +26,6 @@ posix.wait()
 runtime = sys.modules["_bramble"] = type(sys)("_bramble")
 runtime.__dict__.update(__path__=[], names=list(places), compiled=compiled, folder=folder + "/")
 exec(compiled("_bramble"), runtime.__dict__)
-import _bramble.serve
+from _bramble.main import main
 
-_bramble.serve.serve(stays=True)
+main()

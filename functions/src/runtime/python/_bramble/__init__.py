@@ -1,4 +1,8 @@
-"""The Python runtime. This file imports the modules that python.rs lists, and sets up the module search path."""
+"""The Python runtime. This file imports the modules that python.rs lists, and sets up the module search path.
+
+`main` chooses between `threads`, which serves a handler, and `processes`, which serves a script. An idle replica must stay small, so
+the modules that it needs import only what is part of the interpreter, and everything else is imported when a call needs it.
+"""
 
 import posix
 import sys
@@ -8,11 +12,33 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from importlib.machinery import ModuleSpec
     from types import CodeType, ModuleType
+    from typing import Any
 
     # Provided by start.py.
     names: list[str]
     compiled: Callable[[str], CodeType]
     folder: str
+
+TEXT = "text/plain; charset=utf-8"
+HTML = "text/html; charset=utf-8"
+# The watchdog's limit for the size of a response.
+MAX_BYTES = 16 << 20
+
+# For each of these modules, the runtime's module whose `adapt(module)` runs after it has been imported.
+ADAPTERS = {
+    "PIL.Image": "_bramble.pictures",
+    "concurrent.futures.thread": "_bramble.calls",
+    "matplotlib.figure": "_bramble.pictures",
+    "matplotlib.pyplot": "_bramble.pictures",
+    "pygal.graph.public": "_bramble.pictures",
+}
+
+
+class Mistake(Exception):
+    """An error that the runtime explains, with a key of `texts.TEXTS` and the values of its placeholders."""
+
+    def __init__(self, key: str, /, **values: object) -> None:
+        self.key, self.values = key, values
 
 
 def setting(name: str) -> str:
@@ -25,11 +51,25 @@ class Importer:
 
     @classmethod
     def find_spec(cls, name: str, path: object = None, target: object = None) -> "ModuleSpec | None":
-        if name not in names:
-            return None
-        is_package = any(other.startswith(name + ".") for other in names)
-        spec: ModuleSpec = sys.modules["_frozen_importlib"].ModuleSpec(name, cls, is_package=is_package)
+        spec: ModuleSpec | None = None
+        if name in names:
+            is_package = any(other.startswith(name + ".") for other in names)
+            spec = sys.modules["_frozen_importlib"].ModuleSpec(name, cls, is_package=is_package)
+        elif name in ADAPTERS:
+            spec = sys.modules["_frozen_importlib_external"].PathFinder.find_spec(name, path)
+            if spec and hasattr(spec.loader, "path"):
+                cls.adapt_after_loading(spec.loader, ADAPTERS[name])
         return spec
+
+    @staticmethod
+    def adapt_after_loading(loader: "Any", adapter: str) -> None:
+        execute = loader.exec_module
+
+        def exec_module(module: "ModuleType") -> None:
+            execute(module)
+            __import__(adapter, fromlist=["adapt"]).adapt(module)
+
+        loader.exec_module = exec_module
 
     @staticmethod
     def create_module(spec: object) -> None:
@@ -39,6 +79,11 @@ class Importer:
     def exec_module(module: "ModuleType") -> None:
         exec(compiled(module.__name__), module.__dict__)
 
+
+template = setting("handler_template")
+# Whether Flask's conventions apply.
+like_flask = template in ("python3-http", "python3-flask")
+like_openfaas = like_flask or template == "python3"
 
 packages = [path for path in setting("BRAMBLE_PYTHON_PACKAGES").split(":") if path]
 kit = [path for path in setting("BRAMBLE_PYTHON_KIT").split(":") if path]

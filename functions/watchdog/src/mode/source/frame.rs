@@ -1,7 +1,7 @@
 //! The messages between the watchdog and an interpreter, over the socket that is the interpreter's standard input.
 //!
 //! Each begins with four numbers of 32 bits in this machine's byte order: its kind, the call that it belongs to, and the lengths of
-//! head and body, which follow. Interpreters read them in functions/src/runtime: `channel.rs`, and `serve.py` for Python.
+//! head and body, which follow. Interpreters read them in functions/src/runtime: `channel.rs`, and `channel.py` for Python.
 //!
 //! ```text
 //!   LOAD   ►          load the code                      ◄ ANSWER, empty

@@ -1,0 +1,125 @@
+"""Builds the response to a call that has failed, and logs the details."""
+
+import sys
+
+from _bramble import TEXT, Mistake, folder, like_flask
+from _bramble.main import FILE
+from _bramble.texts import TEXTS
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from types import FrameType, TracebackType
+
+    from _bramble.calls import Log
+
+    Place = tuple[str, int]
+
+MAX_VALUE = 200
+MAX_HEADER = 2048
+
+
+def quoted(text: str) -> str:
+    """Returns an ASCII JSON string. Importing `json` would take a megabyte."""
+    data = text.encode("utf-16-be", "replace")
+    units = (data[index] << 8 | data[index + 1] for index in range(0, len(data), 2))
+    return '"' + "".join(chr(unit) if 32 <= unit < 127 and chr(unit) not in '"\\' else f"\\u{unit:04x}" for unit in units) + '"'
+
+
+def explained(status: int, place: "Place | None", reason: "Mistake | str", log: "Log | None" = None) -> tuple[str, bytes]:
+    """Returns a response with the reason and, if it is known, the line."""
+    head = f"{status}\ncontent-type: {TEXT}"
+    if isinstance(reason, Mistake):
+        values = {name: str(value)[:MAX_VALUE] for name, value in reason.values.items()}
+        arguments = ", ".join(f'"{name}": {quoted(value)}' for name, value in values.items())
+        translatable = f'{{"id": "python.{reason.key}", "args": {{{arguments}}}}}'
+        if len(translatable) <= MAX_HEADER:
+            head += f"\nx-function-error-i18n: {translatable}"
+        reason = TEXTS[reason.key].format_map(values)
+    if place:
+        file, line = place[0].removeprefix(folder), place[1]
+        head += f"\nx-function-error: {file}:{line}"
+        reason = f"{file}, line {line}: {reason}"
+    body = (reason + ("\n" if reason.endswith((".", "!", "?")) else ".\n")).encode(errors="replace")
+    if log:
+        log.write(2, body)
+    return head, body
+
+
+def is_own(frame: "FrameType") -> bool:
+    return frame.f_code.co_filename.startswith(folder)
+
+
+def failed(error: BaseException, handle: object) -> tuple[str, bytes]:
+    """Returns the response to an exception, and writes its traceback to standard error."""
+    traces: list[TracebackType] = []
+    trace = error.__traceback__
+    while trace:
+        if traces or is_own(trace.tb_frame):
+            traces.append(trace)
+        trace = trace.tb_next
+    own = [trace for trace in traces if is_own(trace.tb_frame)]
+    code = getattr(handle, "__code__", None)
+    place: Place | None = (code.co_filename, code.co_firstlineno) if code and code.co_filename.startswith(folder) else (FILE, 1)
+    if isinstance(error, SyntaxError) and str(error.filename).startswith(folder):
+        place = str(error.filename), error.lineno or 1
+    elif own:
+        place = own[-1].tb_frame.f_code.co_filename, own[-1].tb_lineno or 1
+    if isinstance(error, Mistake):
+        response = explained(500, None if error.key == "unknown-template" else place, error)
+        print(response[1].decode(), end="", file=sys.stderr)
+        return response
+    try:
+        sys.__excepthook__(type(error), error.with_traceback(traces[0] if traces else None), traces[0] if traces else None)
+        from _bramble.explain import explain
+
+        reason, line = explain(error, traces, handle)
+        place = (place[0], line) if place and line else place
+    except Exception:
+        reason = Mistake("memory") if isinstance(error, MemoryError) else None
+    # In Flask, a missing query parameter is the caller's mistake.
+    status = 400 if like_flask and reason and reason.key == "missing-field" else 500
+    return explained(status, place, reason or original(error))
+
+
+def original(error: BaseException) -> str:
+    try:
+        text = str(error.msg if isinstance(error, SyntaxError) else error)
+    except Exception:
+        text = ""
+    # The author of `raise Exception("…")` has already chosen the words.
+    if text and type(error) in (Exception, RuntimeError):
+        return text
+    return f"{type(error).__name__}: {text}" if text else type(error).__name__
+
+
+def with_stack(status: int, reason: Mistake, places: "list[Place]", log: "Log") -> tuple[str, bytes]:
+    """Logs the lines that were running, given innermost first, and returns the response."""
+    log.write(2, "".join(f'  File "{file}", line {line}\n' for file, line in reversed(places[:20])).encode(errors="replace"))
+    return explained(status, places[0] if places else None, reason, log)
+
+
+def stopped(thread: int, limit: str, log: "Log") -> tuple[str, bytes]:
+    """Returns the response to a handler that is taking too long."""
+    frames = sys._current_frames()
+    places: list[Place] = []
+    # The thread may be waiting for another one, which is still importing the code.
+    for frame in [frames.pop(thread, None), *frames.values()]:
+        while frame:
+            places += [(frame.f_code.co_filename, frame.f_lineno)] if is_own(frame) else []
+            frame = frame.f_back
+        if places:
+            break
+    return with_stack(504, Mistake("timeout", limit=limit), places, log)
+
+
+def interrupted(status: int, reason: Mistake, trace: str, log: "Log") -> tuple[str, bytes]:
+    """Returns the response to a child process that was stopped or has crashed. `trace` is the output of `faulthandler`."""
+    places: list[Place] = []
+    for thread in trace.split("\n\n"):
+        for entry in thread.split(f'File "{folder}')[1:]:
+            file, _, rest = entry.partition('", line ')
+            if (line := rest.partition(" ")[0]).isdigit():
+                places.append((folder + file.encode().decode("unicode_escape"), int(line)))
+        if places:
+            break
+    return with_stack(status, reason, places, log)

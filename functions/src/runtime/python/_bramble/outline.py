@@ -1,0 +1,113 @@
+"""Reads the structure of handler.py without running it."""
+
+import _ast as ast
+
+from _bramble import Mistake, main, template
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from typing import Any
+
+FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
+
+
+def parse() -> "Any":
+    return compile(main.read(), main.FILE, "exec", ast.PyCF_ONLY_AST, dont_inherit=True)
+
+
+def walk(node: "Any", nested: bool = True) -> "Iterator[Any]":
+    """Yields a node and its descendants. Without `nested`, it skips the contents of functions and classes."""
+    pending = [node]
+    while pending:
+        node = pending.pop()
+        yield node
+        if nested or not isinstance(node, (*FUNCTIONS, ast.ClassDef)):
+            for field in node._fields:
+                value = getattr(node, field, None)
+                pending += [child for child in (value if isinstance(value, list) else [value]) if isinstance(child, ast.AST)]
+
+
+def reads(tree: "Any", name: str) -> "list[Any]":
+    return [node for node in walk(tree) if isinstance(node, ast.Name) and node.id == name and isinstance(node.ctx, ast.Load)]
+
+
+def style(defined: bool) -> str:
+    """Returns `handler`, `classic` or `script`. `defined` is true if the file has `def handle`."""
+    if not defined and not binds_handler(parse()):
+        return "script"
+    if template != "python3":
+        return "handler"
+    from _bramble.handler import takes_event
+
+    for node in walk(parse(), nested=False):
+        if isinstance(node, FUNCTIONS) and node.name == "handle":
+            names = [parameter.arg for parameter in node.args.posonlyargs + node.args.args]
+            if takes_event(names, optional=len(names) - len(node.args.defaults) < 2):
+                return "handler"
+    return "classic"
+
+
+def binds_handler(tree: "Any") -> bool:
+    """Returns whether the file imports or assigns a handler. A script may also have an ordinary variable called `handle`."""
+    for node in walk(tree, nested=False):
+        if isinstance(node, ast.ImportFrom):
+            if any((alias.asname or alias.name) == "handle" for alias in node.names):
+                return True
+            if node.names[0].name == "*" and exports_handler(node):
+                return True
+        targets = [node.target] if isinstance(node, ast.AnnAssign) else node.targets if isinstance(node, ast.Assign) else []
+        if any(getattr(target, "id", "") == "handle" for target in targets) and is_handler(tree, node.value):
+            return True
+    return False
+
+
+def exports_handler(node: "Any") -> bool:
+    from _bramble.layout import own_modules, sources
+
+    is_own = node.level or node.module.partition(".")[0] in {main.PACKAGE, *own_modules()}
+    return is_own and any(b"\ndef handle(" in b"\n" + source or b"\nhandle =" in source for source in sources())
+
+
+def is_handler(tree: "Any", value: "Any") -> bool:
+    """Returns whether the value assigned to `handle` is a function, judging by its form and by how the file uses it."""
+    if isinstance(value, ast.Lambda):
+        return True
+    if not isinstance(value, (ast.Name, ast.Attribute, ast.Call, ast.Subscript, ast.IfExp, ast.BoolOp)) or reads(value, "input"):
+        return False
+    callees = [node.func for node in walk(tree) if isinstance(node, ast.Call)]
+    return all(node in callees for node in reads(tree, "handle"))
+
+
+def leading_imports() -> "Iterator[tuple[str, list[str]]]":
+    """Yields the library modules, with the names taken from each, that the file imports before it runs any code of its own."""
+    own = {main.PACKAGE, *(name.removesuffix(".py") for name in main.entries)}
+    for node in parse().body:
+        if isinstance(node, ast.Import):
+            found: list[tuple[str, list[str]]] = [(alias.name, []) for alias in node.names]
+        elif isinstance(node, ast.ImportFrom) and not node.level:
+            found = [(node.module or "", [alias.name for alias in node.names])]
+        elif isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
+            continue
+        else:
+            return
+        for module, names in found:
+            if module.partition(".")[0] in own:
+                return
+            yield module, names
+
+
+def forgotten_function() -> "tuple[int, Mistake] | None":
+    """Explains why a script printed nothing, if it defines a function that it never uses. Returns the line too."""
+    tree = parse()
+    unused = [node for node in tree.body if isinstance(node, FUNCTIONS) and not node.decorator_list and not reads(tree, node.name)]
+    for node in unused:
+        first = node.args.args[0].arg if node.args.args else ""
+        if first in ("event", "req", "request") or "handl" in node.name.lower() or node.name.lower() in ("hande", "hanlde", "handel"):
+            return node.lineno, Mistake("misnamed-handler", name=node.name)
+    if any(isinstance(node, ast.Expr) and isinstance(node.value, ast.Call) for node in walk(tree, nested=False)):
+        return None
+    for node in walk(tree):
+        if isinstance(node, FUNCTIONS) and node.name == "handle":
+            return node.lineno, Mistake("indented-handler")
+    return (unused[-1].lineno, Mistake("never-called", name=unused[-1].name)) if unused else None

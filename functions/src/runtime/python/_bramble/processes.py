@@ -1,0 +1,244 @@
+"""Serves a script or a classic handler. Each call runs in a child process, so calls share no input, output or globals.
+
+This process has one thread and never runs the function's code. It imports the script's libraries once, for all children.
+"""
+
+import gc
+import marshal
+import posix
+import select
+
+from _bramble import MAX_BYTES, TEXT, Mistake, calls, channel, main, media, outline, script
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from types import CodeType
+
+# `signal` would import `enum`.
+signal = __import__("_signal")
+# Makes a child write its traceback and exit, even while it is in a library's machine code.
+STOP_SIGNAL = signal.SIGVTALRM
+# How much of a script's output is logged when it is not the response.
+MAX_LOGGED = 64 << 10
+# Importing these modules prints text or opens a browser.
+NOT_PRELOADED = ("this", "antigravity", "__hello__", "__phello__", "__main__")
+
+
+class Run:
+    """One call, from its arrival until its child has exited."""
+
+    def __init__(self, number: int, head: str, body: bytes) -> None:
+        self.number, self.head, self.body = number, head, body
+        self.log = calls.Log(head)
+        self.pid = 0
+        self.input: int | None = None
+        self.sent = 0
+        self.output, self.report, self.trace = bytearray(), bytearray(), bytearray()
+        # Where the data from each open pipe is collected. Standard error goes straight to the log.
+        self.pipes: dict[int, bytearray | None] = {}
+        self.stopped: tuple[int, Mistake] | None = None
+
+    def start(self, code: "CodeType", is_classic: bool, inherited: list[int]) -> None:
+        """Starts the child, which closes the descriptors in `inherited`."""
+        theirs: list[int] = []
+        try:
+            reader, self.input = posix.pipe()
+            theirs.append(reader)
+            for collected in self.output, None, self.report, self.trace:
+                reader, writer = posix.pipe()
+                self.pipes[reader] = collected
+                theirs.append(writer)
+            self.pid = posix.fork()
+            if not self.pid:
+                try:
+                    signal.set_wakeup_fd(-1)
+                    signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+                    for descriptor in inherited + self.descriptors():
+                        posix.close(descriptor)
+                    script.run(code, is_classic, self.head, self.body, theirs, STOP_SIGNAL)
+                finally:
+                    posix._exit(1)
+        finally:
+            for descriptor in theirs:
+                posix.close(descriptor)
+        for descriptor in self.descriptors():
+            posix.set_blocking(descriptor, False)
+
+    def descriptors(self) -> list[int]:
+        return [*self.pipes] if self.input is None else [*self.pipes, self.input]
+
+    def transfer(self, descriptor: int) -> bool:
+        """Moves some data through one of the child's pipes. Returns whether there may be more."""
+        try:
+            if descriptor == self.input:
+                self.sent += posix.write(descriptor, self.body[self.sent : self.sent + (1 << 16)])
+                if self.sent < len(self.body):
+                    return True
+            elif data := posix.read(descriptor, 1 << 16):
+                collected = self.pipes[descriptor]
+                if collected is None:
+                    self.log.write(2, data)
+                elif len(collected) <= 2 * MAX_BYTES and not (collected is self.output and len(collected) > MAX_BYTES):
+                    collected += data
+                if len(self.output) > MAX_BYTES:
+                    self.stop(500, Mistake("too-much-output", limit=MAX_BYTES >> 20))
+                return True
+        except BlockingIOError:
+            return False
+        except BrokenPipeError:
+            pass
+        posix.close(descriptor)
+        if descriptor == self.input:
+            self.input, self.body = None, b""
+        self.pipes.pop(descriptor, None)
+        return False
+
+    def stop(self, status: int, reason: Mistake) -> None:
+        if not self.stopped:
+            self.stopped = status, reason
+            if self.pid:
+                posix.kill(self.pid, STOP_SIGNAL)
+
+    def finish(self, exit_code: int) -> bool:
+        """Responds once the child has exited. Returns whether the code turned out to have a handler."""
+        self.pid = 0
+        for descriptor in [*self.pipes]:
+            # A program that the script left running may never close the pipe. This reads as much as a pipe can hold.
+            any(not self.transfer(descriptor) for _ in range(17))
+        for descriptor in self.descriptors():
+            posix.close(descriptor)
+        try:
+            report = script.Report(*marshal.loads(self.report))
+        except (EOFError, ValueError, TypeError):
+            report = script.Report()
+            if exit_code and not self.stopped:
+                self.stopped = 500, Mistake("exit-status", status=exit_code) if exit_code > 0 else Mistake("killed", signal=-exit_code)
+        head, body = self.response(report)
+        self.log.end()
+        channel.send(channel.ANSWER, self.number, head, body)
+        return report.has_handler
+
+    def response(self, report: script.Report) -> "tuple[str, bytes | bytearray]":
+        if self.stopped:
+            from _bramble.failure import interrupted
+
+            self.log_output()
+            return interrupted(*self.stopped, self.trace.decode(errors="replace"), self.log)
+        if not report.response:
+            found = media.printed(self.output, report.questions) or report.rendered
+            if found or self.output or not report.is_script:
+                kind, body = found or (TEXT, self.output)
+                if found and found is report.rendered:
+                    self.log_output()
+                return f"200\ncontent-type: {report.content_type or kind}", body
+            if forgotten := outline.forgotten_function():
+                from _bramble.failure import explained
+
+                return explained(500, (main.FILE, forgotten[0]), forgotten[1], self.log)
+            return f"200\ncontent-type: {TEXT}", b""
+        self.log_output()
+        self.log.write(2, report.traceback)
+        return report.response
+
+    def log_output(self) -> None:
+        self.log.write(1, bytes(self.output[-MAX_LOGGED:]))
+        if self.output[-1:] not in (b"", b"\n"):
+            self.log.write(1, b"\n")
+
+
+def preload() -> None:
+    for module, names in outline.leading_imports():
+        try:
+            if module not in NOT_PRELOADED:
+                __import__(module, fromlist=names)
+        except BaseException:
+            break  # Each call reports the error.
+    calls.flush()
+    gc.collect()
+    # Otherwise each child's garbage collector would write to all objects, and so copy their pages.
+    gc.freeze()
+
+
+def capacity() -> int:
+    """Returns how many children may run at once. Each needs about a quarter of this process's size, and they share half the limit."""
+
+    def number(path: str, before: str, default: int) -> int:
+        try:
+            with open(path) as file:
+                return int(("\n" + file.read()).partition("\n" + before)[2].split()[0])
+        except (OSError, ValueError, IndexError):
+            return default
+
+    limit = number("/proc/self/limits", "Max data size", 0) or number("/sys/fs/cgroup/memory.max", "", 128 << 20)
+    size = number("/proc/self/status", "VmRSS:", 10_000) << 10
+    return max(2, min(32, 2 * limit // size))
+
+
+def serve(code: "CodeType", is_classic: bool) -> None:
+    """Serves calls. Returns only if the code turns out to have a handler, once no call is in progress."""
+    preload()
+    most = capacity()
+    exits, wakeup = posix.pipe2(posix.O_NONBLOCK | posix.O_CLOEXEC)
+    signal.signal(signal.SIGCHLD, lambda *_: None)
+    signal.set_wakeup_fd(wakeup, warn_on_full_buffer=False)
+    inbox = channel.inbox.fileno()
+    queued: list[Run] = []
+    running: list[Run] = []
+    has_handler = False
+    while queued or running or not has_handler:
+        while queued and len(running) < most:
+            run = queued.pop(0)
+            try:
+                others = [descriptor for other in running for descriptor in other.descriptors()]
+                run.start(code, is_classic, [inbox, channel.outbox.fileno(), exits, wakeup, *others])
+                running.append(run)
+            except OSError as error:
+                run.stop(500, Mistake("not-started", reason=error.strerror))
+                run.finish(0)
+        ready = wait(running, [inbox, exits])
+        if exits in ready:
+            posix.read(exits, 4096)
+            for run in running.copy():
+                pid, status = posix.waitpid(run.pid, posix.WNOHANG)
+                if pid:
+                    running.remove(run)
+                    has_handler |= run.finish(posix.waitstatus_to_exitcode(status))
+        if inbox in ready:
+            take_message(queued, running)
+    signal.set_wakeup_fd(-1)
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+
+
+def wait(running: list[Run], others: list[int]) -> list[int]:
+    """Waits for any descriptor, serves the children's pipes, and returns the descriptors that were ready."""
+    poll = select.poll()
+    owners = {descriptor: run for run in running for descriptor in run.descriptors()}
+    # When the outputs together grow too large, only the largest of the large ones continues, until its call ends.
+    sizes = [len(run.output) for run in running]
+    paused = range(1 << 20, max(sizes)) if sum(sizes) > MAX_BYTES else range(0)
+    for descriptor, run in owners.items():
+        if descriptor == run.input:
+            poll.register(descriptor, select.POLLOUT)
+        elif run.pipes[descriptor] is not run.output or len(run.output) not in paused:
+            poll.register(descriptor, select.POLLIN)
+    for descriptor in others:
+        poll.register(descriptor, select.POLLIN)
+    ready = [descriptor for descriptor, _ in poll.poll()]
+    for descriptor in owners.keys() & ready:
+        owners[descriptor].transfer(descriptor)
+    return ready
+
+
+def take_message(queued: list[Run], running: list[Run]) -> None:
+    kind, number, head, body = channel.receive()
+    if kind == channel.CALL:
+        queued.append(Run(number, head, body))
+    elif kind == channel.ASK:
+        channel.send(channel.FREE, 0)
+    elif kind == channel.LOAD:
+        channel.send(channel.ANSWER, number)
+    for run in [run for run in queued + running if kind == channel.STOP and run.number == number]:
+        run.stop(504, Mistake("timeout" if run.pid else "timeout-queued", limit=body.decode()))
+        if run in queued:
+            queued.remove(run)
+            run.finish(0)

@@ -1,0 +1,171 @@
+"""Runs one call of a script or a classic handler, in the child process that `processes` has started for it."""
+
+import builtins
+import faulthandler
+import gc
+import io
+import marshal
+import posix
+import sys
+
+from _bramble import Mistake, calls, main, setting, template
+from _bramble.request import variables
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from types import CodeType
+    from typing import Any
+
+
+class Report:
+    """What the child tells its parent. Without a `response`, the response is what it has printed."""
+
+    def __init__(self, *values: "Any") -> None:
+        self.response: tuple[str, bytes] | None = None
+        self.traceback = b""
+        # A chart that is the response unless the script has printed a picture or a page.
+        self.rendered: tuple[str, bytes] | None = None
+        # What `input()` has added to the output.
+        self.questions: list[bytes] = []
+        self.content_type = ""
+        self.is_script = False
+        self.has_handler = False
+        if values:
+            vars(self).update(values)
+
+
+report = Report()
+read_line = input
+# Whether the request has a body.
+has_input = False
+
+
+def ask(prompt: object = "", /) -> str:
+    """Replaces `input`. A question is followed by its answer, as in a terminal."""
+    question = str(prompt)
+    line = read_line(question)
+    if question:
+        sys.stdout.write(line + "\n")
+        report.questions.append(f"{question}{line}\n".encode(errors="replace"))
+    return line
+
+
+def leave(code: "str | int | None" = None) -> None:
+    """Provides `exit` and `quit`, which the interpreter lacks without the module `site`."""
+    sys.exit(code)
+
+
+def run(code: "CodeType", is_classic: bool, head: str, body: bytes, pipes: list[int], stop_signal: int) -> None:
+    """Runs the call and exits. The pipes are the three standard streams, the report, and the traceback of a crash."""
+    global has_input
+    pid, has_input = posix.getpid(), bool(body)
+    *streams, reporting, tracing = pipes
+    for target, descriptor in enumerate(streams):
+        posix.dup2(descriptor, target)
+        posix.close(descriptor)
+    faulthandler.enable(tracing)
+    faulthandler.register(stop_signal, tracing, chain=True)
+    sys.stdin = open(0, encoding="utf-8", errors="replace", closefd=False)
+    # A script that is stopped must not lose the lines that it has printed.
+    sys.stdout = open(1, "w", 1, "utf-8", "replace", closefd=False)
+    vars(sys).update(__stdin__=sys.stdin, __stdout__=sys.stdout)
+    vars(builtins).update(input=ask, exit=leave, quit=leave)
+    for name, value in variables(head).items():
+        if posix.environ.setdefault(name, value) is value:
+            posix.putenv(name, value)
+    if "numpy.random" in sys.modules:
+        # Unlike `random`, it would repeat the parent's numbers in every call.
+        sys.modules["numpy.random"].seed()
+    try:
+        execute(code, is_classic, head, body)
+    except BaseException as error:
+        if isinstance(error, MemoryError):
+            release_memory(error)
+        from _bramble.failure import failed
+
+        # The parent logs the traceback after the output that preceded it.
+        calls.flush()
+        sys.stderr = captured = io.StringIO()
+        report.response = failed(error, vars(sys.modules.get("handler", sys)).get("handle"))
+        report.traceback, sys.stderr = captured.getvalue().encode(errors="replace"), sys.__stderr__
+    shut_down()
+    # The script may have forked.
+    if posix.getpid() == pid:
+        with open(reporting, "wb") as pipe:
+            marshal.dump(tuple(vars(report).items()), pipe)
+    posix._exit(0)
+
+
+def execute(code: "CodeType", is_classic: bool, head: str, body: bytes) -> None:
+    report.is_script = not is_classic
+    report.content_type = setting("content_type") if template == "python3" else ""
+    try:
+        handle = getattr(main.run(code, "" if is_classic else "__main__"), "handle", None)
+        if callable(handle):
+            call_handler(handle, head, body)
+        elif is_classic:
+            raise Mistake("no-handler" if handle is None else "handler-not-callable")
+    except SystemExit as error:
+        if isinstance(error.code, int) and error.code:
+            raise Mistake("exit-status", status=int(error.code)).with_traceback(error.__traceback__) from None
+        if error.code is not None and error.code != 0:
+            raise Mistake("exit-message", message=error.code).with_traceback(error.__traceback__) from None
+        report.is_script = False
+    if "threading" in sys.modules:
+        # Waits for the script's threads, as the interpreter does before it exits.
+        sys.modules["threading"]._shutdown()
+    if not report.response and ("turtle" in sys.modules or "_bramble.pictures" in sys.modules):
+        from _bramble.pictures import drawn
+
+        if picture := drawn():
+            report.response = f"200\ncontent-type: {picture[0]}", picture[1]
+        report.rendered = calls.current.get().rendered
+
+
+def call_handler(handle: "Any", head: str, body: bytes) -> None:
+    from _bramble import handler
+
+    report.is_script = False
+    if template != "python3" or handler.wants_event(handle):
+        report.has_handler = True
+        report.response = handler.invoke(handle, head, body)
+        return
+    # The classic template reads all input before it calls the handler, and then prints the result.
+    with open(0, "rb", closefd=False) as stream:
+        stream.read()
+    result = handle(handler.plain_body(body))
+    if result is None:
+        return
+    if not isinstance(result, (str, int, float)):
+        from _bramble.response import respond
+
+        try:
+            report.response = respond(result)
+            return
+        except Mistake:
+            if hasattr(result, "__await__") or hasattr(result, "__next__"):
+                raise
+    print(result)
+
+
+def release_memory(error: BaseException) -> None:
+    """Frees what the code holds, to make room for the explanation."""
+    trace = error.__traceback__
+    while trace := trace and trace.tb_next:
+        trace.tb_frame.clear()
+    if "handler" in sys.modules:
+        vars(sys.modules["handler"]).clear()
+
+
+def shut_down() -> None:
+    """Does what scripts rely on when the interpreter exits: runs `atexit` functions and flushes files that are still open."""
+    if "atexit" in sys.modules:
+        sys.modules["atexit"]._run_exitfuncs()
+    calls.flush()
+    # This lists only the objects that the child has created, because the parent's are frozen.
+    for found in gc.get_objects():
+        if issubclass(type(found), (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom)):
+            try:
+                found.flush()
+            except (OSError, ValueError):
+                pass
