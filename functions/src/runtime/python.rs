@@ -24,7 +24,10 @@ const MODULES: &[(&str, &str)] = &[
     ("_bramble.channel", include_str!("python/_bramble/channel.py")),
     ("_bramble.explain", include_str!("python/_bramble/explain.py")),
     ("_bramble.failure", include_str!("python/_bramble/failure.py")),
-    ("_bramble.flask_context", include_str!("python/_bramble/flask_context.py")),
+    (
+        "_bramble.flask_context",
+        include_str!("python/_bramble/flask_context.py"),
+    ),
     ("_bramble.form", include_str!("python/_bramble/form.py")),
     ("_bramble.handler", include_str!("python/_bramble/handler.py")),
     ("_bramble.layout", include_str!("python/_bramble/layout.py")),

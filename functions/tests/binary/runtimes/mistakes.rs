@@ -51,12 +51,12 @@ fn mistakes_in_python_are_explained_with_their_line() {
                 within("return greet()")
             ),
             5,
-            "a function was called with the wrong arguments: greet() missing 1",
+            "`greet` was called with the wrong arguments.",
         ),
         (
             "def handle():\n    return 1\n".to_owned(),
             1,
-            "handle() takes 0 positional arguments but 1 was given. Define it as `def handle(event, context):`",
+            "`handle` has the wrong parameters. Define it as `def handle(event, context):`",
         ),
         (
             within("return event.query['name']"),
@@ -66,9 +66,9 @@ fn mistakes_in_python_are_explained_with_their_line() {
         (within("return [1][1]"), 2, "the index is out of range."),
         (within("return 1 / 0"), 2, "a number cannot be divided by zero."),
         (
-            format!("import requests\n{}", within("return 1")),
+            format!("import no_such_module\n{}", within("return 1")),
             1,
-            "the module `requests` is not available. You can only import Python's standard library",
+            "the module `no_such_module` is not available.",
         ),
         (
             "def hello(event, context):\n    return 1\n".to_owned(),

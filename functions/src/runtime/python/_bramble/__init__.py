@@ -14,10 +14,10 @@ if TYPE_CHECKING:
     from types import CodeType, ModuleType
     from typing import Any
 
-    # Provided by start.py.
-    names: list[str]
-    compiled: Callable[[str], CodeType]
-    folder: str
+# Provided by start.py.
+names: list[str] = globals()["names"]
+compiled: "Callable[[str], CodeType]" = globals()["compiled"]
+folder: str = globals()["folder"]
 
 TEXT = "text/plain; charset=utf-8"
 HTML = "text/html; charset=utf-8"

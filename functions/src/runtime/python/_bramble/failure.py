@@ -25,15 +25,19 @@ def quoted(text: str) -> str:
     return '"' + "".join(chr(unit) if 32 <= unit < 127 and chr(unit) not in '"\\' else f"\\u{unit:04x}" for unit in units) + '"'
 
 
+def translation(key: str, values: "dict[str, str]") -> str:
+    """Returns the header line with which the editor translates an explanation, unless it would be too long."""
+    arguments = ", ".join(f"{quoted(name)}: {quoted(value[:MAX_VALUE])}" for name, value in values.items())
+    text = f'{{"id": {quoted(key)}, "args": {{{arguments}}}}}'
+    return f"\nx-function-error-i18n: {text}" if len(text) <= MAX_HEADER else ""
+
+
 def explained(status: int, place: "Place | None", reason: "Mistake | str", log: "Log | None" = None) -> tuple[str, bytes]:
     """Returns a response with the reason and, if it is known, the line."""
     head = f"{status}\ncontent-type: {TEXT}"
     if isinstance(reason, Mistake):
         values = {name: str(value)[:MAX_VALUE] for name, value in reason.values.items()}
-        arguments = ", ".join(f'"{name}": {quoted(value)}' for name, value in values.items())
-        translatable = f'{{"id": "python.{reason.key}", "args": {{{arguments}}}}}'
-        if len(translatable) <= MAX_HEADER:
-            head += f"\nx-function-error-i18n: {translatable}"
+        head += translation(f"python.{reason.key}", values)
         reason = TEXTS[reason.key].format_map(values)
     if place:
         file, line = place[0].removeprefix(folder), place[1]
@@ -70,6 +74,10 @@ def failed(error: BaseException, handle: object) -> tuple[str, bytes]:
         return response
     try:
         sys.__excepthook__(type(error), error.with_traceback(traces[0] if traces else None), traces[0] if traces else None)
+        if hasattr(error, "i18n"):
+            # The module `bramble` explains its own errors.
+            head, body = explained(500, place, str(error))
+            return head + (translation(*error.i18n) if error.i18n else ""), body
         from _bramble.explain import explain
 
         reason, line = explain(error, traces, handle)
@@ -87,7 +95,7 @@ def original(error: BaseException) -> str:
     except Exception:
         text = ""
     # The author of `raise Exception("…")` has already chosen the words.
-    if text and type(error) in (Exception, RuntimeError):
+    if text and (type(error) in (Exception, RuntimeError) or type(error).__module__ == "bramble"):
         return text
     return f"{type(error).__name__}: {text}" if text else type(error).__name__
 

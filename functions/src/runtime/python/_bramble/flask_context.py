@@ -45,4 +45,4 @@ def within_request(head: str, body: bytes, call: "Callable[[], object]", unwraps
             result = call()
         except refusal as error:
             result = error
-        return respond(result.get_response() if isinstance(result, refusal) else result, unwraps)  # type: ignore[attr-defined]
+        return respond(result.get_response() if isinstance(result, refusal) else result, unwraps)

@@ -45,7 +45,7 @@ def wants_event(handle: "Any") -> bool:
         handle = handle.__wrapped__
     if type(handle) is type(invoke):
         code = handle.__code__
-        names, is_open = code.co_varnames[: code.co_argcount], bool(code.co_flags & VARIABLE_ARGUMENTS)
+        names, is_open = list(code.co_varnames[: code.co_argcount]), bool(code.co_flags & VARIABLE_ARGUMENTS)
         required = len(names) - len(handle.__defaults__ or ())
     else:
         import inspect

@@ -43,7 +43,7 @@ def returned(value: "Any") -> "Picture | None":
 
 def render(value: "Any") -> "Picture | None":
     file = io.BytesIO()
-    if value is sys.modules.get("matplotlib.pyplot"):
+    if type(value) is type(sys) and value.__name__ == "matplotlib.pyplot":
         value = value.gcf()
     libraries = library(value)
     if "PIL" in libraries and hasattr(value, "save"):

@@ -43,6 +43,8 @@ def both_ways(mistake: Mistake, names: list[str], left: object, right: object) -
 
 def probes() -> "Iterator[Probe]":
     """Yields each mistake with a function and the arguments that cause it. Earlier ones take precedence."""
+    action: Any
+    value: object
     for number in NUMBERS:
         yield from both_ways(Mistake("text-and-number"), ["add", "iadd"], "a", number)
         yield from both_ways(Mistake("text-in-calculation"), ARITHMETIC, "a", number)
