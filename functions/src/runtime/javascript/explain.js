@@ -119,20 +119,9 @@ function compilesWithoutAwait(code, number) {
   }
 }
 
-function unknownModule(module) {
-  const { existsSync } = require("./node/fs.js");
-  if (existsSync(`${module}.js`) || existsSync(module)) return ["own-module", { module }];
-  if (/^(node:)?(https?|http2|axios|node-fetch|request|got|superagent|undici)$/.test(module)) return ["replaced-module", { module, instead: "fetch" }];
-  if (module === "uuid") return ["replaced-module", { module, instead: "crypto.randomUUID()" }];
-  if (/^(prompt-sync|readline-sync)$/.test(module)) return ["replaced-module", { module, instead: "input()" }];
-  const known = Object.keys(require("./node/registry.js").builtIn).filter((name) => !name.includes("/"));
-  return ["unknown-module", { module, known: known.sort().join(", ") }];
-}
-
 /** Explains an error of a built-in module, which has fields. */
 function byCode(error) {
   const { code, module, file, path } = error;
-  if (code === "MODULE_NOT_FOUND" && module) return unknownModule(module);
   if (code === "MODULE_NOT_FOUND" && file) return ["no-file", { file }];
   if (code === "ENOENT" && error.syscall === "open" && typeof path === "string") return ["no-file", { file: path }];
   if (code === "ERR_MISSING_EXPORT") return ["no-export", { module, name: error.export }];

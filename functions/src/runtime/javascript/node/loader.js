@@ -60,17 +60,35 @@ function isFile(path) {
 /** @param {string} specifier */
 const isBuiltin = (specifier) => Object.hasOwn(builtIn, specifier.replace(/^node:/, ""));
 
+/** Returns the file that a path stands for, with or without its ending. @param {string} path @returns {string | undefined} */
+function fileAt(path, followsPackage = true) {
+  const first = (/** @type {string[]} */ endings) => endings.map((ending) => path + ending).find(isFile);
+  const packaged = () => {
+    if (!followsPackage || !isFile(`${path}/package.json`)) return;
+    const start = open(`${path}/package.json`).exports.main;
+    return typeof start === "string" ? fileAt(absolute(path, start), false) : undefined;
+  };
+  return first(["", ".js", ".json"]) ?? packaged() ?? first(["/index.js", ".mjs", ".cjs", "/index.json", "/index.mjs"]);
+}
+
 /** Returns the absolute path of a file. @param {string} folder @param {string} specifier */
 function resolve(folder, specifier) {
   const name = specifier.startsWith("file://") ? host.unescape(specifier.slice(7)) : specifier;
   if (!/^[./]/.test(name)) {
-    const message = `the module \`${name}\` is not available. ${require("./missing.js").advice(name, isFile(`${folder}/${name}.js`) || isFile(`${folder}/${name}`))}`;
-    throw failure("MODULE_NOT_FOUND", message, { module: name });
+    for (let parent = folder; `${parent}/`.startsWith(`${host.folder}/`); parent = absolute(parent, "..")) {
+      const included = fileAt(absolute(`${parent}/node_modules`, name));
+      if (included) return included;
+    }
+    const { Mistake } = require("../calls/mistake.js");
+    const [id, values] = require("./missing.js").explanation(name, fileAt(absolute(folder, name)) !== undefined);
+    throw Object.assign(new Mistake(id, values), { code: "MODULE_NOT_FOUND", module: name });
   }
   const path = absolute(folder, name);
-  const found = ["", ".js", ".json", "/index.js", ".mjs", ".cjs", "/index.json", "/index.mjs"].find((ending) => isFile(path + ending));
-  if (found === undefined) throw failure("MODULE_NOT_FOUND", `the function has no file \`${shortName(path)}\``, { file: shortName(path) });
-  return path + found;
+  // In OpenFaaS's templates, the function's folder is called `function`.
+  const alias = [absolute(host.folder, "../function"), `${host.folder}/function`, "/home/app/function"].find((one) => path.startsWith(`${one}/`));
+  const found = fileAt(path) ?? (alias && fileAt(host.folder + path.slice(alias.length)));
+  if (!found) throw failure("MODULE_NOT_FOUND", `the function has no file \`${shortName(path)}\``, { file: shortName(path) });
+  return found;
 }
 
 /** @param {string} folder @param {string} specifier @returns {Pick<Module, "exports"> & Partial<Module>} */

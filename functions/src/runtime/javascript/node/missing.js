@@ -1,11 +1,22 @@
 // Advice for a module that Bramble does not have.
 const { builtIn } = require("./registry.js");
 
-/** @param {string} name @param {boolean} isOwnFile whether the function has a file of that name */
-exports.advice = (name, isOwnFile) => {
-  if (isOwnFile) return `To load the function's own file, write \`./${name}\``;
-  if (/^(node:)?(https?|http2|axios|node-fetch|request|got|superagent|undici)$/.test(name)) return "Use `fetch` to call other servers";
-  if (name === "uuid") return "Use `crypto.randomUUID()` instead";
+/** @type {[RegExp, string][]} */
+const REPLACEMENTS = [
+  [/^(node:)?(https?|http2|axios|node-fetch|request|got|superagent|undici)$/, "fetch"],
+  [/^uuid$/, "crypto.randomUUID()"],
+  [/^(prompt|readline)-sync$/, "input()"],
+];
+
+/**
+ * Returns an id in calls/messages.js, and its arguments.
+ * @param {string} name @param {boolean} isOwnFile whether the function has a file of that name
+ * @returns {[string, Record<string, string>]}
+ */
+exports.explanation = (name, isOwnFile) => {
+  if (isOwnFile) return ["own-module", { module: name }];
+  const instead = REPLACEMENTS.find(([pattern]) => pattern.test(name))?.[1];
+  if (instead) return ["replaced-module", { module: name, instead }];
   const known = Object.keys(builtIn).filter((one) => !one.includes("/"));
-  return `You can use the function's own files and these modules: ${known.sort().join(", ")}. Other modules and npm packages need an image`;
+  return ["unknown-module", { module: name, known: known.sort().join(", ") }];
 };

@@ -202,3 +202,21 @@ fn a_template_for_another_language_is_an_error() {
     let answer = with("python3", "console.log(1)").running.get("");
     assert!(answer.status == 500 && answer.text().contains("`handler_template` is `python3`"));
 }
+
+#[test]
+fn files_are_found_as_in_the_layout_of_the_templates() {
+    let handler = r#"module.exports = () => [
+  require("fs").readFileSync("./function/page.html", "utf8"),
+  require("../function/dice"),
+  require("./lib"),
+];"#;
+    let files = [
+        ("handler.js", handler),
+        ("page.html", "page"),
+        ("dice.js", "module.exports = 6;"),
+        ("lib/package.json", r#"{"main": "start"}"#),
+        ("lib/start.js", "module.exports = require('tiny');"),
+        ("node_modules/tiny/index.js", "module.exports = 'tiny';"),
+    ];
+    assert_eq!(start(&[], &files).running.get("").text(), r#"["page",6,"tiny"]"#);
+}
