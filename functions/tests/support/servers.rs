@@ -131,6 +131,10 @@ pub fn store() -> (String, Stored) {
                 let Some((head, body)) = read_request(&mut stream) else {
                     return;
                 };
+                if let Some(answer) = helper_answer(&mut content.lock().unwrap(), &head, &body) {
+                    _ = stream.get_mut().write_all(&answer);
+                    return;
+                }
                 let (status, answer) = stored_answer(&mut content.lock().unwrap(), &head, body);
                 let length = answer.len();
                 let answer = format!(
@@ -142,6 +146,46 @@ pub fn store() -> (String, Stored) {
         }
     });
     (address, stored)
+}
+
+/// Responds like a node to `bramble.call` and `bramble.publish`. A published message is stored under its topic.
+fn helper_answer(stored: &mut BTreeMap<String, String>, head: &str, body: &[u8]) -> Option<Vec<u8>> {
+    let (method, rest) = head.split_once(" /system/")?;
+    let (service, value) = rest.split(' ').next()?.split_once('=')?;
+    let value = percent_decode_str(value).decode_utf8_lossy();
+    let head = head.to_lowercase();
+    let header = |name| {
+        head.lines()
+            .find_map(|line| line.strip_prefix(name))
+            .unwrap_or("none")
+    };
+    let (kind, depth) = (header("content-type: "), header("x-bramble-depth: "));
+    let described = format!("{method} {value} {} {depth}", kind.split(';').next()?);
+    let refusal = r#"text/plain
+X-Bramble-I18n: {"id":"helpers.no-grant","args":{"namespace":"lab"}}"#;
+    let (status, kind, body): (_, _, &[u8]) = match (service, &*value) {
+        ("call/?name", "echo") => (200, kind, body),
+        ("call/?name", "broken") => (418, "text/plain", b"out of tea\n"),
+        ("call/?name", "loop") => (
+            500,
+            "text/plain",
+            b"line 2: functions have called or triggered each other 10 times\n",
+        ),
+        ("call/?name", _) => (200, "text/plain", described.as_bytes()),
+        (_, "forbidden") => (403, refusal, b"not allowed\n"),
+        _ => {
+            stored.insert(
+                value.to_string(),
+                format!("{} {depth}", String::from_utf8_lossy(body)),
+            );
+            (200, "text/plain", b"")
+        }
+    };
+    let head = format!(
+        "HTTP/1.1 {status} Told\nConnection: close\nContent-Type: {kind}\nContent-Length: {}\n\n",
+        body.len()
+    );
+    Some([head.replace('\n', "\r\n").as_bytes(), body].concat())
 }
 
 fn stored_answer(stored: &mut BTreeMap<String, String>, head: &str, body: Vec<u8>) -> (u16, String) {

@@ -9,30 +9,6 @@ const owner = require("./calls/owner.js");
 const hooks = require("./node/hooks.js");
 const host = require("./node/host.js");
 const pending = require("./node/pending.js");
-const { located } = pending;
-
-// What a function remembers, whichever replica is called
-
-async function ask(method, path, body) {
-  const store = process.env.kv_url || "http://gateway:8080/kv";
-  const answer = await fetch(`${store}/${path}`, { method, body });
-  if (answer.status >= 400 && answer.status !== 404) throw new Error((await answer.text()).trim());
-  return answer;
-}
-function quoted(key) {
-  if (String(key) === "") throw new TypeError("the key must not be empty");
-  return encodeURIComponent(key);
-}
-globalThis.kv = {
-  get: located(async (key, otherwise = null) => {
-    const answer = await ask("GET", quoted(key));
-    return answer.ok ? answer.json() : otherwise;
-  }),
-  set: located(async (key, value) => void (await ask("PUT", quoted(key), JSON.stringify(value ?? null)))),
-  add: located(async (key, number = 1) => (await ask("POST", `${quoted(key)}?add=${number}`)).json()),
-  delete: located(async (key) => void (await ask("DELETE", quoted(key)))),
-  keys: located(async (prefix = "") => (await ask("GET", `?prefix=${encodeURIComponent(prefix)}`)).json()),
-};
 
 const { handler_template: template = "", RAW_BODY, content_type: contentType } = Object.fromEntries(host.environment);
 const settings = { template, isExpress: template === "node22", isRaw: RAW_BODY === "true", contentType };
@@ -45,6 +21,7 @@ const current = () => (host.isolated ? [...Call.open.values()][0] : owner.call?.
 /** The log of code that belongs to no open call. */
 const background = new Log();
 hooks.write = (content, isError) => (current()?.log ?? background).write(content, isError);
+hooks.header = (wanted) => (current() ?? owner.call)?.request.headers.find(([name]) => name === wanted)?.[1];
 hooks.uncaught = (error) => uncaught(error, owner.call, "uncaughtException");
 hooks.exit = () => {
   throw mistake("exit-in-handler");

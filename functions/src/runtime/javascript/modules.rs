@@ -13,6 +13,7 @@ macro_rules! files {
 
 /// The files by their path in this folder. node/registry.js lists those that a function can require.
 const FILES: &[(&str, &str)] = files![
+    "bramble.js",
     "calls.js",
     "calls/call.js",
     "calls/failures.js",

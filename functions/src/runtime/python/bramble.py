@@ -1,10 +1,52 @@
-# `from bramble import kv`: what a function remembers, whichever replica is called. Compiled when it is imported.
-#
-# The requests are written by hand: Python's own HTTP client takes 5 MB.
+"""Bramble's helpers: `call` calls another function, `publish` sends an MQTT message, and `kv` stores values."""
+
+# The requests are written by hand, because Python's own HTTP client takes 5 MB. `json` is imported only when it is needed.
 
 import _socket
-import json
 import os
+
+__all__ = ["Error", "call", "kv", "publish"]
+
+# The start of the error that ends an endless chain of calls. Each caller passes it on without the errors in between.
+TOO_DEEP = "functions have called or triggered each other"
+
+
+class Error(RuntimeError):
+    """A helper failed. `status` is the HTTP status, and `function` is the name that was called."""
+
+    i18n = None
+
+    def __init__(self, message, status=None, function=None):
+        super().__init__(message)
+        self.message, self.status, self.function = message, status, function
+
+
+def call(name, data=None):
+    """Calls a function and returns its response as a JSON value, a string or bytes, depending on the content type."""
+    query = "?name=" + quoted(text_argument(name, "call"))
+    kind, body = encoded(data)
+    status, headers, body = send("GET" if data is None else "POST", "/system/call", query, body, kind, name)
+    if status >= 300:
+        raise call_error(name, status, headers, body)
+    kind, *options = (part.strip() for part in headers.get("content-type", "").lower().split(";"))
+    if kind.endswith(("/json", "+json")):
+        try:
+            return parsed(body) if body else None
+        except ValueError:
+            error = Error(f"the response of `{name}` has a JSON content type, but is not valid JSON", status, name)
+            raise translated(error, "helpers.invalid-json", name=name) from None
+    if not kind.startswith("text/") and not kind.endswith(("xml", "javascript", "ndjson", "yaml", "urlencoded")):
+        return body
+    charset = next((option[8:].strip('"') for option in options if option.startswith("charset=")), "utf-8")
+    try:
+        return body.decode(charset)
+    except (LookupError, ValueError):
+        return body
+
+
+def publish(topic, data=None):
+    """Publishes an MQTT message. Strings and bytes are sent as they are, and other values as JSON."""
+    ask("POST", "/system/publish", "?topic=" + quoted(text_argument(topic, "publish")), encoded(data)[1])
 
 
 class Store:
@@ -12,29 +54,53 @@ class Store:
 
     def get(self, key, default=None):
         """Returns the value of a key, or `default` if it does not exist."""
-        found = ask("GET", path(key))
-        return default if found is None else json.loads(found)
+        found = ask("GET", "/kv", path(key))
+        return default if found is None else parsed(found)
 
     def set(self, key, value):
         """Stores a value."""
-        ask("PUT", path(key), json.dumps(value, ensure_ascii=False).encode())
+        ask("PUT", "/kv", path(key), as_json(value, allow_nan=True))
 
     def add(self, key, number=1):
-        """Atomically adds to a number, which starts at 0, and returns the sum."""
-        return json.loads(ask("POST", f"{path(key)}?add={number}"))
+        """Atomically adds a whole number to a value, which starts at 0, and returns the sum."""
+        return int(ask("POST", "/kv", f"{path(key)}?add={whole(number)}"))
 
     def delete(self, key):
         """Deletes a key."""
-        ask("DELETE", path(key))
+        ask("DELETE", "/kv", path(key))
 
     def keys(self, prefix=""):
         """Returns the keys that start with `prefix`."""
-        return json.loads(ask("GET", "?prefix=" + quoted(prefix)))
+        return parsed(ask("GET", "/kv", "?prefix=" + quoted(prefix)))
+
+
+kv = Store()
+
+
+def translated(error, id, **args):
+    error.i18n = (id, {name: str(value) for name, value in args.items()})
+    return error
+
+
+def text_argument(value, helper):
+    if not isinstance(value, str):
+        raise translated(TypeError(f"the first argument of `{helper}` must be a name in quotes"), "helpers.name-not-text", helper=helper)
+    return value
+
+
+def whole(number):
+    text = (number.decode(errors="replace") if isinstance(number, bytes) else str(number)).strip()
+    try:
+        return int(text.removesuffix(".0"))
+    except ValueError:
+        value = " ".join(text[:40].split())
+        error = Error(f"cannot add `{value}`: only whole numbers can be added; count in a smaller unit, or use `kv.set`", 400)
+        raise translated(error, "helpers.not-a-whole-number", value=value) from None
 
 
 def path(key):
     if key == "":
-        raise ValueError("the key must not be empty")
+        raise translated(ValueError("the key must not be empty"), "helpers.empty-key")
     return quoted(key)
 
 
@@ -43,30 +109,105 @@ def quoted(text):
     return "".join(chr(byte) if byte in plain else f"%{byte:02X}" for byte in str(text).encode())
 
 
-def ask(method, key, body=b""):
-    """The store's answer; None where it has no such key."""
-    url = os.environ.get("kv_url") or "http://gateway:8080/kv"
-    host, _, base = url.partition("://")[2].partition("/")
-    name, _, port = host.partition(":")
-    family, kind, protocol, _, address = _socket.getaddrinfo(name, port or 80, 0, _socket.SOCK_STREAM)[0]
-    connection = _socket.socket(family, kind, protocol)
+def parsed(body):
+    import json
+
+    return json.loads(body)
+
+
+def as_json(value, allow_nan=False):
+    import json
+
+    def plain(value):
+        """Converts the numbers and arrays of numpy."""
+        return value.tolist() if hasattr(value, "tolist") else json.JSONEncoder().default(value)
+
     try:
-        connection.settimeout(10)
-        connection.connect(address)
-        head = f"{method} /{base.rstrip('/')}/{key} HTTP/1.0\r\nHost: {host}\r\nContent-Length: {len(body)}\r\n\r\n"
-        connection.sendall(head.encode() + body)
-        answer = b""
-        while piece := connection.recv(65536):
-            answer += piece
-    finally:
-        connection.close()
-    head, _, body = answer.partition(b"\r\n\r\n")
-    status = int(head.split()[1])
-    if status == 404:
+        return json.dumps(value, ensure_ascii=False, allow_nan=allow_nan, default=plain).encode()
+    except (TypeError, ValueError) as reason:
+        kind = TypeError if isinstance(reason, TypeError) else ValueError
+        raise translated(kind(f"the data cannot be converted to JSON: {reason}"), "helpers.not-json", reason=reason) from None
+
+
+def encoded(data):
+    """Returns the content type and the body for `data`."""
+    if data is None:
+        return None, b""
+    if isinstance(data, str):
+        return "text/plain; charset=utf-8", data.encode(errors="replace")
+    if isinstance(data, (bytes, bytearray, memoryview)):
+        return "application/octet-stream", bytes(data)
+    return "application/json", as_json(data)
+
+
+def refusal(status, headers, body, function=None):
+    """Returns the error for a response, with the node's message id if it has one."""
+    error = Error(body[:1000].decode(errors="replace").strip(), status, function)
+    if "x-bramble-i18n" in headers:
+        message = parsed(headers["x-bramble-i18n"])
+        args = message.get("args", {})
+        if isinstance(args.get("reason"), dict):
+            # A function's error cannot contain a second id, so this part stays in English.
+            args["reason"] = error.message.partition(": ")[2]
+        if all(isinstance(value, str) for value in args.values()):
+            error.i18n = (message["id"], args)
+    return error
+
+
+def call_error(name, status, headers, body):
+    error = refusal(status, headers, body, name)
+    if error.i18n and "callee" in error.i18n[0]:
+        return error  # It already names the function.
+    _, endless, rest = error.message.partition(TOO_DEEP)
+    status, reason = (508, endless + rest) if endless else (status, error.message or "-")
+    error = Error(f"the call to `{name}` failed with status {status}: {reason}", status, name)
+    if endless:
+        return translated(error, "helpers.call-endless", name=name)
+    return translated(error, "helpers.call-failed", name=name, status=status, reason=reason)
+
+
+def ask(method, service, rest, body=b""):
+    """Returns the body of the node's response, or None for a missing key."""
+    status, headers, body = send(method, service, rest, body)
+    if status == 404 and method == "GET":
         return None
     if status >= 400:
-        raise RuntimeError(body.decode(errors="replace").strip())
+        raise refusal(status, headers, body)
     return body
 
 
-kv = Store()
+def send(method, service, rest, body, kind=None, function=None):
+    """Sends a request to one of the node's services. Its path replaces `/kv` in `kv_url`, which may end with a token."""
+    url = os.environ.get("kv_url") or "http://gateway:8080/kv"
+    host, _, base = url.partition("://")[2].partition("/")
+    base = f"/{base}".rstrip("/").replace("/kv", service, 1)
+    head = f"{method} {base}/{rest} HTTP/1.0\r\nHost: {host}\r\nContent-Length: {len(body)}\r\n"
+    for name, value in ("Content-Type", kind), ("X-Bramble-Depth", os.environ.get("Http_X_Bramble_Depth")):
+        head += f"{name}: {value}\r\n" if value else ""
+    try:
+        # A call may take as long as the caller's own time limit allows.
+        head, _, body = exchange(host, f"{head}\r\n".encode() + body, None if function else 15).partition(b"\r\n\r\n")
+        first, *lines = head.decode("latin-1").split("\r\n")
+        headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
+        if not first or len(body) < int(headers.get("content-length", 0)):
+            raise OSError("the response is incomplete")
+    except OSError as reason:
+        error = Error(f"the connection to the gateway failed: {reason}", 502, function)
+        raise translated(error, "helpers.connection-failed", reason=reason) from None
+    return int(first.split()[1]), headers, body
+
+
+def exchange(host, request, timeout):
+    name, _, port = host.partition(":")
+    family, kind, protocol, _, address = _socket.getaddrinfo(name.encode(), port or 80, 0, _socket.SOCK_STREAM)[0]
+    connection = _socket.socket(family, kind, protocol)
+    try:
+        connection.settimeout(timeout)
+        connection.connect(address)
+        try:
+            connection.sendall(request)
+        except ConnectionError:
+            pass  # The node may have refused the request without reading all of it.
+        return b"".join(iter(lambda: connection.recv(65536), b""))
+    finally:
+        connection.close()

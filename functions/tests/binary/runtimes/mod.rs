@@ -3,6 +3,7 @@
 
 mod examples;
 mod handlers;
+mod helpers;
 mod javascript;
 mod limits;
 mod mistakes;

@@ -1,7 +1,8 @@
-//! MQTT triggers, with Mosquitto as the broker.
+//! MQTT triggers and the helpers of functions, with Mosquitto as the broker.
 
 mod broker;
 mod delivery;
+mod helpers;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 // Turns an error into a response that names the line and explains the cause.
 const { isBytes } = require("../node/bytes.js");
 const { sources } = /** @type {any} */ (require("../node/loader.js"));
-const { Mistake } = require("./mistake.js");
+const { Mistake, translationOf } = require("./mistake.js");
 const { TEXT } = require("./response.js");
 
 /** @typedef {[file: string, line: number]} Place */
@@ -37,9 +37,9 @@ function shown(value) {
  * @returns {Reply}
  */
 function failure(status, error, place) {
-  const isPlain = error instanceof Mistake || error.constructor === Error;
+  const isPlain = "i18n" in error || error.constructor === Error;
   const sentence = isPlain ? String(error.message) : `${error.name}: ${error.message}`;
-  const translation = error instanceof Mistake && error.header;
+  const translation = translationOf(error);
   /** @type {[string, string][]} */
   const headers = [["content-type", TEXT]];
   if (place) headers.push(["x-function-error", place.join(":")]);
@@ -56,7 +56,7 @@ function failure(status, error, place) {
 function explained(status, reason) {
   if (!(reason instanceof Error)) return failure(status, new Mistake("thrown", { value: shown(reason).replace(/\.$/, "") }));
   const place = placeIn(reason.stack);
-  if (reason instanceof Mistake) return failure(status, reason, place ?? ["handler.js", 1]);
+  if ("i18n" in reason) return failure(status, reason, place ?? ["handler.js", 1]);
   const [id, values, line] = require("../explain.js")(reason, place && sources.get(place[0]), place?.[1]) || [];
   return failure(status, id ? new Mistake(id, values) : reason, place && [place[0], line ?? place[1]]);
 }

@@ -11,6 +11,9 @@ module.exports = {
   /** Returns everything that `process.stdin` and `fs.readFileSync(0)` provide. @type {() => string | Uint8Array} */
   input: () => "",
 
+  /** Returns a request header of the current call. @type {(name: string) => string | undefined} */
+  header: () => undefined,
+
   /** Receives an error that a timer, a listener or another callback has thrown. @type {(error: unknown) => void} */
   uncaught(error) {
     throw error;

@@ -2,6 +2,7 @@
 
 /** What a function can require or import, with or without the prefix `node:`. @type {Record<string, () => any>} */
 exports.builtIn = {
+  bramble: () => require("../bramble.js"),
   buffer: () => require("./buffer.js"),
   console: () => require("./console.js").console,
   events: () => require("./events.js"),
@@ -33,6 +34,7 @@ function lazy(target, names, load) {
 exports.lazy = lazy;
 
 lazy(globalThis, "global", () => ({ global: globalThis }));
+lazy(globalThis, "kv", () => require("../bramble.js"));
 lazy(globalThis, "Buffer", () => require("./buffer.js"));
 lazy(globalThis, "console", () => require("./console.js"));
 lazy(globalThis, "process", () => ({ process: require("./process.js") }));
