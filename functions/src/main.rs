@@ -22,6 +22,7 @@ mod pipeline;
 mod runtime;
 mod shell;
 mod tools;
+mod zone;
 
 use std::env;
 use std::ffi::OsString;

@@ -16,7 +16,8 @@ pub(super) fn functions() -> Vec<Function> {
             ["JavaScript", "Runs functions written in JavaScript."],
             icon!("javascript"),
             "functions runtime javascript",
-        ),
+        )
+        .needs("zoneinfo"),
         Function::runtime(
             "shell",
             ["Shell", "Runs functions written as shell scripts."],

@@ -12,7 +12,7 @@ use jiff::tz::TimeZone;
 use lexopt::prelude::{Long, Short, Value};
 
 use super::{Failure, Streams};
-use crate::args;
+use crate::{args, zone};
 
 pub(super) fn yes_of_course(_: Vec<OsString>, _: Streams) -> Result<u8, Failure> {
     Ok(0)
@@ -24,7 +24,8 @@ pub(super) fn no(_: Vec<OsString>, _: Streams) -> Result<u8, Failure> {
 
 pub(super) fn date(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let mut parser = args::parser(arguments);
-    let (mut format, mut moment) = ("%a %b %e %H:%M:%S UTC %Y".to_owned(), Timestamp::now());
+    let (mut format, mut moment) = ("%a %b %e %H:%M:%S %Z %Y".to_owned(), Timestamp::now());
+    let mut is_utc = false;
     while let Some(argument) = parser.next()? {
         match argument {
             Value(word) => {
@@ -34,12 +35,12 @@ pub(super) fn date(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
                     .ok_or_else(|| Failure::Usage(format!("`{word}`: a format must start with +")))?
                     .to_owned();
             }
-            Short('u') | Long("utc") => {}
-            Short('R') => format = "%a, %d %b %Y %H:%M:%S +0000".to_owned(),
+            Short('u') | Long("utc") => is_utc = true,
+            Short('R') => format = "%a, %d %b %Y %H:%M:%S %z".to_owned(),
             Short('I') => {
                 format = match parser.optional_value().map(args::utf8).transpose()?.as_deref() {
                     None | Some("date") => "%Y-%m-%d".to_owned(),
-                    Some(_) => "%Y-%m-%dT%H:%M:%S+00:00".to_owned(),
+                    Some(_) => "%Y-%m-%dT%H:%M:%S%:z".to_owned(),
                 };
             }
             Short('d') | Long("date") => {
@@ -53,7 +54,11 @@ pub(super) fn date(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
             other => return Err(other.unexpected().into()),
         }
     }
-    let moment = moment.to_zoned(TimeZone::UTC);
+    let zone = if is_utc { Ok(TimeZone::UTC) } else { zone::local() };
+    let moment = moment.to_zoned(zone.unwrap_or_else(|warning| {
+        eprintln!("date: {warning}");
+        TimeZone::UTC
+    }));
     let text = jiff::fmt::strtime::format(&format, &moment).map_err(|why| Failure::Usage(why.to_string()))?;
     writeln!(streams.output, "{text}")?;
     streams.output.flush()?;

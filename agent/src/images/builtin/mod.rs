@@ -14,6 +14,7 @@ mod program;
 mod python;
 mod shell;
 mod table;
+mod zones;
 
 use std::{
     collections::BTreeMap,

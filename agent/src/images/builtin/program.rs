@@ -13,7 +13,7 @@ use tokio::{sync::Mutex, task::spawn_blocking};
 use super::{
     Kit,
     python::{self, NoPython},
-    shell,
+    shell, zones,
 };
 
 /// A host program that a runtime needs, as named in the table of functions.
@@ -24,6 +24,8 @@ pub enum Need {
     Python3,
     /// A POSIX shell. If the host has none, the built-in shell is used instead.
     Sh,
+    /// Only the time zone data. If the host has none, functions use UTC.
+    Zoneinfo,
 }
 
 /// A host program: the files that it needs, at their host paths.
@@ -102,7 +104,8 @@ impl Programs {
         }
         let found = spawn_blocking(move || match need {
             Need::Python3 => python::find(),
-            Need::Sh => Ok(shell::find()),
+            Need::Sh => Ok(zones::added_to(shell::find())),
+            Need::Zoneinfo => Ok(zones::added_to(Program::new(need))),
         });
         let found = Arc::new(found.await.expect("reading files does not panic")?);
         known.insert(need, found.clone());

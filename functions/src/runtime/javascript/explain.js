@@ -54,8 +54,8 @@ function notDefined(name, { code, line }) {
   if (BROWSER_NAMES.includes(name)) return ["not-defined-browser", { name }];
   if (/^(input|prompt)$/.test(name) && line.includes(`${name}(`)) return ["input-in-handler", { name }];
   const similar = closest(name, code);
+  if ((name === "event" || name === "context") && (!similar || similar === "Event")) return ["not-defined-event", { name }];
   if (similar) return ["not-defined-similar", { name, similar }];
-  if (name === "event" || name === "context") return ["not-defined-event", { name }];
   return [new RegExp(`${whole(name)}\\s*[(.[=]|\\b(new|extends)\\s+${whole(name)}`).test(line) ? "not-defined-plain" : "not-defined", { name }];
 }
 

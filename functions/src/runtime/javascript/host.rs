@@ -1,8 +1,10 @@
 //! What JavaScript needs from Rust. node/host.d.ts describes these functions for their callers.
 
+mod crypto;
 mod files;
 mod network;
 mod tasks;
+mod zones;
 
 use std::io::{self, Write};
 use std::{env, process};
@@ -63,6 +65,8 @@ pub(super) fn object<'js>(ctx: &Ctx<'js>, report: impl Fn(Finished) + 'static) -
     tasks.add_to(&host)?;
     network::add_to(&host, tasks)?;
     files::add_to(&host)?;
+    crypto::add_to(&host)?;
+    zones::add_to(&host)?;
     Ok(host)
 }
 

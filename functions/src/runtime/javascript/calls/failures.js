@@ -37,7 +37,11 @@ function shown(value) {
  * @returns {Reply}
  */
 function failure(status, error, place) {
+<<<<<<< Updated upstream
   const isPlain = "i18n" in error || error.constructor === Error;
+=======
+  const isPlain = error instanceof Mistake || error.constructor === Error || Reflect.get(error, "code") === "ERR_FETCH_FAILED";
+>>>>>>> Stashed changes
   const sentence = isPlain ? String(error.message) : `${error.name}: ${error.message}`;
   const translation = translationOf(error);
   /** @type {[string, string][]} */

@@ -209,7 +209,7 @@ const methods = {
   },
   [Symbol.for("nodejs.util.inspect.custom")]() {
     const more = this.length - 50;
-    const shown = this.subarray(0, 50).toHex().replace(/..(?!$)/g, "$& ");
+    const shown = CODECS.hex.decode(this.subarray(0, 50)).replace(/..(?!$)/g, "$& ");
     return `<Buffer ${shown}${more > 0 ? ` ... ${more} more byte${more > 1 ? "s" : ""}` : ""}>`;
   },
 };
@@ -283,3 +283,4 @@ module.exports = {
   isUtf8: (/** @type {ArrayBufferView} */ bytes) => host.decode(view(bytes), true) !== undefined,
   isAscii: (/** @type {ArrayBufferView} */ bytes) => view(bytes).every((byte) => byte < 128),
 };
+require("./registry.js").lazy(module.exports, "Blob File", () => require("../web/blob.js"));

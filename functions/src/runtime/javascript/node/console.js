@@ -30,7 +30,7 @@ function table(data, wanted) {
     const hasPlain = !values.every(isObject);
     rows = Object.entries(data).map(([name, value]) => [
       name,
-      ...columns.map((column) => (isObject(value) && Object.hasOwn(value, column) ? cell(value[column]) : "")),
+      ...columns.map((column) => (isObject(value) && Object.hasOwn(value, column) ? cell(Reflect.get(value, column)) : "")),
       ...(hasPlain ? [isObject(value) ? "" : cell(value)] : []),
     ]);
     rows.unshift(["(index)", ...columns, ...(hasPlain ? ["Values"] : [])]);

@@ -61,3 +61,16 @@ export const files: {
   unlink(path: string): void;
   rename(from: string, to: string): void;
 };
+
+export function digest(algorithm: string, data: Content): Uint8Array<ArrayBuffer>;
+export function hmac(algorithm: string, key: Content, data: Content): Uint8Array<ArrayBuffer>;
+export function pbkdf2(algorithm: string, password: Content, salt: Content, rounds: number, length: number): Uint8Array<ArrayBuffer>;
+export function aesGcm(encrypts: boolean, key: Content, nonce: Content, extra: Content, data: Content): Uint8Array<ArrayBuffer> | undefined;
+export function random(length: number): Uint8Array<ArrayBuffer>;
+/** Compares in constant time. */
+export function equal(one: Content, other: Content): boolean;
+
+/** Returns a time zone's offset in seconds and its abbreviation at a Unix time, if the zone exists. */
+export function zoneOffset(zone: string, second: number): [number, string] | undefined;
+/** Returns the line of intl/locales.jsonl for the first locale whose name has this start. */
+export function locale(start: string): string | undefined;

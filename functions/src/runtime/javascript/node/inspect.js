@@ -24,8 +24,8 @@ function widthOf(text) {
 function quoted(text) {
   const mark = ["'", '"', "`"].find((one) => !text.includes(one) && !(one === "`" && text.includes("${"))) ?? "'";
   const escaped = text.replace(/[\p{Cc}\p{Cs}\\]/gu, (letter) => {
-    const code = letter.charCodeAt(0).toString(16).toUpperCase();
-    return ESCAPES[letter] ?? (code.length > 2 ? `\\u${code}` : `\\x${code.padStart(2, "0")}`);
+    const code = letter.charCodeAt(0).toString(16);
+    return ESCAPES[letter] ?? (code.length > 2 ? `\\u${code}` : `\\x${code.toUpperCase().padStart(2, "0")}`);
   });
   return mark + escaped.replaceAll(mark, `\\${mark}`) + mark;
 }
@@ -138,6 +138,7 @@ function property(state, owner, key, level) {
   const { get, set, enumerable } = Object.getOwnPropertyDescriptor(owner, key) ?? {};
   const isAccessor = (get || set) && owner[Symbol.toStringTag] !== "Module";
   const text = isAccessor ? `[${[get && "Getter", set && "Setter"].filter(Boolean).join("/")}]` : nested(state, owner[key], level);
+  if (key === "__proto__") return `['__proto__']: ${text}`;
   if (typeof key === "symbol" || !enumerable) return `[${String(key)}]: ${text}`;
   return `${/^[a-zA-Z_]\w*$/.test(key) ? key : quoted(key)}: ${text}`;
 }

@@ -163,7 +163,6 @@ function compile(file, text, wrap) {
 
 /** @param {Module} module @param {string} file @param {string} text */
 function compileCommon(module, file, text) {
-  // The outer function lets a file declare these names itself.
   const { run, isAsync } = compile(file, text, (keyword, body) => `(function ($mport) { return ${keyword}function (exports, require, module, __filename, __dirname) {${body}\n}})`);
   return () => {
     const result = run(importer(module)).call(module.exports, module.exports, requirer(module.path), module, module.filename, module.path);
@@ -267,7 +266,7 @@ function open(file, isMain = false) {
   depth++;
   try {
     module.ready = run(module)?.then(() => void finish(), forget);
-    // Whoever needs the module reports the error.
+    // The code that waits for the module reports the error.
     if (module.ready) module.ready.catch(() => {});
     else finish();
   } catch (error) {

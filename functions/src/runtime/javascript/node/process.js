@@ -13,7 +13,10 @@ const VERSION = "22.0.0";
 const ARCHITECTURES = { aarch64: "arm64", x86_64: "x64", x86: "ia32" };
 
 const env = new Proxy(Object.fromEntries(host.environment), {
-  set: (variables, name, value) => Reflect.set(variables, name, String(value)),
+  set(variables, name, value) {
+    if (name === "TZ") require("../intl/zones.js").setLocalZone(String(value));
+    return Reflect.set(variables, name, String(value));
+  },
 });
 
 /** @param {number} fd */

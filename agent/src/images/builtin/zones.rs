@@ -1,0 +1,47 @@
+//! Adds the host's time zone data to the images of JavaScript and shell functions, so that `TZ` works in them.
+
+use std::{fs, path::Path};
+
+use api::text::hex;
+use sha2::{Digest, Sha256};
+
+use super::program::Program;
+
+const FOLDER: &str = "/usr/share/zoneinfo";
+
+/// Returns the program with the time zone data, if the host has any.
+pub(super) fn added_to(program: Program) -> Program {
+    with(program, Path::new(FOLDER))
+}
+
+fn with(mut program: Program, folder: &Path) -> Program {
+    let is_added = program.add(folder).is_ok();
+    // This file is the source of all zones, so it changes with every update of the data.
+    let rules = fs::read(folder.join("tzdata.zi")).unwrap_or_default();
+    let version = Sha256::new_with_prefix(&program.version).chain_update([u8::from(is_added)]);
+    program.version = hex(&version.chain_update(rules).finalize());
+    program
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::Need, *};
+
+    #[test]
+    fn an_image_is_rebuilt_when_time_zone_data_is_installed_or_updated() {
+        let root = tempfile::tempdir().unwrap();
+        let folder = root.path().canonicalize().unwrap().join("zoneinfo");
+        let find = || with(Program::new(Need::Zoneinfo), &folder);
+        let missing = find();
+        assert!(missing.files.is_empty());
+
+        fs::create_dir(&folder).unwrap();
+        fs::write(folder.join("tzdata.zi"), "# version 2025a").unwrap();
+        let installed = find();
+        assert_eq!(installed.files, [folder.clone()].into());
+
+        fs::write(folder.join("tzdata.zi"), "# version 2025b").unwrap();
+        assert_ne!(missing.version, installed.version);
+        assert_ne!(installed.version, find().version);
+    }
+}

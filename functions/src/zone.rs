@@ -1,0 +1,38 @@
+//! Time zones, from the data that the runtimes' images copy from the node.
+
+use std::{env, fs};
+
+use jiff::tz::TimeZone;
+
+const FOLDER: &str = "/usr/share/zoneinfo";
+
+/// Returns the zone with a name such as `Europe/Berlin`.
+pub(crate) fn named(name: &str) -> Option<TimeZone> {
+    if name == "UTC" {
+        return Some(TimeZone::UTC);
+    }
+    if name.contains('.') {
+        return None;
+    }
+    TimeZone::tzif(name, &fs::read(format!("{FOLDER}/{name}")).ok()?).ok()
+}
+
+/// Returns the zone for a value of `TZ`: a name, or a rule such as `CET-1CEST,M3.5.0,M10.5.0/3`.
+pub(crate) fn of_variable(value: &str) -> Option<TimeZone> {
+    named(value.trim_start_matches(':')).or_else(|| TimeZone::posix(value).ok())
+}
+
+/// Returns the zone that `TZ` selects, or UTC if it is not set.
+///
+/// # Errors
+/// When the zone is unknown.
+pub(crate) fn local() -> Result<TimeZone, String> {
+    match env::var("TZ").unwrap_or_default().as_str() {
+        "" => Ok(TimeZone::UTC),
+        value => of_variable(value).ok_or_else(|| {
+            format!(
+                "unknown time zone \"{value}\" in TZ, using UTC instead: use a name such as Europe/Berlin"
+            )
+        }),
+    }
+}
