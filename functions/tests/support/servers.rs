@@ -45,7 +45,7 @@ fn converse(stream: impl Read + Write) {
             "/big" => ("200 OK", "", vec![b'x'; 2 * 1024 * 1024]),
             "/away" => ("302 Found", "Location: /healthz\r\n", Vec::new()),
             "/function/echo" => ("200 OK", "", b"echoed".to_vec()),
-            "/echo" => ("200 OK", "", [head.as_bytes(), &body].concat()),
+            _ if path.split('?').next() == Some("/echo") => ("200 OK", "", [head.as_bytes(), &body].concat()),
             _ => ("404 Not Found", "", b"nothing here".to_vec()),
         };
         let length = answer.len();

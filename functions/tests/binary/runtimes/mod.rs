@@ -7,6 +7,7 @@ mod helpers;
 mod javascript;
 mod limits;
 mod mistakes;
+mod node;
 mod versions;
 
 use std::path::Path;
