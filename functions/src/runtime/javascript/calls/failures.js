@@ -37,11 +37,7 @@ function shown(value) {
  * @returns {Reply}
  */
 function failure(status, error, place) {
-<<<<<<< Updated upstream
-  const isPlain = "i18n" in error || error.constructor === Error;
-=======
-  const isPlain = error instanceof Mistake || error.constructor === Error || Reflect.get(error, "code") === "ERR_FETCH_FAILED";
->>>>>>> Stashed changes
+  const isPlain = "i18n" in error || error.constructor === Error || Reflect.get(error, "code") === "ERR_FETCH_FAILED";
   const sentence = isPlain ? String(error.message) : `${error.name}: ${error.message}`;
   const translation = translationOf(error);
   /** @type {[string, string][]} */

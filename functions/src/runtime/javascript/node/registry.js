@@ -2,12 +2,9 @@
 
 /** What a function can require or import, with or without the prefix `node:`. @type {Record<string, () => any>} */
 exports.builtIn = {
-<<<<<<< Updated upstream
-  bramble: () => require("../bramble.js"),
-=======
   assert: () => require("./assert.js"),
   "assert/strict": () => require("./assert.js").strict,
->>>>>>> Stashed changes
+  bramble: () => require("../bramble.js"),
   buffer: () => require("./buffer.js"),
   console: () => require("./console.js").console,
   crypto: () => require("./crypto.js"),
