@@ -18,6 +18,17 @@ const START: &str = include_str!("python/start.py");
 /// when it is first imported. A module is a package if another name starts with its name and a dot.
 const MODULES: &[(&str, &str)] = &[
     ("bramble", include_str!("python/bramble.py")),
+    // The kit.
+    ("turtle", include_str!("python/turtle/__init__.py")),
+    ("turtle._colours", include_str!("python/turtle/_colours.py")),
+    ("turtle._drawing", include_str!("python/turtle/_drawing.py")),
+    ("turtle._navigator", include_str!("python/turtle/_navigator.py")),
+    ("turtle._picture", include_str!("python/turtle/_picture.py")),
+    ("turtle._screen", include_str!("python/turtle/_screen.py")),
+    ("turtle._turtle", include_str!("python/turtle/_turtle.py")),
+    ("_bramble.kit", include_str!("python/_bramble/kit.py")),
+    ("_bramble.lines", include_str!("python/_bramble/lines.py")),
+    ("_bramble.pins", include_str!("python/_bramble/pins.py")),
     // The runtime.
     ("_bramble", include_str!("python/_bramble/__init__.py")),
     ("_bramble.calls", include_str!("python/_bramble/calls.py")),

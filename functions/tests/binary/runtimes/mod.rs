@@ -5,6 +5,7 @@ mod examples;
 mod handlers;
 mod helpers;
 mod javascript;
+mod kit;
 mod limits;
 mod mistakes;
 mod node;

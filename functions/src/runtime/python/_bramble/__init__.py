@@ -28,6 +28,7 @@ MAX_BYTES = 16 << 20
 ADAPTERS = {
     "PIL.Image": "_bramble.pictures",
     "concurrent.futures.thread": "_bramble.calls",
+    "gpiozero": "_bramble.kit",
     "matplotlib.figure": "_bramble.pictures",
     "matplotlib.pyplot": "_bramble.pictures",
     "pygal.graph.public": "_bramble.pictures",
@@ -55,6 +56,10 @@ class Importer:
         if name in names:
             is_package = any(other.startswith(name + ".") for other in names)
             spec = sys.modules["_frozen_importlib"].ModuleSpec(name, cls, is_package=is_package)
+        elif name in ("PIL", "gpiod", "numpy"):
+            from _bramble.kit import prepare
+
+            prepare(name)
         elif name in ADAPTERS:
             spec = sys.modules["_frozen_importlib_external"].PathFinder.find_spec(name, path)
             if spec and hasattr(spec.loader, "path"):
@@ -86,7 +91,7 @@ like_flask = template in ("python3-http", "python3-flask")
 like_openfaas = like_flask or template == "python3"
 
 packages = [path for path in setting("BRAMBLE_PYTHON_PACKAGES").split(":") if path]
-kit = [path for path in setting("BRAMBLE_PYTHON_KIT").split(":") if path]
+kit_folders = [path for path in setting("BRAMBLE_PYTHON_KIT").split(":") if path]
 # The function's own files come after the standard library, so that an `email.py` cannot break `urllib`.
-sys.path = [*packages, *sys.path, folder[:-1], *kit]
+sys.path = [*packages, *sys.path, folder[:-1], *kit_folders]
 sys.meta_path.insert(0, Importer)

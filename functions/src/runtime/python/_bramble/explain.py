@@ -10,7 +10,7 @@ import errno
 import os
 import sys
 
-from _bramble import Mistake, folder, names
+from _bramble import Mistake, folder, kit_folders, names
 from _bramble.failure import is_own
 
 TYPE_CHECKING = False
@@ -40,6 +40,9 @@ PACKAGES = {
     **{"slugify": "python-slugify", "telegram": "python-telegram-bot", "barcode": "python-barcode", "fitz": "PyMuPDF"},
     **{name: name for name in ("ujson", "orjson", "hjson", "json5", "grequests", "sympy", "numba")},
 }
+# The kit's modules, with their Debian packages.
+KIT = {name: "python3-" + name for name in ("requests", "numpy", "pygal", "gpiozero", "smbus2", "serial")}
+KIT.update(PIL="python3-pil", gpiod="python3-libgpiod", paho="python3-paho-mqtt")
 COMMON = "random math time datetime json turtle requests numpy pygal gpiozero bramble string statistics".split()
 WINDOWS = ("tkinter", "_tkinter", "Tkinter", "guizero", "easygui")
 # Methods of other languages, and what Python uses instead.
@@ -198,6 +201,8 @@ def explain_import(error: ImportError, site: Site) -> "Mistake | None":
         return Mistake("use-gpiozero")
     if top != module:
         return None
+    if top in KIT and kit_folders:
+        return Mistake("kit-missing", module=top, debian=KIT[top], package=PACKAGES.get(top, top))
     own = [name[:-3] for name in os.listdir(folder) if name.endswith(".py") and name != "handler.py"]
     if top not in PACKAGES and top not in COMMON and not site.below and (similar := closest(top, COMMON + own, 0.82)):
         return Mistake("module-similar", module=top, similar=similar)

@@ -1,0 +1,94 @@
+"""Chooses gpiozero's pin factory, and lets the calls of a function take turns with its pins. Supports gpiozero 1.6 and 2."""
+# mypy: disable-error-code="import-not-found, import-untyped, misc"
+
+import glob
+import os
+import threading
+import time
+import weakref
+from contextvars import ContextVar
+from typing import Any
+
+from gpiozero.exc import BadPinFactory
+
+from _bramble.kit import Explained
+
+# The number of seconds to wait for a pin that another call is using.
+PATIENCE = 5
+
+
+class NoPins(Explained, BadPinFactory):
+    """The replica cannot use any pins."""
+
+
+class Call:
+    """Exists for as long as a call runs, because only the call's context refers to it."""
+
+
+this_call: ContextVar[Call] = ContextVar("call")
+# The call that uses each pin.
+users: "dict[Any, weakref.ref[Call]]" = {}
+claiming = threading.RLock()
+
+
+class TakingTurns:
+    """Makes a factory wait for pins that a running call uses, and close the devices that finished calls have left on them."""
+
+    def reserve_pins(self: Any, requester: Any, *names: Any) -> None:
+        if this_call.get(None) is None:
+            this_call.set(Call())
+        deadline = time.monotonic() + PATIENCE
+        for name in names:
+            while not self._claim(requester, name) and time.monotonic() < deadline:
+                time.sleep(0.01)
+        super().reserve_pins(requester, *names)
+
+    def _claim(self: Any, requester: Any, name: Any) -> bool:
+        with claiming:
+            pin = self.pin(name)
+            user = users.get(pin)
+            call = user() if user else None
+            if call:
+                return call is this_call.get()
+            if user:
+                for reference in list(self._reservations[getattr(pin, "info", None) or pin.number]):
+                    device = reference()
+                    if device is not None and requester._conflicts_with(device):
+                        device.close()
+            users[pin] = weakref.ref(this_call.get())
+            return True
+
+
+def mock_factory() -> Any:
+    from gpiozero.pins.mock import MockFactory, MockPWMPin
+
+    class Pin(MockPWMPin):
+        def close(self) -> None:
+            super().close()
+            users.pop(self, None)
+
+        def _change_state(self, value: float) -> Any:
+            # A blinking LED would otherwise fill the memory with its history.
+            del self.states[:-1000]
+            return super()._change_state(value)
+
+    class Factory(TakingTurns, MockFactory):
+        pass
+
+    return Factory(pin_class=os.environ.get("GPIOZERO_MOCK_PIN_CLASS", Pin))
+
+
+def factory() -> Any:
+    """Returns the pin factory, or None if the function has chosen one of gpiozero's own."""
+    chosen = os.environ.get("GPIOZERO_PIN_FACTORY", "").lower()
+    if chosen == "mock":
+        return mock_factory()
+    # Programs for Raspberry Pi OS often name a local backend that the kit lacks.
+    if chosen not in ("", "lgpio", "native", "rpigpio"):
+        return None
+    chips = sorted(glob.glob("/dev/gpiochip*"))
+    if not chips:
+        raise NoPins("pins-not-granted")
+    from _bramble.lines import LineFactory
+
+    return LineFactory(chips)

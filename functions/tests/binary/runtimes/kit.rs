@@ -1,0 +1,184 @@
+//! Tests the turtle and gpiozero's pin factory. The engines' tests cover the rest of the kit.
+
+use std::thread;
+
+use super::{Written, told};
+
+/// Starts a Python function with Debian's packages as its kit.
+fn with_kit(files: &[(&str, &str)], pins: &str) -> Written {
+    let variables = [
+        ("BRAMBLE_PYTHON_KIT", "/usr/lib/python3/dist-packages"),
+        ("GPIOZERO_PIN_FACTORY", pins),
+    ];
+    Written::start_with("python", "60s", &variables, files)
+}
+
+/// Returns the picture that a script draws for a request.
+fn drawn(script: &str, request: &str) -> String {
+    let answer = Written::python(script).running.post("/", request.as_bytes());
+    assert_eq!(answer.status, 200, "{}", answer.text());
+    assert!(answer.headers["content-type"].starts_with("image/svg+xml"));
+    answer.text()
+}
+
+fn assert_in_order(picture: &str, parts: &[&str]) {
+    let mut rest = picture;
+    for part in parts {
+        let found = rest.split_once(part);
+        rest = found.unwrap_or_else(|| panic!("{part} is missing: {picture}")).1;
+    }
+}
+
+#[test]
+fn the_turtle_moves_like_cpythons() {
+    let function = Written::python(include_str!("kit/geometry.py"));
+    assert_eq!(function.running.get("/").text(), "the same");
+}
+
+#[test]
+fn a_turtle_script_responds_with_its_drawing() {
+    let script = "\
+from turtle import *
+setup(300, 200); bgcolor('Light Blue'); speed('fastest'); tracer(0); colormode(255)
+side = numinput('Square', 'How long?')
+color((255, 0, 0), 'gray50'); pensize(3)
+begin_fill()
+for _ in range(4):
+    forward(side); left(90)
+end_fill()
+circle(500); undo()
+penup(); goto(-20, 30); dot(10, '#0f0')
+write(textinput('Name', 'Who?') + '\\0', align='center', font=('A\"><b', 12, 'bold'))
+other = Turtle('square'); other.stamp(); other.hideturtle()
+gone = Turtle(visible=False); gone.forward(77); gone.clear()
+hideturtle(); update(); done(); exitonclick()
+";
+    let picture = drawn(script, "50\n<script>&\n");
+    let square = "points=\"0,0 50,0 50,-50 0,-50 0,0\"";
+    assert_in_order(
+        &picture,
+        &[
+            "viewBox=\"-150 -100 300 200\"",
+            "fill=\"#add8e6\"",
+            &format!("<polygon {square} fill=\"#7f7f7f\""),
+            &format!("<polyline {square} stroke=\"#ff0000\" stroke-width=\"3\""),
+            "<circle cx=\"-20\" cy=\"-30\" r=\"5\" fill=\"#00ff00\"",
+            "font-family=\"'Ab',sans-serif\"",
+            ">&lt;script&gt;&amp;</tspan>",
+            "<polygon points=\"10,10 -10,10 -10,-10 10,-10\"",
+        ],
+    );
+    assert_eq!(picture.matches("<poly").count(), 3, "{picture}");
+}
+
+#[test]
+fn a_picture_without_a_chosen_size_shows_the_whole_drawing() {
+    let picture = drawn(
+        "import turtle\nturtle.ht()\nturtle.width(2)\nturtle.goto(479, 0)\n",
+        "",
+    );
+    assert_in_order(&picture, &["viewBox=\"-200 -200 700 400\""]);
+}
+
+#[test]
+fn calls_that_share_a_turtle_have_separate_drawings() {
+    let function = Written::python(
+        "import time, turtle\nturtle.bgcolor('black')\nt = turtle.Turtle(visible=False)\nt.color('red')\n\
+         def handle(event, context):\n    t.forward(int(event.body))\n    time.sleep(0.05)\n    t.sety(5)\n    return t\n",
+    );
+    thread::scope(|scope| {
+        for length in 1..=6 {
+            let running = &function.running;
+            scope.spawn(move || {
+                let picture = running.post("/", length.to_string().as_bytes()).text();
+                let line = format!("points=\"0,0 {length},0 {length},-5\" stroke=\"#ff0000\"");
+                assert_in_order(&picture, &["fill=\"#000000\"", &line]);
+                assert_eq!(picture.matches("<poly").count(), 1, "{picture}");
+            });
+        }
+    });
+}
+
+#[test]
+fn turtle_mistakes_name_the_line_and_the_fix() {
+    let function = Written::python("import turtle\ndef handle(event, context):\n    exec(event.body)\n");
+    for (code, expected) in [
+        ("turtle.color('rot')", "does not know the colour `rot`"),
+        ("turtle.color('red\" onload=\"x')", "does not know the colour"),
+        ("turtle.color(255, 0, 0)", "colormode(255)"),
+        ("turtle.shape('cat')", "classic, square"),
+        ("turtle.forward(float('inf'))", "cannot use the number"),
+        ("while True: turtle.dot()", "larger than 4 MB"),
+        ("while True: turtle.Turtle()", "larger than 4 MB"),
+    ] {
+        let answer = function.running.post("/", code.as_bytes());
+        let (status, place, text) = told(&answer);
+        assert_eq!((status, place), (500, "handler.py:3"), "{code}: {text}");
+        assert!(text.contains(expected), "{code}: {text}");
+    }
+}
+
+#[test]
+fn gpiozero_uses_only_the_header_pins_and_calls_take_turns() {
+    let files = [
+        ("handler.py", include_str!("kit/wiring.py")),
+        ("gpiod.py", include_str!("kit/fake_gpiod.py")),
+    ];
+    let function = with_kit(&files, "");
+    let check = |name: &str| assert_eq!(function.running.post("/", name.as_bytes()).text(), "ok", "{name}");
+    for name in ["output", "button", "pwm", "refusals", "again", "again"] {
+        check(name);
+    }
+    thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| check("again"));
+        }
+    });
+}
+
+#[test]
+fn a_script_can_create_the_same_mock_led_on_every_call() {
+    let script =
+        "from gpiozero import LED, Button\nled = LED(17)\nled.blink()\nprint(Button(2).is_pressed)\n";
+    let function = with_kit(&[("handler.py", script)], "mock");
+    for _ in 0..3 {
+        assert_eq!(function.running.get("/").text(), "False\n");
+    }
+}
+
+#[test]
+fn gpiozero_without_a_grant_explains_how_to_get_one() {
+    // The machine that runs this test may have pins.
+    let script = "import glob, gpiozero\nglob.glob = lambda pattern: []\ngpiozero.LED(17)\n";
+    let answer = with_kit(&[("handler.py", script)], "").running.get("/");
+    let (status, place, text) = told(&answer);
+    assert_eq!((status, place), (500, "handler.py:3"));
+    assert!(
+        text.contains("bramble.devices=gpio") && text.contains("admin"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_library_that_the_node_lacks_names_its_debian_package() {
+    let variables = [("BRAMBLE_PYTHON_KIT", "/nonexistent")];
+    for (import, package) in [
+        ("from PIL import Image", "python3-pil"),
+        ("import paho.mqtt.client", "python3-paho-mqtt"),
+    ] {
+        let function = Written::start_with("python", "60s", &variables, &[("handler.py", import)]);
+        let text = function.running.get("/").text();
+        assert!(text.contains(package), "{text}");
+    }
+}
+
+#[test]
+fn a_library_for_another_python_is_refused_with_the_fix() {
+    let variables = [
+        ("BRAMBLE_PYTHON_KIT", "/usr/lib/python3/dist-packages"),
+        ("BRAMBLE_PYTHON_KIT_SUFFIX", ".cpython-30-vax.so"),
+    ];
+    let function = Written::start_with("python", "60s", &variables, &[("handler.py", "import numpy")]);
+    let text = function.running.get("/").text();
+    assert!(text.contains("Build the image again"), "{text}");
+}
