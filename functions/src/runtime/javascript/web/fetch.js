@@ -88,7 +88,7 @@ const failure = (sentence) => Object.defineProperty(new TypeError(sentence, { ca
 
 /**
  * Sends one request.
- * @param {string} method @param {string} url @param {Headers} headers @param {Uint8Array} body @param {AbortSignal | undefined} signal @param {string} stack
+ * @param {string} method @param {string} url @param {Request["headers"]} headers @param {Uint8Array} body @param {AbortSignal | undefined} signal @param {string} stack
  * @returns {Promise<host.Finished>}
  */
 function exchange(method, url, headers, body, signal, stack) {
