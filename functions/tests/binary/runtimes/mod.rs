@@ -9,6 +9,7 @@ mod kit;
 mod limits;
 mod mistakes;
 mod node;
+mod python;
 mod versions;
 
 use std::path::Path;

@@ -50,13 +50,16 @@ class Log:
         while line:
             line = line[posix.write(descriptor, line) :]
 
+    def finish_lines(self) -> None:
+        for descriptor, rest in self.unfinished.items():
+            if rest:
+                self.write(descriptor, b"\n")
+
     def end(self) -> None:
         """Finishes the call's lines. Whatever its threads write afterwards has no tag."""
         with self.lock:
             try:
-                for descriptor, rest in self.unfinished.items():
-                    if rest:
-                        self.write(descriptor, b"\n")
+                self.finish_lines()
                 if self.tag:
                     self.put(self.last_used, self.tag[:-1])
             except OSError:

@@ -75,6 +75,13 @@ def is_handler(tree: "Any", value: "Any") -> bool:
         return True
     if not isinstance(value, (ast.Name, ast.Attribute, ast.Call, ast.Subscript, ast.IfExp, ast.BoolOp)) or reads(value, "input"):
         return False
+    name = getattr(value.func if isinstance(value, ast.Call) else value, "id", "")
+    for node in tree.body:
+        if isinstance(node, (*FUNCTIONS, ast.ClassDef)) and node.name == name:
+            inner = [getattr(other, "name", "") for other in walk(node) if isinstance(other, (*FUNCTIONS, ast.Lambda))]
+            # One of the file's functions, the result of one that builds functions, or a callable object.
+            if isinstance(value, ast.Name) or "__call__" in inner or (isinstance(node, FUNCTIONS) and len(inner) > 1):
+                return True
     callees = [node.func for node in walk(tree) if isinstance(node, ast.Call)]
     return all(node in callees for node in reads(tree, "handle"))
 

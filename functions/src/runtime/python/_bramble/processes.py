@@ -142,8 +142,7 @@ class Run:
 
     def log_output(self) -> None:
         self.log.write(1, bytes(self.output[-MAX_LOGGED:]))
-        if self.output and not self.output.endswith(b"\n"):
-            self.log.write(1, b"\n")
+        self.log.finish_lines()
 
 
 def preload() -> None:

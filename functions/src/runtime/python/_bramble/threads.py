@@ -86,6 +86,7 @@ def work(kind: int, head: str, body: bytes, log: calls.Log) -> tuple[str, bytes]
         try:
             from _bramble.failure import failed
 
+            log.finish_lines()
             return failed(error, handle)
         except Exception:
             return "500", f"{type(error).__name__}\n".encode()

@@ -1,0 +1,158 @@
+//! Tests the Python runtime. Most tests exchange the watchdog's messages with it directly, which lets them read its log.
+
+mod handlers;
+mod mistakes;
+mod scripts;
+
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::process::Child;
+
+use rustix::process::{Pid, Signal, kill_process_group};
+use tempfile::TempDir;
+
+use super::PATIENCE;
+use crate::programs::Programs;
+
+const LOAD: u32 = 0;
+const CALL: u32 = 1;
+const STOP: u32 = 2;
+
+const TEXT: &str = "text/plain; charset=utf-8";
+const HTML: &str = "text/html; charset=utf-8";
+const RUN: &str = "x-function-run: 0123abcd";
+
+/// A running interpreter, with its code in `code` and its log in `log`.
+struct Runtime {
+    child: Child,
+    socket: UnixStream,
+    folder: TempDir,
+    last_call: u32,
+}
+
+#[derive(Debug)]
+struct Response {
+    call: u32,
+    head: String,
+    body: String,
+}
+
+impl Response {
+    fn status(&self) -> &str {
+        &self.head[..3]
+    }
+
+    fn header(&self, name: &str) -> Vec<&str> {
+        let pairs = self.head.lines().filter_map(|line| line.split_once(": "));
+        pairs
+            .filter(|pair| pair.0.eq_ignore_ascii_case(name))
+            .map(|pair| pair.1)
+            .collect()
+    }
+
+    /// Returns the status, the content type and the body.
+    fn summary(&self) -> (&str, &str, &str) {
+        (self.status(), self.header("content-type")[0], &self.body)
+    }
+}
+
+impl Runtime {
+    fn new(code: &str) -> Self {
+        Self::with(&[("handler.py", code)], &[])
+    }
+
+    fn with(files: &[(&str, &str)], env: &[(&str, &str)]) -> Self {
+        thread_local! {
+            static PROGRAMS: Programs = Programs::find();
+        }
+        let folder = TempDir::new().unwrap();
+        let code = folder.path().join("code");
+        fs::create_dir(&code).unwrap();
+        for (name, text) in files {
+            fs::write(code.join(name), text).unwrap();
+        }
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(folder.path().join("log"))
+            .unwrap();
+        let (socket, theirs) = UnixStream::pair().unwrap();
+        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        let child = PROGRAMS
+            .with(Programs::functions)
+            .args(["runtime", "python"])
+            .arg(code)
+            .env("TMPDIR", folder.path())
+            .envs(env.iter().copied())
+            .stdin(OwnedFd::from(theirs))
+            .stdout(log.try_clone().unwrap())
+            .stderr(log)
+            .process_group(0)
+            .spawn()
+            .unwrap();
+        let mut runtime = Self {
+            child,
+            socket,
+            folder,
+            last_call: 0,
+        };
+        runtime.send(LOAD, 0, "", "");
+        runtime.receive();
+        runtime
+    }
+
+    fn send(&mut self, kind: u32, call: u32, head: &str, body: &str) {
+        let length = |text: &str| u32::try_from(text.len()).unwrap();
+        let numbers = [kind, call, length(head), length(body)].map(u32::to_ne_bytes);
+        let message = [numbers.as_flattened(), head.as_bytes(), body.as_bytes()].concat();
+        self.socket.write_all(&message).unwrap();
+    }
+
+    fn receive(&mut self) -> Response {
+        let [_, call, head, body] = [(); 4].map(|()| {
+            let mut bytes = [0; 4];
+            self.socket.read_exact(&mut bytes).unwrap();
+            u32::from_ne_bytes(bytes)
+        });
+        let [head, body] = [head, body].map(|length| {
+            let mut bytes = Vec::new();
+            (&self.socket)
+                .take(length.into())
+                .read_to_end(&mut bytes)
+                .unwrap();
+            String::from_utf8_lossy(&bytes).into_owned()
+        });
+        Response { call, head, body }
+    }
+
+    /// Starts a call and returns its number. Header names must be in lower case.
+    fn begin(&mut self, target: &str, headers: &[&str], body: &str) -> u32 {
+        self.last_call += 1;
+        let head = [&["POST", target], headers].concat().join("\n");
+        self.send(CALL, self.last_call, &head, body);
+        self.last_call
+    }
+
+    fn request(&mut self, target: &str, headers: &[&str], body: &str) -> Response {
+        self.begin(target, headers, body);
+        self.receive()
+    }
+
+    fn post(&mut self, body: &str) -> Response {
+        self.request("/", &[], body)
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.folder.path().join("log")).unwrap()
+    }
+}
+
+impl Drop for Runtime {
+    fn drop(&mut self) {
+        _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
+        _ = self.child.wait();
+    }
+}
