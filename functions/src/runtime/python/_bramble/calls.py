@@ -72,6 +72,7 @@ class Call:
 
     def __init__(self, log: Log, head: str = "") -> None:
         self.log, self.head = log, head
+        self.parsed: dict[bytes, bytes] | None = None
         # The last picture that the code has shown, and the last chart that it has rendered.
         self.shown: tuple[str, bytes] | None = None
         self.rendered: tuple[str, bytes] | None = None
@@ -79,9 +80,11 @@ class Call:
     def variables(self) -> dict[bytes, bytes]:
         if not self.head:
             return {}
-        from _bramble.request import variables
+        if self.parsed is None:
+            from _bramble.request import variables
 
-        return variables(self.head)
+            self.parsed = variables(self.head)
+        return self.parsed
 
 
 outside = Call(Log())
@@ -119,8 +122,8 @@ class Environment(dict[bytes, bytes]):
         return sum(1 for _ in self)
 
     def __delitem__(self, name: bytes) -> None:
-        self[name]  # A call's variable can be deleted without an error.
-        self.pop(name, None)
+        if self.pop(name, None) is None:
+            del current.get().variables()[name]
 
 
 def inheriting(function: "Callable[..., Any]") -> "Callable[..., Any]":

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from _bramble.explain import Site
 
-    Probe = tuple[Mistake, Callable[..., object], *tuple[object, ...]]
+    Probe = tuple[Any, ...]
 
 NUMBERS = (1, 1.5)
 VALUES = ("a", b"a", *NUMBERS, True, [1], (1,), {1: 1}, {1})

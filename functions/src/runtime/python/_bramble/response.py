@@ -25,7 +25,7 @@ def respond(result: "Any", unwraps: bool = True) -> tuple[str, bytes]:
         result, status, headers, is_wrapped = result.get("body"), result.get("statusCode"), result.get("headers"), True
     code = None if status is None else status_code(status, is_wrapped)
     pairs = header_pairs(headers, is_wrapped)
-    if hasattr(type(result), "get_data") or hasattr(type(result), "iter_content"):
+    if any(hasattr(type(result), method) for method in ("get_data", "iter_content")) and hasattr(result, "status_code"):
         own_code, own_pairs, result = from_object(result)
         replaced = {name.lower() for name, _ in pairs}
         code, pairs = code or own_code, [pair for pair in own_pairs if pair[0].lower() not in replaced] + pairs
