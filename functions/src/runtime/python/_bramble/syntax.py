@@ -72,7 +72,8 @@ def is_corrected(lines: list[str], number: int, replacement: str) -> bool:
             warnings.simplefilter("ignore")
             compile(source, "", "exec", dont_inherit=True)
     except SyntaxError as error:
-        return (error.lineno or 0) > number
+        # A block that is missing at the end of the file is reported on the line that starts it.
+        return (error.lineno or 0) > number or (isinstance(error, IndentationError) and error.lineno == number)
     return True
 
 

@@ -178,3 +178,27 @@ fn an_idle_replica_imports_no_large_module() {
         assert_eq!(Runtime::new(&format!("{code}{rest}")).post("").body, "[]");
     }
 }
+
+#[test]
+fn images_and_charts_of_the_kit_become_pictures() {
+    let start =
+        "from PIL import Image\nimport pygal\nimage = Image.new('RGB', (2, 2))\nchart = pygal.Bar()\n";
+    let kit = [("BRAMBLE_PYTHON_KIT", "/usr/lib/python3/dist-packages")];
+    let run = |rest: &str| Runtime::with(&[("handler.py", &format!("{start}{rest}"))], &kit);
+    let (mut script, mut handler) = (run("exec(input())"), run("def handle(req):\n  return eval(req)"));
+    for (statement, result, kind) in [
+        ("image.show()", "image.show()", "image/png"),
+        ("print(image)", "image.convert('CMYK')", "image/png"),
+        ("print(chart.render())", "chart", SVG),
+        ("chart.render(); print('done')", "chart, 200", SVG),
+        ("print('nothing is left over')", "None", TEXT),
+    ] {
+        for response in [script.post(statement), handler.post(result)] {
+            assert_eq!(
+                (response.status(), response.summary().1),
+                ("200", kind),
+                "{statement}: {response:?}"
+            );
+        }
+    }
+}
