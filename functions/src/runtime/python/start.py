@@ -13,7 +13,7 @@ def compiled(name):
     if name in promised:
         try:
             with pending.pop() as pipe:
-                ready.update(marshal.loads(pipe.read()))
+                ready.update(marshal.loads(marshal.load(pipe)))
             posix.waitpid(child, 0)
         except (IndexError, OSError, EOFError):
             pass  # They have been read already, or the child has failed.
@@ -21,11 +21,13 @@ def compiled(name):
     return ready.pop(name, None) or compile(posix.pread(int(sources), *places[name]), f"<{name}>", "exec", 0x1000000)
 
 
-first, later = ["", ".calls", ".channel", ".main", ".threads"], [".handler", ".request", ".response", ".media"]
+first, later = ["", ".calls", ".channel", ".main", ".threads"], [".handler", ".request", ".response"]
 try:
     with open("handler.py", "rb") as file:
         if b"def handle(" not in file.read():
             later = [".outline", ".processes", ".script", ".request", ".media"]
+        elif b"handler_template" in posix.environ:
+            later.append(".media")
     if len(posix.listdir()) > 1 or b"python" in posix.environ.get(b"handler_template", b""):
         first.append(".layout")
 except OSError:
@@ -37,12 +39,13 @@ child = posix.fork()
 if not child:
     with open(begin, "wb") as pipe:
         for names in first, later:
-            marshal.dump({name: compiled(name) for name in names}, pipe)
+            # As one string of bytes, because `load` reads each object separately.
+            marshal.dump(marshal.dumps({name: compiled(name) for name in names}), pipe)
             pipe.flush()
     posix._exit(0)
 posix.close(begin)
 pending, promised = [open(end, "rb")], later
-ready = marshal.load(pending[0])
+ready = marshal.loads(marshal.load(pending[0]))
 runtime = sys.modules["_bramble"] = type(sys)("_bramble")
 runtime.__dict__.update(__path__=[], names=list(places), compiled=compiled, folder=folder + "/")
 exec(compiled("_bramble"), runtime.__dict__)
