@@ -39,6 +39,7 @@ async fn run(builtin_dir: OsString, run_dir: OsString) -> Result<(), Box<dyn Err
         builtin_dir: builtin_dir.into(),
         secrets_dir: env::temp_dir().join("bramble-test-secrets"),
         sources_dir: env::temp_dir().join("bramble-test-sources"),
+        packages_dir: env::temp_dir().join("bramble-test-packages"),
         mock_pins: false,
         gateway: Ipv4Addr::LOCALHOST.into(),
         run_dir: run_dir.into(),

@@ -19,6 +19,7 @@ use crate::{
         process::{ProcessConfig, ProcessEngine},
     },
     files::{
+        packages::{self, Installer},
         secrets::{self, Secrets},
         sources::{self, SourceCode},
     },
@@ -309,6 +310,7 @@ impl Agent {
                     builtin_dir: config.builtin_dir.clone(),
                     secrets_dir: secrets::home(config.node),
                     sources_dir: sources::home(config.node),
+                    packages_dir: packages::home(&config.state_dir),
                     root: config.root.clone(),
                     mock_pins: config.virtual_board.is_some(),
                     image_store: self
@@ -325,6 +327,7 @@ impl Agent {
                     builtin_dir: config.builtin_dir.clone(),
                     secrets_dir: secrets::home(config.node),
                     sources_dir: sources::home(config.node),
+                    packages_dir: packages::home(&config.state_dir),
                     mock_pins: config.virtual_board.is_some(),
                     run_dir: config.state_dir.join("run"),
                     sandbox: sandbox.clone(),
@@ -345,8 +348,15 @@ impl Agent {
         self.callers.identify_with(engine.clone());
         let (sticks, doctor) = (self.sticks(), self.doctor());
         let (node, client, gateway) = (self.config.node, &self.client, &self.gateway);
-        let secrets = Secrets::new(secrets::home(node), client.clone(), gateway.clone());
-        let source_code = SourceCode::new(sources::home(node), client.clone(), gateway.clone());
+        let wheels = packages::home(&self.config.state_dir);
+        let installer = Installer::new(wheels, sources::home(node), self.bulk.clone(), gateway.clone());
+        let secrets = Secrets::new(
+            secrets::home(node),
+            client.clone(),
+            gateway.clone(),
+            installer.clone(),
+        );
+        let source_code = SourceCode::new(sources::home(node), client.clone(), gateway.clone(), installer);
         let mut monitor = HealthMonitor::new(self.config.clone());
 
         // Each sender moves into the one task that writes to it.

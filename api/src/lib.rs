@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | Basics | [`ids`], [`units`], [`mod@message`], [`words`], [`suggest`] |
 //! | HTTP API | [`openfaas`], [`v1`], [`fit`], [`store`], [`portal`], [`gateway`], [`https`], [`logs`] |
-//! | Functions | [`spec`], [`source`], [`images`], [`builds`], [`secrets`], [`devices`], [`schedule`], [`topic`] |
+//! | Functions | [`spec`], [`source`], [`packages`], [`images`], [`builds`], [`secrets`], [`devices`], [`schedule`], [`topic`] |
 //! | Projects | [`stack`], [`templates`] |
 //! | Namespaces | [`namespaces`], [`shares`] |
 //! | Nodes | [`node`], [`sensors`], [`light`], [`power`], [`settings`], [`doctor`] |
@@ -39,6 +39,7 @@ pub mod message;
 pub mod namespaces;
 pub mod node;
 pub mod openfaas;
+pub mod packages;
 pub mod portal;
 pub mod power;
 pub mod proxy;

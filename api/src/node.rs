@@ -127,6 +127,9 @@ pub struct NodeFacts {
     /// The system on its card, if the card supports system updates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system: Option<crate::updates::SystemFacts>,
+    /// Its Python, if it has one and supports packages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub python: Option<crate::packages::PythonFacts>,
 }
 
 /// Details about a board, for information only. Fields are omitted if the board does not report them.

@@ -228,6 +228,9 @@ pub struct SourceAnswer {
     pub version: u64,
     /// The source code.
     pub source: Source,
+    /// The wheels for its `requirements.txt`, if that is locked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub packages: Option<crate::packages::WheelsByTarget>,
 }
 
 impl Versioned for SourceAnswer {

@@ -10,6 +10,7 @@ mod kv;
 mod lessons;
 mod namespaces;
 mod nodes;
+mod packages;
 mod queue;
 mod source;
 mod updates;
@@ -33,6 +34,7 @@ pub use nodes::{
     AdmitListed, AdmittedNodes, AllowDevices, Controllers, Dissolve, Fact, Identify, Leader, Meeting,
     NewControllerPreference, NewLights, NewName, Node, NodeInWords, NodePhase, Power, Recover, WaitingNode,
 };
+pub use packages::{NewPackageIndex, PackageIndex, Python, Wheel};
 pub use queue::{CallState, DeletedCalls, DroppedRuns, QueuedCall, QueuedRequest, Trigger};
 pub use source::{
     FunctionSource, NewSource, SavedSource, SourceConflict, SourceInUse, SourceSaved, SourceVersion,

@@ -19,6 +19,7 @@
 //! - [`lessons`]: lessons and their pupils
 //! - [`access`]: users, sessions, tokens, namespaces, permissions, quotas and shares
 //! - [`functions`]: deployments, source code, images and secrets
+//! - [`packages`]: Python wheels, and the locks that select them
 //! - [`placement`]: scheduling, rollouts, autoscaling, sleep and routes
 //! - [`queue`]: queued calls, schedules and MQTT topics
 //! - [`kv`]: the key-value store
@@ -39,6 +40,7 @@ pub mod kv;
 pub mod leader;
 pub mod lessons;
 pub mod nodes;
+pub mod packages;
 pub mod placement;
 pub mod queue;
 mod roles;
@@ -60,6 +62,7 @@ pub use leader::memory::LeaderMemory;
 pub use lessons::LessonAction;
 pub use nodes::NodeAction;
 pub use nodes::apply::recovering::Recovery;
+pub use packages::PackageAction;
 pub use placement::PlacementAction;
 pub use placement::plan::{Observed, Plan, plan};
 pub use queue::QueueAction;

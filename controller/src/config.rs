@@ -24,6 +24,8 @@ pub struct ControllerConfig {
     pub bulk: Client,
     /// Directory of the queued calls' requests.
     pub queue_dir: PathBuf,
+    /// Directory of the Python wheels.
+    pub wheels_dir: PathBuf,
     /// This node's gateway, which makes queued calls.
     pub gateway: Gateway,
     /// A key that only this node can derive. It encrypts the key for secrets.

@@ -25,6 +25,7 @@ use crate::{
         founding::{self, Setup},
         standstill::http::{LeaderlessPaths, refuse_changes},
     },
+    packages::Packages,
     placement,
     queue::Queue,
     settings::Settings,
@@ -47,6 +48,7 @@ pub(crate) struct Features {
     kv: KeyValueStore,
     leader: Leader,
     lessons: Lessons,
+    packages: Packages,
     settings: Settings,
     updates: Updates,
     config: ControllerConfig,
@@ -60,10 +62,11 @@ impl Features {
         let auth = &access.auth;
         let nodes = Nodes::new(&bramble, bulk, gateway);
         let queue = Queue::new(&bramble, &vault, bulk, gateway, config.queue_dir.clone());
+        let packages = Packages::new(&bramble, &vault, bulk, &config.wheels_dir);
         Self {
-            backups: Backups::new(&bramble, auth, &vault, &queue, &config.queue_dir),
+            backups: Backups::new(&bramble, auth, &vault, &queue, &packages, &config.queue_dir),
             clocks: Clocks::new(&bramble, bulk),
-            functions: Functions::new(&bramble, auth, &vault, bulk, &queue, &config.catalogue),
+            functions: Functions::new(&bramble, auth, &vault, bulk, &queue, &packages, &config.catalogue),
             kv: KeyValueStore::new(&bramble),
             leader: Leader::new(&bramble, &vault, bulk),
             lessons: Lessons::new(&bramble, auth, &access.limiter),
@@ -74,6 +77,7 @@ impl Features {
             vault,
             access,
             nodes,
+            packages,
             queue,
             config,
         }
@@ -96,6 +100,7 @@ impl Features {
             self.views.routes(),
             self.queue.routes(),
             self.lessons.routes(),
+            self.packages.routes(),
         ];
         http::with_common_routes(routes.into_iter().flatten().collect())
     }
@@ -125,6 +130,7 @@ impl Features {
             helpers::node_routes(&self.bramble, &self.queue),
             self.views.node_routes(),
             self.queue.node_routes(),
+            self.packages.node_routes(),
         ];
         routes.into_iter().flatten().collect()
     }
@@ -146,6 +152,7 @@ impl Features {
             infallible(self.queue.run(stop).map(|()| queue_stopped.cancel())),
             infallible(self.kv.run(&queue_stopped)),
             infallible(self.updates.run(stop)),
+            infallible(self.packages.run(stop)),
         )?;
         Ok(())
     }

@@ -13,7 +13,7 @@
 //! | --- | --- |
 //! | `placement`, `doctor` | scaling, sleep, and checking whether a deployment fits; the nodes' self-test |
 //! | `functions`, `backup`, `views` | deployments, images, secrets and source code; backups; live data, the projector and metrics |
-//! | `nodes`, `queue`, `lessons` | membership and recovery; queued calls, schedules and MQTT; lessons |
+//! | `nodes`, `queue`, `lessons`, `packages` | membership and recovery; queued calls, schedules and MQTT; lessons; Python packages |
 //! | `access`, `clocks`, `kv`, `settings`, `updates` | users and namespaces; setting clocks; the key-value store; bramble-wide settings; new versions |
 //! | `helpers` | calls and MQTT messages that functions send |
 //! | `leader` | the handle to the replicated state, the reconciler, the sync server and encryption |
@@ -39,6 +39,7 @@ mod leader;
 mod lessons;
 mod nodes;
 mod outbound;
+mod packages;
 mod placement;
 mod queue;
 mod settings;

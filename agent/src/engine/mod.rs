@@ -14,14 +14,18 @@ mod step;
 use std::{
     collections::{BTreeMap, BTreeSet},
     error::Error,
+    fs::{self, Permissions},
+    io,
     net::{IpAddr, SocketAddr},
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
     sync::Arc,
     time::{Duration, SystemTime},
 };
 
 use api::{
     FunctionName, Generation, Memory, Message, Platform, ReplicaId, Timestamp, ToMessage, images::HeldImage,
-    message, namespaces::Egress, sync::DesiredReplica,
+    message, namespaces::Egress, source::Runtime, sync::DesiredReplica,
 };
 use futures_util::stream::BoxStream;
 
@@ -122,6 +126,26 @@ const OOM_SCORE: i16 = 500;
 
 /// The limit on open files for each process of a function with source code. It allows a thousand concurrent calls.
 const SOURCE_FILES: u64 = 1024;
+
+/// The path at which a replica sees the node's Python wheels.
+const PACKAGES: &str = "/home/app/packages";
+
+/// Returns `home` if a replica of `desired` should mount the node's Python wheels. Every Python function does, so that
+/// adding a package needs no new replica.
+fn packages_for<'a>(desired: &DesiredReplica, home: &'a Path) -> Option<&'a Path> {
+    let is_python = Runtime::of_image(&desired.spec.image) == Some(Runtime::Python);
+    // A card that is full or read-only must not stop functions without packages.
+    (desired.source.is_some() && is_python && create_packages_dir(home).is_ok()).then_some(home)
+}
+
+/// Creates the directory of the wheels if necessary. Replicas can enter it, but not list it.
+pub(crate) fn create_packages_dir(home: &Path) -> io::Result<()> {
+    if fs::metadata(home).is_ok_and(|found| found.permissions().mode() & 0o001 != 0) {
+        return Ok(());
+    }
+    fs::create_dir_all(home)?;
+    fs::set_permissions(home, Permissions::from_mode(0o711))
+}
 
 /// The capabilities of an engine on this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,8 +7,10 @@
 //!
 //! Nothing is written to the SD card. Like containers, the files outlive the agent, but they are lost on power-off.
 //!
-//! [`secrets`] and [`sources`] define the two kinds of files.
+//! [`secrets`] and [`sources`] define the two kinds of files. `packages` installs the wheels that source code needs, which
+//! are stored on the card.
 
+pub(crate) mod packages;
 pub mod secrets;
 pub mod sources;
 
@@ -25,6 +27,7 @@ use std::{
 
 use api::{
     FunctionName, Message, NodeId,
+    packages::WheelsByTarget,
     versioned::{Versioned, decode, encode},
 };
 use bytes::Bytes;
@@ -33,13 +36,14 @@ use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use tokio::{
     sync::{Mutex, watch},
-    time::{sleep, timeout},
+    time::timeout,
 };
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use transport::{Body, Client, Peer};
 
 use crate::engine::EngineError;
+use packages::Installer;
 
 /// The time limit for the leader's response.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
@@ -77,6 +81,11 @@ pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
     /// Returns the versions in a response.
     fn versions(answer: &Self::Answer) -> Self::Versions;
 
+    /// Returns the wheels that must be installed before a response is written.
+    fn wheels(_: &Self::Answer) -> Option<&WheelsByTarget> {
+        None
+    }
+
     /// Returns the reason to show when no controller responds.
     fn unavailable() -> Message;
 
@@ -102,6 +111,7 @@ struct Inner<K: Kind> {
     home: PathBuf,
     client: Client,
     gateway: Gateway,
+    installer: Installer,
     /// The versions that were written. Starts empty, so the files of an earlier agent are fetched again.
     have: Mutex<Needed<K>>,
 }
@@ -113,11 +123,12 @@ impl<K: Kind> Clone for FunctionFiles<K> {
 }
 
 impl<K: Kind> FunctionFiles<K> {
-    pub(crate) fn new(home: PathBuf, client: Client, gateway: Gateway) -> Self {
+    pub(crate) fn new(home: PathBuf, client: Client, gateway: Gateway, installer: Installer) -> Self {
         Self(Arc::new(Inner {
             home,
             client,
             gateway,
+            installer,
             have: Mutex::default(),
         }))
     }
@@ -147,9 +158,14 @@ impl<K: Kind> FunctionFiles<K> {
             tokio::select! {
                 () = stop.cancelled() => return,
                 changed = wanted.changed() => if changed.is_err() { return },
-                () = sleep(AGAIN), if !all => {}
+                () = self.pause(), if !all => {}
             }
         }
+    }
+
+    /// Waits until another attempt to fetch is worthwhile.
+    async fn pause(&self) {
+        _ = timeout(AGAIN, self.0.installer.ended()).await;
     }
 
     /// Ensures that the files of `function` are present in the `wanted` versions or later ones.
@@ -171,6 +187,9 @@ impl<K: Kind> FunctionFiles<K> {
             .ok()
             .flatten()
             .ok_or_else(|| EngineError::Refused(K::unavailable()))?;
+        if let Some(wheels) = K::wheels(&answer) {
+            self.0.installer.ensure(wheels).map_err(EngineError::Refused)?;
+        }
         let versions = K::versions(&answer);
         let directory = self.0.home.join(function.to_string());
         let written = tokio::task::spawn_blocking(move || {

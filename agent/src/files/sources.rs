@@ -17,14 +17,15 @@ use std::{
 
 use api::{
     FunctionName, Message, NodeId, message,
+    packages::WheelsByTarget,
     source::{MAX_SOURCE_BYTES, SOURCE_PATH, SourceAnswer, SourceRequest, folders, is_file_name},
     sync::DesiredReplica,
     text::replace,
 };
 
 use crate::{
-    engine::EngineError,
-    files::{FunctionFiles, Kind, Needed, in_memory, open_folder},
+    engine::{EngineError, Progress},
+    files::{FunctionFiles, Kind, Needed, in_memory, open_folder, packages},
 };
 
 /// The number of versions retained per function. A call that started with an earlier version may still read its files.
@@ -61,14 +62,24 @@ pub(crate) fn wanted<'a>(desired: impl Iterator<Item = &'a DesiredReplica>) -> N
 }
 
 impl SourceCode {
-    /// Ensures that the source code of `desired` is present, if it has any.
+    /// Ensures that the source code of `desired` is present, if it has any. Waits while its packages are installed.
     ///
     /// # Errors
     /// Fails if the source code is currently unavailable.
-    pub(crate) async fn ensure(&self, desired: &DesiredReplica) -> Result<(), EngineError> {
-        match &desired.source {
-            Some(version) => self.fetch(&desired.spec.name, version).await,
-            None => Ok(()),
+    pub(crate) async fn ensure(
+        &self,
+        desired: &DesiredReplica,
+        progress: &Progress,
+    ) -> Result<(), EngineError> {
+        let Some(version) = &desired.source else {
+            return Ok(());
+        };
+        loop {
+            match self.fetch(&desired.spec.name, version).await {
+                Err(EngineError::Refused(reason)) if reason == packages::installing() => progress(reason),
+                result => return result,
+            }
+            self.pause().await;
         }
     }
 }
@@ -88,6 +99,10 @@ impl Kind for SourceFiles {
 
     fn versions(answer: &SourceAnswer) -> u64 {
         answer.version
+    }
+
+    fn wheels(answer: &SourceAnswer) -> Option<&WheelsByTarget> {
+        answer.packages.as_ref()
     }
 
     fn unavailable() -> Message {
@@ -116,14 +131,21 @@ impl Kind for SourceFiles {
 
     fn write(directory: &Path, answer: &SourceAnswer) -> io::Result<()> {
         let version = directory.join(answer.version.to_string());
+        let wheels = answer.packages.as_ref().map(packages::folders).transpose();
+        let wheels = wheels.map_err(io::Error::other)?.unwrap_or_default();
+        let list: String = wheels.into_values().map(|folder| folder + "\n").collect();
+        let listed = fs::read_to_string(version.join(packages::LIST)).unwrap_or_default();
         // The node's previous bramble may have used the same version number for different code.
-        if !holds(&version, &answer.source.files) {
+        if !holds(&version, &answer.source.files) || listed != list {
             let unfinished = directory.join(".unfinished");
             // Left over from an interrupted write.
             remove(&unfinished)?;
             open_folder(&unfinished)?;
             for (name, text) in &answer.source.files {
                 write_file(&unfinished, name, text)?;
+            }
+            if !list.is_empty() {
+                write_readable(&unfinished.join(packages::LIST), &list)?;
             }
             remove(&version)?;
             fs::rename(&unfinished, &version)?;
@@ -159,9 +181,12 @@ fn write_file(directory: &Path, name: &str, text: &str) -> io::Result<()> {
     for folder in folders(name) {
         open_folder(&directory.join(folder))?;
     }
-    let file = directory.join(name);
-    fs::write(&file, text)?;
-    fs::set_permissions(&file, Permissions::from_mode(0o444))
+    write_readable(&directory.join(name), text)
+}
+
+fn write_readable(file: &Path, text: &str) -> io::Result<()> {
+    fs::write(file, text)?;
+    fs::set_permissions(file, Permissions::from_mode(0o444))
 }
 
 fn remove_old(directory: &Path, current: u64) -> io::Result<()> {
@@ -190,7 +215,14 @@ mod tests {
             runtime: Runtime::Python,
             files: files.iter().map(file).collect(),
         };
-        SourceFiles::write(directory, &SourceAnswer { version, source })
+        SourceFiles::write(
+            directory,
+            &SourceAnswer {
+                version,
+                source,
+                packages: None,
+            },
+        )
     }
 
     #[test]

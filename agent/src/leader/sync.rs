@@ -304,6 +304,9 @@ impl Sync {
             facts.version = before;
         }
         facts.system = update.system;
+        if facts.engine != api::node::EngineKind::Fake {
+            facts.python = crate::files::packages::facts().cloned();
+        }
         let on_stick = self.inputs.update_on_stick.borrow().clone();
         let (systems, programs): (Vec<_>, Vec<_>) = on_stick.into_iter().partition(|id| id.system.is_some());
         let replicas = report.replicas.iter().flatten();

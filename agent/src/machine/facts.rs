@@ -58,8 +58,9 @@ impl Machine {
             } else {
                 BoardDetails::default()
             },
-            // The sync loop adds this, because it changes during an update.
+            // The sync loop adds these, because they change during an update.
             system: None,
+            python: None,
         }
     }
 }

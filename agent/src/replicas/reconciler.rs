@@ -281,7 +281,7 @@ impl<E: Engine> Reconciler<E> {
             let result = async {
                 if let Step::Start { desired, .. } = &step {
                     secrets.ensure(desired).await?;
-                    source_code.ensure(desired).await?;
+                    source_code.ensure(desired, &progress).await?;
                 }
                 engine.run(&step, &progress).await
             };

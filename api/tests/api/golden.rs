@@ -438,7 +438,14 @@ fn what_nodes_ask_of_logs_secrets_code_and_images_is_written_as_it_always_was() 
         runtime: Runtime::Python,
         files: BTreeMap::from([("handler.py".to_owned(), text)]),
     };
-    matches_golden("source-answer", &SourceAnswer { version: 7, source });
+    let mut answer = SourceAnswer {
+        version: 7,
+        source,
+        packages: None,
+    };
+    matches_golden("source-answer", &answer);
+    answer.packages = Some([("3.13-aarch64-3d914f93".to_owned(), ["ab".repeat(32)].into())].into());
+    matches_golden("source-answer-packages", &answer);
     matches_golden("key-request", &KeyRequest {});
     let key = KeyAnswer {
         id: "AAECAwQFBgc".to_owned(),

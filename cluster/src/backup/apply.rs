@@ -61,6 +61,9 @@ impl Change<'_> {
                 self.state.secrets.insert(name.clone(), secret);
                 self.secret_changed(&name);
             }
+            Item::PackageIndex(index) => self.set_package_index(Some(index)),
+            Item::Wheel { sha256, wheel } => _ = self.state.packages.wheels.insert(sha256, wheel),
+            Item::Lock { key, lock } => _ = self.state.packages.locks.insert(key, lock),
             Item::Function(function) => {
                 let name = function.spec.name.clone();
                 self.add_function(*function)?;

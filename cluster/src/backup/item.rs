@@ -14,6 +14,7 @@ use crate::{
     functions::{secrets::SecretName, source::SourceVersion},
     kv::Value,
     lessons::Lesson,
+    packages::{Index, Lock, Wheel},
     sealed::Sealed,
     settings::SavedSetting,
     state::{
@@ -58,6 +59,22 @@ pub enum Item {
         /// The value, sealed with the bramble's key.
         value: Sealed,
     },
+    /// The package indexes.
+    PackageIndex(Index),
+    /// A wheel, without its file.
+    Wheel {
+        /// The SHA-256 of the file.
+        sha256: String,
+        /// The wheel.
+        wheel: Arc<Wheel>,
+    },
+    /// The lock of a function's packages.
+    Lock {
+        /// The key of its requirements.
+        key: String,
+        /// The lock.
+        lock: Arc<Lock>,
+    },
     /// A function.
     Function(Box<KeptFunction>),
 }
@@ -90,6 +107,13 @@ impl ToMessage for Item {
             }
             Self::User { name, .. } => message!("backup.item-user", "user {name}", name),
             Self::Secret { name, .. } => message!("backup.item-secret", "secret {name}", name),
+            Self::PackageIndex(_) => message!("backup.item-package-index", "the package index"),
+            Self::Wheel { wheel, .. } => message!("backup.item-wheel", "wheel {file}", file = wheel.file),
+            Self::Lock { lock, .. } => message!(
+                "backup.item-lock",
+                "a package list in namespace {name}",
+                name = lock.namespace
+            ),
             Self::Function(function) => message!(
                 "backup.item-function",
                 "function {name}",
@@ -110,6 +134,7 @@ impl Item {
     pub(super) fn first_release(&self) -> Release {
         match self {
             Self::Setting(setting) => setting.first_release(),
+            Self::PackageIndex(_) | Self::Wheel { .. } | Self::Lock { .. } => Release::V0_7,
             _ => Release::V0_6,
         }
     }

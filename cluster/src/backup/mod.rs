@@ -1,7 +1,7 @@
 //! Selects the contents of a backup, and describes the effects of restoring it.
 //!
-//! A backup holds user data: functions, secrets, users, lessons and settings. It omits nodes, replicas, certificate
-//! authorities, sessions and tokens. Restoring only adds what is missing, so it loses nothing and can be repeated.
+//! A backup holds user data: functions, secrets, users, lessons, wheels and settings. It omits nodes, replicas,
+//! certificate authorities, sessions and tokens. Restoring only adds what is missing, so it loses nothing and can be repeated.
 //!
 //! The controller handles the file format, secret values and queued calls.
 
@@ -21,7 +21,7 @@ pub use item::{Item, KeptFunction};
 use crate::{settings::SavedSetting, state::State};
 
 /// Describes a number of items, for each kind of item.
-const KINDS: [fn(usize) -> Message; 6] = [
+const KINDS: [fn(usize) -> Message; 8] = [
     |count| {
         message!(
             "backup.count-functions",
@@ -40,6 +40,14 @@ const KINDS: [fn(usize) -> Message; 6] = [
     },
     |count| message!("backup.count-lessons", ["1 lesson", "{count} lessons"], count),
     |count| message!("backup.count-settings", ["1 setting", "{count} settings"], count),
+    |count| message!("backup.count-wheels", ["1 wheel", "{count} wheels"], count),
+    |count| {
+        message!(
+            "backup.count-locks",
+            ["1 package list", "{count} package lists"],
+            count
+        )
+    },
 ];
 
 impl Item {
@@ -51,7 +59,9 @@ impl Item {
             Self::User { .. } => 2,
             Self::Namespace { .. } => 3,
             Self::Lesson { .. } => 4,
-            Self::Setting(_) => 5,
+            Self::Setting(_) | Self::PackageIndex(_) => 5,
+            Self::Wheel { .. } => 6,
+            Self::Lock { .. } => 7,
         }
     }
 }
@@ -92,7 +102,31 @@ pub fn items(state: &State) -> Vec<Item> {
         }))
     });
     let made = namespaces.chain(lessons).chain(users).chain(secrets);
-    settings.chain(made).chain(functions).collect()
+    settings
+        .chain(made)
+        .chain(packages(state))
+        .chain(functions)
+        .collect()
+}
+
+/// Returns the package index, the uploaded wheels, and the wheels and locks in use. Downloaded wheels are included so
+/// that a restore works offline.
+fn packages(state: &State) -> Vec<Item> {
+    let (packages, users, unused) = (state.packages(), state.wheel_users(), state.unused_locks());
+    let wheels = packages.wheels.iter();
+    let wheels =
+        wheels.filter(|(sha256, wheel)| wheel.downloaded_for.is_none() || users.contains_key(sha256));
+    let wheels = wheels.map(|(sha256, wheel)| Item::Wheel {
+        sha256: sha256.clone(),
+        wheel: Arc::clone(wheel),
+    });
+    let locks = packages.locks.iter().filter(|(key, _)| !unused.contains(*key));
+    let locks = locks.map(|(key, lock)| Item::Lock {
+        key: key.clone(),
+        lock: Arc::clone(lock),
+    });
+    let index = packages.index.clone().map(Item::PackageIndex);
+    index.into_iter().chain(wheels).chain(locks).collect()
 }
 
 /// Returns the images in use that were built or pushed manually. A backup only lists them, because they are large and
@@ -117,6 +151,9 @@ pub fn is_there(state: &State, item: &Item) -> bool {
         Item::Lesson { code, .. } => state.lessons.contains_key(code),
         Item::User { name, .. } => state.users.contains_key(name),
         Item::Secret { name, .. } => state.secrets.contains_key(name),
+        Item::PackageIndex(_) => state.packages.index.is_some(),
+        Item::Wheel { sha256, .. } => state.packages.wheels.contains_key(sha256),
+        Item::Lock { key, .. } => state.packages.locks.contains_key(key),
         Item::Function(function) => state.functions.contains_key(&function.spec.name),
     }
 }

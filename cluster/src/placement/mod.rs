@@ -6,6 +6,7 @@ pub mod autoscale;
 pub mod capacity;
 pub mod fit;
 pub mod occupancy;
+pub mod packages;
 pub mod plan;
 mod preconditions;
 mod replica;

@@ -27,6 +27,7 @@ use crate::{
         Replica,
         capacity::{self, Amounts},
         occupancy::Occupancy,
+        packages,
     },
     state::{State, versions::Release},
 };
@@ -212,6 +213,7 @@ impl<'a> Draft<'a> {
             .or_else(|| self.has_failed_card(id).then_some(Reason::CardFailed))
             .or_else(|| unfit(node, request))
             .or_else(|| self.unguarded(node, request.spec))
+            .or_else(|| packages::lacking(self.state, node, request.spec))
             .or_else(|| not_found(request))
             .or_else(|| no_room(node, self.requested(id), capacity::request(request.spec)))
             .or_else(|| {
@@ -319,7 +321,7 @@ pub fn forbidden(node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
     })
 }
 
-fn meets(node: &Node, constraint: &Constraint) -> bool {
+pub(super) fn meets(node: &Node, constraint: &Constraint) -> bool {
     let facts = &node.facts;
     let value = constraint.value.as_str();
     match constraint.key {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
     AccessAction, BackupAction, FunctionAction, KvAction, LeaderAction, LessonAction, NodeAction,
-    PlacementAction, QueueAction, SettingsAction, UpdateAction,
+    PackageAction, PlacementAction, QueueAction, SettingsAction, UpdateAction,
     roles::Requirement,
     state::{
         State,
@@ -114,6 +114,7 @@ actions! {
     Leader(LeaderAction),
     Lesson(LessonAction),
     Node(NodeAction),
+    Package(PackageAction),
     Placement(PlacementAction),
     Queue(QueueAction),
     Settings(SettingsAction),

@@ -34,6 +34,7 @@ use crate::{
     kv::Keys,
     lessons::Lesson,
     nodes::{Authority, Node},
+    packages::Packages,
     placement::Replica,
     queue::{Queue, topics},
     settings::Settings,
@@ -93,6 +94,8 @@ pub struct State {
     pub(crate) kv: BTreeMap<FunctionName, Arc<Keys>>,
     #[serde(default, skip_serializing_if = "Updates::is_unused")]
     pub(crate) updates: Updates,
+    #[serde(default, skip_serializing_if = "Packages::is_unused")]
+    pub(crate) packages: Packages,
     #[serde(flatten)]
     pub(crate) settings: Settings,
     pub(crate) activity: VecDeque<Arc<Event>>,
@@ -109,8 +112,8 @@ impl Versioned for State {
     /// calls and the sleep setting. For 0.3 and earlier, it is source code, key-value data, gateway settings,
     /// namespaces and users' rights in them. For 0.4 and earlier, it is power orders, drains, updates and backups to
     /// USB sticks. For 0.5 and earlier, it is the portal's name, the time zone, the projector's link and HTTPS. For 0.6
-    /// and earlier, it is shares, schedules without the cron topic, the MQTT session, topic prefixes and system
-    /// updates.
+    /// and earlier, it is shares, schedules without the cron topic, the MQTT session, topic prefixes, system
+    /// updates and Python packages.
     fn version(&self) -> u32 {
         let has_source = |function: &Arc<Function>| function.sources().next().is_some();
         let has_people = !self.tokens.is_empty()
@@ -123,6 +126,7 @@ impl Versioned for State {
         let version = if namespaces.any(|namespace| namespace.needs_0_7())
             || self.has_new_triggers()
             || self.updates.has_system()
+            || !self.packages.is_unused()
         {
             6
         } else if has_orders || !self.updates.is_unused() {

@@ -20,9 +20,11 @@ use super::{
     About, Backups, Record,
     file::{PassphraseKey, Sealer},
     stick,
+    wheels::Pieces,
 };
 use crate::{
     leader::VaultError,
+    packages::open_index,
     queue::places,
     settings::https::{GIVEN_PURPOSE, open_chain},
 };
@@ -43,6 +45,11 @@ impl Backups {
             revision: state.revision(),
             images: backup::images(&state),
         });
+        let wheels = items.iter().filter_map(|item| match item {
+            Item::Wheel { sha256, .. } => Some(sha256.clone()),
+            _ => None,
+        });
+        let wheels: Vec<String> = wheels.collect();
         let items = items.into_iter().map(|item| self.record(&state, item));
         let records = items.collect::<Result<Vec<Record>, _>>()?;
         let calls = places(&state);
@@ -50,11 +57,17 @@ impl Backups {
         drop(state);
 
         let (give, take) = mpsc::channel(WAITING);
-        let queue = self.queue.clone();
+        let (queue, packages) = (self.queue.clone(), self.packages.clone());
         let write = async move {
             give.send(Bytes::from(head)).await.ok()?;
             for record in [about].into_iter().chain(records) {
                 send(&give, sealer.add(&line(&record))).await?;
+            }
+            for sha256 in wheels {
+                let mut pieces = Pieces::of(&packages, &sha256).await;
+                while let Some(record) = pieces.next().await {
+                    send(&give, sealer.add(&line(&record))).await?;
+                }
             }
             for (call, file, place) in calls {
                 let Some(request) = queue.stored_request(&file, place).await else {
@@ -89,6 +102,10 @@ impl Backups {
             }
             Item::Setting(SavedSetting::Certificate(given)) => {
                 Record::Certificate(open_chain(&self.vault, state, GIVEN_PURPOSE, &given)?)
+            }
+            Item::PackageIndex(index) => {
+                let urls = open_index(&self.vault, state, &index)?;
+                Record::PackageIndex(SecretBytes(urls.join("\n").into_bytes()))
             }
             item => Record::Item(item),
         })

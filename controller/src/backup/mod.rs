@@ -15,6 +15,7 @@ mod http;
 mod make;
 mod restore;
 mod stick;
+mod wheels;
 
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 
@@ -28,6 +29,7 @@ use crate::{
     access::auth::Auth,
     http::{NodeRoute, Route, bind, provides},
     leader::{Bramble, Vault},
+    packages::Packages,
     queue::Queue,
 };
 
@@ -38,6 +40,7 @@ pub(crate) struct Backups {
     auth: Auth,
     vault: Vault,
     queue: Queue,
+    packages: Packages,
     /// The directory for the temporary copy of a backup that is being restored.
     dir: Arc<Path>,
 }
@@ -49,12 +52,20 @@ provides!(Backups {
 });
 
 impl Backups {
-    pub(crate) fn new(bramble: &Bramble, auth: &Auth, vault: &Vault, queue: &Queue, dir: &Path) -> Self {
+    pub(crate) fn new(
+        bramble: &Bramble,
+        auth: &Auth,
+        vault: &Vault,
+        queue: &Queue,
+        packages: &Packages,
+        dir: &Path,
+    ) -> Self {
         Self {
             bramble: bramble.clone(),
             auth: auth.clone(),
             vault: vault.clone(),
             queue: queue.clone(),
+            packages: packages.clone(),
             dir: dir.into(),
         }
     }
@@ -85,6 +96,10 @@ enum Record {
     Sticks { salt: String, key: SecretBytes },
     /// The HTTPS certificate that a user uploaded.
     Certificate(KeyedChain),
+    /// The addresses of the package indexes, one per line.
+    PackageIndex(SecretBytes),
+    /// A piece of a wheel's file. An empty piece ends the file.
+    WheelPiece(Value),
     /// A queued call, with its request as it is stored.
     Call { call: QueuedCall, request: Value },
 }

@@ -7,6 +7,7 @@ use std::{
     io::{self, BufRead as _, BufReader, Read, Seek as _, Write as _},
     os::unix::fs::OpenOptionsExt as _,
     path::Path,
+    sync::Arc,
 };
 
 use api::{FunctionName, Message, backup::MAGIC, message, v1, versioned::decode};
@@ -32,11 +33,15 @@ use super::{
 use crate::{
     http::ApiError,
     leader::VaultError,
+    packages::seal_index,
     settings::https::{GIVEN_PURPOSE, seal_chain},
 };
 
-/// The maximum file size, which allows for a full queue and a full state.
-const MAX_BYTES: u64 = 512 << 20;
+/// The maximum file size, which allows for a full queue, a full state and both pools of wheels in base64.
+const MAX_BYTES: u64 = (512 << 20) + 3 * cluster::packages::limits::STORAGE_POOL;
+
+/// The size that is assumed for a file of unknown length.
+const ASSUMED_BYTES: u64 = 512 << 20;
 
 /// Longest line: a function with all its source code and keys, or the request of a queued call.
 const MAX_LINE: u64 = 16 << 20;
@@ -79,18 +84,22 @@ impl<R: Read> Iterator for Records<R> {
     }
 }
 
-fn records<'a>(file: &'a File, key: &PassphraseKey) -> Result<Records<BufReader<&'a File>>, BadBackup> {
+pub(super) fn records<'a>(
+    file: &'a File,
+    key: &PassphraseKey,
+) -> Result<Records<BufReader<&'a File>>, BadBackup> {
     let mut file = BufReader::new(file);
     file.rewind()?;
     let head = Head::read(&mut file)?;
     Ok(Records(BufReader::new(head.open(key, file)?)))
 }
 
-/// A validated backup, without the requests of its queued calls.
+/// A validated backup, without the requests of its queued calls and the files of its wheels.
 struct Backup {
     about: About,
     records: Vec<(usize, Record)>,
     calls: Vec<QueuedCall>,
+    has_wheels: bool,
 }
 
 fn read_whole(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
@@ -104,10 +113,12 @@ fn read_whole(file: &File, key: &PassphraseKey) -> Result<Backup, BadBackup> {
         about,
         records: Vec::new(),
         calls: Vec::new(),
+        has_wheels: false,
     };
     for record in all {
         match record? {
             (_, Record::Call { call, .. }) => backup.calls.push(call),
+            (_, Record::WheelPiece(_)) => backup.has_wheels = true,
             record => backup.records.push(record),
         }
     }
@@ -171,10 +182,10 @@ fn free(folder: &Path) -> io::Result<u64> {
     Ok(card.f_bavail.saturating_mul(card.f_frsize))
 }
 
-/// Checks that `free` bytes are enough for a file of this length, or of the maximum length if it is unknown. It needs twice its
-/// size, because its queued calls are stored again.
+/// Checks that `free` bytes are enough for a file of this length, or of an assumed length if it is unknown. It needs twice its
+/// size, because its queued calls and wheels are stored again.
 fn check_room(length: Option<u64>, free: u64) -> Result<(), BadBackup> {
-    let needed = length.unwrap_or(MAX_BYTES).min(MAX_BYTES) * 2;
+    let needed = length.unwrap_or(ASSUMED_BYTES).min(MAX_BYTES) * 2;
     match free < needed {
         true => Err(BadBackup::NoRoom {
             needed_mb: needed >> 20,
@@ -301,6 +312,10 @@ impl Backups {
             trial.apply(command).into_result()?;
         }
         drop(trial);
+        let file = Arc::new(file);
+        if backup.has_wheels {
+            self.store_wheels(Arc::clone(&file), key.clone()).await?;
+        }
         for action in actions {
             self.bramble.change(user, action).await?;
         }
@@ -362,14 +377,21 @@ impl Backups {
                 GIVEN_PURPOSE,
                 given,
             )?)),
-            Record::About(_) | Record::Call { .. } => return Ok(None),
+            Record::PackageIndex(urls) => {
+                let urls: Vec<String> = String::from_utf8_lossy(&urls.0)
+                    .lines()
+                    .map(str::to_owned)
+                    .collect();
+                Item::PackageIndex(seal_index(&self.vault, state, &urls)?)
+            }
+            Record::About(_) | Record::Call { .. } | Record::WheelPiece(_) => return Ok(None),
         }))
     }
 
     /// Queues the calls in `file` that are missing.
     async fn queue_calls_again(
         &self,
-        file: File,
+        file: Arc<File>,
         key: PassphraseKey,
         is_missing: impl Fn(&QueuedCall) -> bool + Send + 'static,
     ) -> Result<(), ApiError> {

@@ -63,6 +63,7 @@ async fn open(folder: &Path) -> Features {
         admin_password: None,
         bulk: Client::bulk(Arc::clone(&identity)),
         queue_dir: folder.join("queue"),
+        wheels_dir: folder.join("wheels"),
         gateway: Gateway::new(GatewayConfig::default(), Client::new(identity)),
         vault_key: Zeroizing::new([0; 32]),
         catalogue: Catalogue::default(),

@@ -25,6 +25,7 @@ use crate::{
     access::{Permits, auth::Auth},
     http::{NodeRoute, Route, bind, provides},
     leader::{Bramble, Vault},
+    packages::Packages,
     queue::Queue,
 };
 use builds::BuildLimits;
@@ -38,6 +39,7 @@ pub(crate) struct Functions {
     /// The client for long transfers between nodes.
     bulk: Client,
     queue: Queue,
+    packages: Packages,
     catalogue: Arc<Catalogue>,
     /// Limits the number of open log streams.
     log_streams: Permits,
@@ -50,6 +52,7 @@ provides!(Functions {
     vault: Vault,
     bulk: Client,
     queue: Queue,
+    packages: Packages,
     catalogue: Arc<Catalogue>,
     log_streams: Permits,
     build_limits: BuildLimits,
@@ -62,6 +65,7 @@ impl Functions {
         vault: &Vault,
         bulk: &Client,
         queue: &Queue,
+        packages: &Packages,
         catalogue: &Catalogue,
     ) -> Self {
         Self {
@@ -70,6 +74,7 @@ impl Functions {
             vault: vault.clone(),
             bulk: bulk.clone(),
             queue: queue.clone(),
+            packages: packages.clone(),
             catalogue: Arc::new(catalogue.clone()),
             log_streams: Permits::new(openfaas::logs::MAX_LOG_STREAMS),
             build_limits: BuildLimits::default(),

@@ -23,6 +23,10 @@ pub(super) async fn serve(bramble: Bramble, request: NodeRequest) -> Response {
         Some(found) => encode(&SourceAnswer {
             version: found.version,
             source: found.source.as_ref().clone(),
+            packages: state
+                .packages()
+                .lock_of(&found.source)
+                .map(|(_, lock)| lock.targets.clone()),
         })
         .into_response(),
         None => StatusCode::NOT_FOUND.into_response(),

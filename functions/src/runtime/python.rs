@@ -1,6 +1,7 @@
 //! The runtime for Python: `python3`, whichever version of 3.9 or later `PATH` has, running the package in `python/_bramble`.
 
-use std::fs::File;
+use std::env;
+use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::process::CommandExt;
@@ -70,6 +71,7 @@ pub(super) fn run(folder: &str) -> Result<u8, Failure> {
         .args(OPTIONS)
         .args([START, folder, &sources.as_raw_fd().to_string()])
         .args(index)
+        .envs(packages().map(|folders| ("BRAMBLE_PYTHON_PACKAGES", folders)))
         .exec();
     let sentence = match why.kind() {
         io::ErrorKind::NotFound => {
@@ -90,6 +92,14 @@ pub(super) fn run(folder: &str) -> Result<u8, Failure> {
             _ => outbox.answer(frame.call, "", b""),
         }
     }
+}
+
+/// Returns the folders of this version's wheels, separated by colons. The node lists them in a file beside the code.
+fn packages() -> Option<String> {
+    let home = env::var("packages_path").unwrap_or_else(|_| "/home/app/packages".to_owned());
+    let list = fs::read_to_string(".packages").ok()?;
+    let folders: Vec<String> = list.lines().map(|name| format!("{home}/{name}")).collect();
+    Some(folders.join(":"))
 }
 
 /// Returns a file in memory with the source of all [`MODULES`], and `NAME:START:LENGTH` for each. The interpreter inherits the file;

@@ -35,6 +35,11 @@ impl NodeDirectory {
         self.path().join("queue")
     }
 
+    /// The directory of the Python wheels.
+    pub(crate) fn wheels_dir(&self) -> PathBuf {
+        self.path().join("wheels")
+    }
+
     fn damaged_dir(&self) -> PathBuf {
         self.path().join("raft-damaged")
     }
@@ -90,6 +95,7 @@ impl NodeDirectory {
             self.rename(&self.raft_dir(), &self.damaged_dir())?;
         }
         remove(&self.queue_dir())?;
+        remove(&self.wheels_dir())?;
         remove(&self.damaged_dir())
     }
 

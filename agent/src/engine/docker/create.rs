@@ -122,7 +122,7 @@ fn tmp(options: &str) -> HashMap<String, String> {
 }
 
 /// Lets the replica read `directory`. The directory itself is mounted, so that the replica sees changes in it.
-fn mount(body: &mut ContainerCreateBody, directory: &Path, inside: &str) {
+pub(super) fn mount(body: &mut ContainerCreateBody, directory: &Path, inside: &str) {
     let host = body.host_config.get_or_insert_default();
     host.binds
         .get_or_insert_default()

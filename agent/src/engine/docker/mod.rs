@@ -94,6 +94,8 @@ pub struct DockerConfig {
     pub secrets_dir: PathBuf,
     /// The directory for source code, with one subdirectory per function.
     pub sources_dir: PathBuf,
+    /// The directory of unpacked Python wheels.
+    pub packages_dir: PathBuf,
     /// The root of the file system in which devices for containers are found, normally `/`.
     pub root: PathBuf,
     /// Whether gpiozero simulates its pins, as on a virtual Pi.

@@ -13,7 +13,7 @@ use super::{
     labels::Labels,
     network,
 };
-use crate::engine::{EngineError, Progress, State};
+use crate::engine::{EngineError, PACKAGES, Progress, State, packages_for};
 
 impl DockerEngine {
     /// Ensures that `replica` runs as `desired`, and replaces any container of it that does not.
@@ -77,6 +77,9 @@ impl DockerEngine {
         if desired.source.is_some() {
             let source = self.config.sources_dir.join(spec.name.to_string());
             create::mount_source(&mut body, &source);
+        }
+        if let Some(packages) = packages_for(desired, &self.config.packages_dir) {
+            create::mount(&mut body, packages, PACKAGES);
         }
         let given = devices::find(&self.config.root, &spec.devices(), &desired.devices)?;
         devices::give(&mut body, &given);

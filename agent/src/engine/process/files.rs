@@ -16,7 +16,7 @@ use api::ReplicaId;
 
 use super::sandbox::{DEVICES, SECRETS, SOURCE, STREAMS, below};
 use crate::{
-    engine::GATEWAY_NAMES,
+    engine::{GATEWAY_NAMES, PACKAGES},
     images::builtin::{Builtins, Program},
 };
 
@@ -50,6 +50,7 @@ impl Files {
         for directory in ["usr/bin", "bin", "tmp", "proc", "dev", "etc", SECRETS, SOURCE] {
             fs::create_dir_all(root.join(directory))?;
         }
+        fs::create_dir_all(below(&root, Path::new(PACKAGES)))?;
         for device in DEVICES {
             fs::write(root.join("dev").join(device), "")?;
         }

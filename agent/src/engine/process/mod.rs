@@ -36,8 +36,8 @@ use rustix::{
 use tokio::{net::TcpListener, sync::Notify};
 
 use super::{
-    CallerIdentity, Ending, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, SOURCE_FILES,
-    Seen, State, Step, UNLOAD_GRACE, Written, egress, last_output,
+    CallerIdentity, Ending, Engine, EngineError, EngineFacts, LogsWanted, Measured, PACKAGES, Progress,
+    SOURCE_FILES, Seen, State, Step, UNLOAD_GRACE, Written, egress, last_output, packages_for,
 };
 use crate::images::builtin::{self, Builtins, Programs};
 use child::{Running, Spawner};
@@ -56,6 +56,8 @@ pub struct ProcessConfig {
     pub secrets_dir: PathBuf,
     /// The directory for source code, with one subdirectory per function.
     pub sources_dir: PathBuf,
+    /// The directory of unpacked Python wheels.
+    pub packages_dir: PathBuf,
     /// The address that the gateway's host names resolve to inside replicas.
     pub gateway: IpAddr,
     /// Whether gpiozero simulates its pins, as on a virtual Pi.
@@ -206,6 +208,7 @@ impl ProcessEngine {
             .source
             .map(|_| self.config.sources_dir.join(spec.name.to_string()));
         let kit = needed.as_ref().and_then(|program| program.kit.as_ref());
+        let packages = packages_for(desired, &self.config.packages_dir);
         let mut settings = Settings {
             memory: spec.memory_limit().map(Memory::bytes),
             files: source.is_some().then_some(SOURCE_FILES),
@@ -228,6 +231,9 @@ impl ProcessEngine {
             let shared = needed.iter().flat_map(|program| &program.files);
             settings.shared = shared.cloned().collect();
             settings.mounts = kit.map(|kit| kit.mounts.clone()).unwrap_or_default();
+            settings
+                .mounts
+                .extend(packages.map(|home| (home.into(), PACKAGES.into())));
         }
         let token = new_token().map_err(failed(message!(
             "engine.generate-token",
@@ -282,6 +288,7 @@ impl ProcessEngine {
             if let Some(source) = &source {
                 command.env("function_path", source);
             }
+            command.envs(packages.map(|home| ("packages_path", home)));
         }
         let running = Running::start(&self.spawner, command, self.changed.clone())
             .await

@@ -131,7 +131,7 @@ impl Settings {
                 Some("--source") => settings.source = Some(value.into()),
                 Some("--share") => settings.shared.push(value.into()),
                 Some("--mount") => {
-                    let (host, inside) = text?.split_once(':').ok_or_else(|| wrong(&value))?;
+                    let (host, inside) = text?.rsplit_once(':').ok_or_else(|| wrong(&value))?;
                     settings.mounts.push((host.into(), inside.into()));
                 }
                 Some("--hostname") => settings.hostname = Some(text?.to_owned()),

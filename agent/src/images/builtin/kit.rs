@@ -5,7 +5,7 @@
 //! uses the kit of whichever node runs it.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     path::{Path, PathBuf},
     process::Command,
@@ -64,6 +64,18 @@ const NAMES: [&str; 25] = [
 /// The distributions whose metadata has another name than their module.
 const DISTRIBUTIONS: [&str; 3] = ["paho_mqtt", "pillow", "pyserial"];
 
+/// The system libraries that wheels expect, and that Python itself may not load.
+const FOR_WHEELS: [&str; 8] = [
+    "libatomic.so.1",
+    "libdl.so.2",
+    "libgcc_s.so.1",
+    "libpthread.so.0",
+    "libresolv.so.2",
+    "librt.so.1",
+    "libstdc++.so.6",
+    "libutil.so.1",
+];
+
 /// The part of the kit that this host has.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kit {
@@ -87,6 +99,9 @@ impl Kit {
         let needed = needed_libraries(program, libraries, suffix).unwrap_or_default();
         for library in shell::libraries(&needed) {
             _ = link_library(python, libraries, library);
+        }
+        for name in FOR_WHEELS {
+            _ = link_library(python, libraries, &libraries.join(name));
         }
         let hosts = [packages, Path::new(FONTS), libraries].into_iter();
         let mounts = hosts.zip(MOUNT_POINTS).filter(|(host, _)| host.is_dir());
@@ -114,6 +129,18 @@ impl Kit {
         environment.extend(mock_pins.then(|| ("GPIOZERO_PIN_FACTORY", "mock".to_owned())));
         environment
     }
+}
+
+/// Returns the version of each package in this host's kit, by name.
+pub(crate) fn kit_versions() -> BTreeMap<String, String> {
+    let version = |name: &String| {
+        let name = name
+            .strip_suffix(".dist-info")
+            .or(name.strip_suffix(".egg-info"))?;
+        let mut parts = name.split('-');
+        Some((parts.next()?.to_lowercase(), parts.next()?.to_owned()))
+    };
+    entries(Path::new(PACKAGES)).iter().filter_map(version).collect()
 }
 
 fn changed() -> Option<SystemTime> {

@@ -33,6 +33,7 @@ use sha2::{Digest, Sha256};
 
 pub use archive::Archive;
 pub use elf::ElfError;
+pub(crate) use kit::kit_versions;
 pub use kit::{KIT_LABEL, Kit};
 pub use program::{Need, Program, Programs};
 pub use python::NoPython;

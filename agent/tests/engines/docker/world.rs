@@ -106,6 +106,7 @@ impl World {
             builtin_dir: builtin_dir(),
             secrets_dir: std::env::temp_dir().join("bramble-test-secrets"),
             sources_dir: std::env::temp_dir().join("bramble-test-sources"),
+            packages_dir: std::env::temp_dir().join("bramble-test-packages"),
             mock_pins: false,
             root: "/".into(),
             image_store: docker::DockerImageStore::new(None),

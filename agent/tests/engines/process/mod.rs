@@ -71,6 +71,7 @@ impl World {
             builtin_dir: builtin_dir(),
             secrets_dir: std::env::temp_dir().join("bramble-test-secrets"),
             sources_dir: sources,
+            packages_dir: std::env::temp_dir().join("bramble-test-packages"),
             mock_pins: true,
             gateway: Ipv4Addr::new(127, 88, 0, 7).into(),
             run_dir: directory.path().join("run"),

@@ -16,7 +16,7 @@ use crate::{
     functions::{Function, Mobility},
     nodes::NodePhase,
     placement::{
-        FunctionPrecondition, NodePrecondition, Placement, Preconditions, Replica, capacity,
+        FunctionPrecondition, NodePrecondition, Placement, Preconditions, Replica, capacity, packages,
         schedule::{self, Draft, PlacementRequest, Reason},
     },
     state::action::Action,
@@ -81,7 +81,9 @@ impl<'a, 'd> Rollout<'a, 'd> {
             let misplaced = || {
                 let request = PlacementRequest::of_version(function, replica.version);
                 let unfit = request.is_none_or(|request| schedule::unfit(node, request).is_some())
-                    || rollout.draft.has_failed_card(replica.node);
+                    || rollout.draft.has_failed_card(replica.node)
+                    || (replica.version == function.version
+                        && packages::lacking(state, node, &function.spec).is_some());
                 let forbidden = request.is_some_and(|request| match Mobility::of(request.spec) {
                     Mobility::Free => false,
                     Mobility::DeviceBound => schedule::forbidden(node, request).is_some(),
@@ -211,6 +213,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         if schedule::closed(node)
             .or_else(|| schedule::unfit(node, request))
             .or_else(|| self.draft.unguarded(node, spec))
+            .or_else(|| packages::lacking(state, node, spec))
             .or_else(|| schedule::not_found(request))
             .is_some()
             // Once the old replica was gone, the node would refuse the new one.

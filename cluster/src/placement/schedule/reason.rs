@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use api::{Cpu, Devices, Memory, Message, Platform, ToMessage, message, node::EngineKind};
+use api::{
+    Cpu, Devices, Memory, Message, Platform, ToMessage, message, node::EngineKind, packages::PythonFacts,
+};
 
 /// Why a node cannot take a replica. Its message follows the node's name and a colon.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +47,8 @@ pub enum Reason {
     ImageUnknown,
     /// The image was not found.
     NoImage(Message),
+    /// The function's packages are not locked for its Python, or it reports none.
+    NoPackages(Option<PythonFacts>),
     /// It does not satisfy a constraint.
     Constraint(String),
     /// It lacks devices that the function requests.
@@ -128,6 +132,15 @@ impl ToMessage for Reason {
             ),
             Self::ImageUnknown => message!("placement.image-unknown", "waiting for the image to be found"),
             Self::NoImage(problem) => problem.clone(),
+            Self::NoPackages(Some(python)) => message!(
+                "placement.packages-missing",
+                "the function's packages are not available for its {python} yet; the function's events show the reason",
+                python = python.clone()
+            ),
+            Self::NoPackages(None) => message!(
+                "placement.packages-unsupported",
+                "it does not support Python packages; update it, or install python3 on it"
+            ),
             Self::Constraint(constraint) => message!(
                 "placement.constraint-unmet",
                 "it does not match the constraint {constraint}",

@@ -5,6 +5,7 @@
 
 mod backups;
 mod helpers;
+mod packages;
 mod people;
 mod settings;
 mod shares;

@@ -76,7 +76,7 @@ fn a_backup_that_does_not_fit_on_the_card_is_refused_with_a_message() {
     assert!(refused.contains("20 MB needed, 19 MB free"), "{refused}");
     assert!(check_room(None, mb(1023)).is_err(), "it may be a large file");
     assert!(
-        check_room(Some(u64::MAX), mb(1024)).is_ok(),
+        check_room(Some(u64::MAX), 2 * MAX_BYTES).is_ok(),
         "an oversized file is refused because of its size"
     );
 }

@@ -29,6 +29,7 @@ use crate::{
     functions::{Functions, images::fresh::refresh_images},
     http::{Allow, ApiError, Route, SignedIn, Tag, delete, get, post, put, read_openfaas_json},
     leader::Bramble,
+    packages::Packages,
 };
 
 type Asked = Query<NamespaceQuery>;
@@ -102,26 +103,29 @@ async fn status(
 async fn create(
     State(bramble): State<Bramble>,
     State(bulk): State<Client>,
+    State(packages): State<Packages>,
     Extension(who): Extension<SignedIn>,
     Query(query): Asked,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    save(&bramble, &bulk, &who, &query, &body, Expect::Absent).await
+    save(&bramble, &bulk, &packages, &who, &query, &body, Expect::Absent).await
 }
 
 async fn update(
     State(bramble): State<Bramble>,
     State(bulk): State<Client>,
+    State(packages): State<Packages>,
     Extension(who): Extension<SignedIn>,
     Query(query): Asked,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    save(&bramble, &bulk, &who, &query, &body, Expect::Present).await
+    save(&bramble, &bulk, &packages, &who, &query, &body, Expect::Present).await
 }
 
 async fn save(
     bramble: &Bramble,
     bulk: &Client,
+    packages: &Packages,
     who: &SignedIn,
     query: &NamespaceQuery,
     body: &[u8],
@@ -160,6 +164,7 @@ async fn save(
             Action::Function(FunctionAction::PutFunction { spec, expect })
         }
     };
+    packages.prepare(&who.user, &action).await?;
     bramble.change(&who.user, action).await?;
     Ok(StatusCode::ACCEPTED)
 }

@@ -22,6 +22,7 @@ use crate::{
     functions::Functions,
     http::{ApiError, Route, SignedIn, Tag, V1Error, get, put, read_json},
     leader::Bramble,
+    packages::Packages,
 };
 
 pub(crate) fn routes() -> Vec<Route<Functions>> {
@@ -118,6 +119,7 @@ async fn changes(
 /// Saves a new version. Responds with 409 if another version has been saved since the one that was edited.
 async fn save(
     State(bramble): State<Bramble>,
+    State(packages): State<Packages>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name)): Path<(String, String)>,
     body: Bytes,
@@ -143,6 +145,7 @@ async fn save(
         source: Arc::new(source),
         based_on,
     });
+    packages.prepare(&user, &action).await?;
     match bramble.try_change(&user, action).await? {
         Ok(revision) => {
             let state = bramble.state();

@@ -24,6 +24,7 @@ impl Member<'_> {
             vault_key: Zeroizing::new(self.identity.derive("vault")),
             bulk: self.clients.bulk.clone(),
             queue_dir: home.queue_dir(),
+            wheels_dir: home.wheels_dir(),
             gateway: self.gateway.clone(),
             catalogue: node_config.catalogue.clone(),
         };

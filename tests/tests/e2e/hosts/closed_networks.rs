@@ -75,6 +75,7 @@ fn on_a_host(networks: u8, test: impl AsyncFnOnce(&mut World) + Send) {
         builtin_dir: builtin_dir(),
         secrets_dir: host.folder().join("secrets"),
         sources_dir: host.folder().join("sources"),
+        packages_dir: host.folder().join("packages"),
         mock_pins: false,
         root: "/".into(),
         image_store: DockerImageStore::new(place),

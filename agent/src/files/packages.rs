@@ -1,0 +1,367 @@
+//! Installs the wheels that local functions need, by fetching them from a controller and unpacking them on the card.
+//!
+//! ```text
+//! <state>/packages/<SHA-256>-3.13/…              one wheel; every replica finds it below /home/app/packages
+//! <sources>/hello.openfaas-fn/7/.packages        the folders that this version of the code imports from
+//! ```
+//!
+//! A new version of the code is written only when its wheels are complete, so the previous one runs until then.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use api::{
+    Message, message,
+    packages::{MAX_WHEEL_BYTES, PythonFacts, WHEEL_SCRIPT, WHEELS_PREFIX, WheelsByTarget, is_sha256},
+    text::hex,
+};
+use gateway::Gateway;
+use http::{Request, StatusCode};
+use http_body_util::{BodyExt as _, Limited};
+use sha2::{Digest as _, Sha256};
+use tokio::{
+    io::AsyncWriteExt as _,
+    sync::Notify,
+    task::spawn_blocking,
+    time::{Instant, timeout},
+};
+use tracing::warn;
+use transport::{Body, Client, Peer};
+
+use crate::{engine::create_packages_dir, images::builtin::kit_versions};
+
+/// The file in a version of the source code that lists its wheels' folders.
+pub(super) const LIST: &str = ".packages";
+
+/// How long a controller may be silent.
+const SILENCE: Duration = Duration::from_secs(60);
+
+/// The time limit for unpacking and compiling one wheel.
+const UNPACK_LIMIT: Duration = Duration::from_secs(15 * 60);
+
+/// The pause after a failed download.
+const RETRY_DOWNLOAD: Duration = Duration::from_secs(10);
+
+/// The pause after any other failure. It is long, because each attempt writes to the card.
+const RETRY_UNPACK: Duration = Duration::from_secs(10 * 60);
+
+/// How long an unused wheel is protected after it was last wanted.
+const RECENT: Duration = Duration::from_secs(10 * 60);
+
+/// The free space that an installation needs: the largest wheel, its contents and a reserve.
+const ROOM: u64 = 768 << 20;
+
+/// Returns the directory of unpacked wheels below the node's directory.
+pub(crate) fn home(state_dir: &Path) -> PathBuf {
+    let home = state_dir.join("packages");
+    std::path::absolute(&home).unwrap_or(home)
+}
+
+/// Returns the command that runs `script` in the Python that replicas use.
+fn python(script: &str) -> Command {
+    let debian = Some("/usr/bin/python3").filter(|path| Path::new(path).exists());
+    let mut command = Command::new(debian.unwrap_or("python3"));
+    command
+        .args(["-I", "-S", "-B", "-X", "utf8", "-c", script])
+        .stdin(Stdio::null());
+    command
+}
+
+/// Returns this node's Python, if it has one. The first call blocks while Python starts.
+pub(crate) fn facts() -> Option<&'static PythonFacts> {
+    static FACTS: LazyLock<Option<PythonFacts>> = LazyLock::new(|| {
+        let output = python(include_str!("python_facts.py")).output().ok()?;
+        Some(PythonFacts {
+            kit: kit_versions(),
+            ..serde_json::from_slice(&output.stdout).ok()?
+        })
+    });
+    FACTS.as_ref()
+}
+
+/// Returns the folder of each wheel that this node needs, by its SHA-256.
+pub(super) fn folders(wheels: &WheelsByTarget) -> Result<BTreeMap<&str, String>, Message> {
+    let found = facts().and_then(|python| Some((python, wheels.get(&python.target())?)));
+    let (python, wheels) = found.ok_or_else(|| {
+        message!(
+            "replicas.packages-not-locked",
+            "its packages are not available for this Pi's Python yet; the function's events show the reason"
+        )
+    })?;
+    let wheels = wheels.iter().filter(|sha256| is_sha256(sha256));
+    // The folder includes compiled code, which depends on the version.
+    Ok(wheels
+        .map(|sha256| (sha256.as_str(), format!("{sha256}-{}", python.version)))
+        .collect())
+}
+
+/// Returns the reason to show while wheels are being installed.
+pub(super) fn installing() -> Message {
+    message!("replicas.installing-packages", "installing its packages")
+}
+
+/// The state of a wheel that is not installed.
+#[derive(Debug)]
+enum Job {
+    Running,
+    Failed { reason: Message, retry_at: Instant },
+}
+
+/// Installs wheels in the background, one at a time. Clones share the same state.
+#[derive(Clone, Debug)]
+pub(crate) struct Installer(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    home: PathBuf,
+    sources: PathBuf,
+    bulk: Client,
+    gateway: Gateway,
+    started: Instant,
+    memory: Mutex<Memory>,
+    turn: tokio::sync::Mutex<()>,
+    ended: Notify,
+}
+
+/// Both maps are keyed by folder.
+#[derive(Debug, Default)]
+struct Memory {
+    jobs: BTreeMap<String, Job>,
+    wanted_at: BTreeMap<String, Instant>,
+}
+
+impl Installer {
+    /// Creates an installer for the directory `home`. `sources` is the directory of the source code.
+    pub(crate) fn new(home: PathBuf, sources: PathBuf, bulk: Client, gateway: Gateway) -> Self {
+        Self(Arc::new(Inner {
+            home,
+            sources,
+            bulk,
+            gateway,
+            started: Instant::now(),
+            memory: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
+            ended: Notify::new(),
+        }))
+    }
+
+    fn memory(&self) -> MutexGuard<'_, Memory> {
+        self.0.memory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits until an installation has ended.
+    pub(super) async fn ended(&self) {
+        self.0.ended.notified().await;
+    }
+
+    /// Starts to install those of `wheels` that are missing, without waiting for them.
+    ///
+    /// # Errors
+    /// The reason for a failure, or [`installing`].
+    pub(super) fn ensure(&self, wheels: &WheelsByTarget) -> Result<(), Message> {
+        let (mut memory, now) = (self.memory(), Instant::now());
+        let mut result = Ok(());
+        for (sha256, folder) in folders(wheels)? {
+            memory.wanted_at.insert(folder.clone(), now);
+            if self.0.home.join(&folder).is_dir() {
+                continue;
+            }
+            match memory.jobs.get(&folder) {
+                Some(Job::Failed { reason, retry_at }) if now < *retry_at => return Err(reason.clone()),
+                Some(Job::Running) => {}
+                _ => {
+                    memory.jobs.insert(folder.clone(), Job::Running);
+                    tokio::spawn(self.clone().run(sha256.to_owned(), folder));
+                }
+            }
+            result = Err(installing());
+        }
+        result
+    }
+
+    async fn run(self, sha256: String, folder: String) {
+        let _turn = self.0.turn.lock().await;
+        let work = self.0.home.join(".unfinished");
+        let installed = self.install(&sha256, &folder, &work).await;
+        _ = tokio::fs::remove_dir_all(work).await;
+        let failure = match installed {
+            Ok(true) => None,
+            Ok(false) => Some((
+                message!(
+                    "replicas.wheel-unavailable",
+                    "its packages cannot be fetched from any controller; retrying"
+                ),
+                RETRY_DOWNLOAD,
+            )),
+            Err(error) => {
+                warn!(%error, sha256, "failed to install a wheel");
+                let is_full = error.kind() == io::ErrorKind::QuotaExceeded;
+                let reason = match is_full {
+                    true => message!(
+                        "replicas.no-room-for-packages",
+                        "this Pi's card has too little space for its packages; remove unused images"
+                    ),
+                    false => message!(
+                        "replicas.install-failed",
+                        "failed to install its packages: {error}",
+                        error
+                    ),
+                };
+                Some((reason, if is_full { SILENCE } else { RETRY_UNPACK }))
+            }
+        };
+        let mut memory = self.memory();
+        memory.jobs.remove(&folder);
+        memory.jobs.extend(failure.map(|(reason, pause)| {
+            let retry_at = Instant::now() + pause;
+            (folder, Job::Failed { reason, retry_at })
+        }));
+        self.0.ended.notify_waiters();
+    }
+
+    /// Installs one wheel by way of the folder `work`. Returns `false` if no controller provides it.
+    async fn install(&self, sha256: &str, folder: &str, work: &Path) -> io::Result<bool> {
+        let (installer, path) = (self.clone(), work.to_owned());
+        spawn_blocking(move || installer.make_room(&path)).await??;
+        let (wheel, unpacked) = (work.join("wheel"), work.join("files"));
+        if !self.download(sha256, &wheel).await? {
+            return Ok(false);
+        }
+        let mut command = tokio::process::Command::from(python(WHEEL_SCRIPT));
+        command.arg("unpack").args([&wheel, &unpacked]).kill_on_drop(true);
+        let output = timeout(UNPACK_LIMIT, command.output()).await??;
+        if !output.status.success() {
+            let errors = String::from_utf8_lossy(&output.stderr);
+            let last = errors.lines().last().map(|line| format!("{line:.200}"));
+            return Err(io::Error::other(
+                last.unwrap_or_else(|| output.status.to_string()),
+            ));
+        }
+        let place = self.0.home.join(folder);
+        spawn_blocking(move || {
+            // A folder with this name must be complete even after a power cut.
+            rustix::fs::syncfs(File::open(&unpacked)?)?;
+            fs::rename(unpacked, place).map(|()| true)
+        })
+        .await?
+    }
+
+    /// Removes the wheels that are no longer needed, checks the free space and creates an empty folder `work`.
+    fn make_room(&self, work: &Path) -> io::Result<()> {
+        let home = &self.0.home;
+        create_packages_dir(home)?;
+        _ = fs::remove_dir_all(work);
+        let used = listed(&self.0.sources);
+        for entry in fs::read_dir(home)? {
+            let name = entry?.file_name().to_string_lossy().into_owned();
+            let mut memory = self.memory();
+            let wanted_at = memory.wanted_at.get(&name).unwrap_or(&self.0.started);
+            if !used.contains(&name) && wanted_at.elapsed() >= RECENT {
+                // Renamed first and under the lock, so that a partly removed wheel never looks installed.
+                fs::rename(home.join(&name), work)?;
+                memory.wanted_at.remove(&name);
+                drop(memory);
+                File::open(home)?.sync_all()?;
+                fs::remove_dir_all(work)?;
+            }
+        }
+        let card = rustix::fs::statvfs(home)?;
+        if card.f_bavail.saturating_mul(card.f_frsize) < ROOM {
+            return Err(io::ErrorKind::QuotaExceeded.into());
+        }
+        fs::create_dir(work)
+    }
+
+    /// Writes a wheel to `path`. Returns whether a controller sent a file with the right hash.
+    async fn download(&self, sha256: &str, path: &Path) -> io::Result<bool> {
+        let peers: Vec<Peer> = {
+            let routes = self.0.gateway.routes();
+            let others = routes.controllers.iter().filter(|id| Some(**id) != routes.leader);
+            let peer = |id| {
+                Some(Peer {
+                    id,
+                    address: *routes.nodes.get(&id)?,
+                })
+            };
+            routes
+                .leader
+                .iter()
+                .chain(others)
+                .copied()
+                .filter_map(peer)
+                .collect()
+        };
+        for peer in peers {
+            let request = Request::get(format!("{WHEELS_PREFIX}{sha256}")).body(Body::empty());
+            let answer = timeout(
+                SILENCE,
+                self.0.bulk.request(peer, request.map_err(io::Error::other)?),
+            )
+            .await;
+            let body = match answer {
+                Ok(Ok(answer)) if answer.status() == StatusCode::OK => answer.into_body(),
+                _ => continue,
+            };
+            let mut body = Limited::new(body, usize::try_from(MAX_WHEEL_BYTES).unwrap_or(usize::MAX));
+            let (mut file, mut hasher) = (tokio::fs::File::create(path).await?, Sha256::new());
+            while let Ok(Some(Ok(frame))) = timeout(SILENCE, body.frame()).await {
+                let piece = frame.into_data().unwrap_or_default();
+                hasher.update(&piece);
+                file.write_all(&piece).await?;
+            }
+            file.flush().await?;
+            if hex(&hasher.finalize()) == sha256 {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// Returns the folders that any version of any function in `sources` imports from.
+fn listed(sources: &Path) -> BTreeSet<String> {
+    let below = |folder: PathBuf| {
+        fs::read_dir(folder)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path())
+    };
+    let versions = below(sources.to_owned()).flat_map(below);
+    let lists: Vec<String> = versions
+        .filter_map(|version| fs::read_to_string(version.join(LIST)).ok())
+        .collect();
+    lists
+        .iter()
+        .flat_map(|list| list.lines())
+        .map(str::to_owned)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_takes_only_the_wheels_for_its_own_python() {
+        let python = facts().unwrap();
+        assert!(python.version.starts_with("3.") && python.glibc > 0, "{python:?}");
+        let own = "ab".repeat(32);
+        let mut wheels = WheelsByTarget::from([("2.7-mips-0".to_owned(), ["cd".repeat(32)].into())]);
+        assert!(
+            folders(&wheels)
+                .unwrap_err()
+                .contains("not available for this Pi's Python")
+        );
+        wheels.insert(python.target(), [own.clone(), "../../etc".to_owned()].into());
+        let expected = [(own.as_str(), format!("{own}-{}", python.version))];
+        assert_eq!(folders(&wheels).unwrap(), expected.into());
+    }
+}

@@ -1,0 +1,264 @@
+//! The actions that change packages, and their state transitions. The leader checks the [`super::limits`].
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+};
+
+use api::{FunctionName, Message, MessageId, message, packages::WheelsByTarget};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    packages::{Index, Lock, Wheel},
+    roles::{Permission, Requirement},
+    state::{
+        State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal, versions::Release,
+    },
+};
+
+/// A change to Python packages.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PackageAction {
+    /// Create a lock, or add the targets that it lacks.
+    PutLock {
+        /// The function that needs it.
+        function: FunctionName,
+        /// The key of its requirements.
+        key: String,
+        /// The wheels for each target.
+        targets: WheelsByTarget,
+        /// The details of those wheels, by SHA-256.
+        wheels: BTreeMap<String, Arc<Wheel>>,
+        /// The targets to remove from the lock, because no node has them any more.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        retire: BTreeSet<String>,
+        /// The locks to remove if they are still unused, with the wheels that were downloaded only for them.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        evict: BTreeSet<String>,
+    },
+    /// Register an uploaded wheel.
+    PutWheel {
+        /// The SHA-256 of the file.
+        sha256: String,
+        /// The wheel.
+        wheel: Arc<Wheel>,
+        /// As for [`Self::PutLock`].
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        evict: BTreeSet<String>,
+    },
+    /// Remove a wheel that no function uses.
+    RemoveWheel {
+        /// Its file name.
+        file: String,
+    },
+    /// Set the indexes.
+    SetPackageIndex {
+        /// The indexes, or `None` for the default ones.
+        index: Option<Index>,
+    },
+    /// Record that a function's packages are not available for some nodes.
+    NotePackages {
+        /// The function.
+        function: FunctionName,
+        /// A sentence.
+        text: String,
+        /// The message id of `text`, for translation.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        text_i18n: Option<MessageId>,
+    },
+}
+
+impl PackageAction {
+    /// Creates a [`Self::NotePackages`].
+    pub fn unavailable(function: FunctionName, reason: Message) -> Self {
+        let (text, text_i18n) = stored(message!(
+            "packages.unavailable",
+            "The packages of {name} are not available on every Pi: {reason}",
+            name = function,
+            reason
+        ));
+        Self::NotePackages {
+            function,
+            text,
+            text_i18n,
+        }
+    }
+}
+
+impl FeatureAction for PackageAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        match self {
+            Self::PutLock {
+                function,
+                key,
+                targets,
+                wheels,
+                retire,
+                evict,
+            } => change.put_lock(function, key, targets, wheels, &retire, &evict),
+            Self::PutWheel { sha256, wheel, evict } => change.put_wheel(sha256, wheel, &evict),
+            Self::RemoveWheel { file } => return change.remove_wheel(&file),
+            Self::SetPackageIndex { index } => change.set_package_index(index),
+            Self::NotePackages {
+                function,
+                text,
+                text_i18n,
+            } => change.record(Some(function), None, Message::from_parts(text, text_i18n)),
+        }
+        Ok(())
+    }
+
+    fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
+        match self {
+            Self::PutLock { function, .. } => Requirement::functions_in([function.namespace()]),
+            // All namespaces share the wheels.
+            Self::PutWheel { .. } | Self::RemoveWheel { .. } => {
+                Requirement::global(Permission::ChangeFunctions)
+            }
+            Self::SetPackageIndex { .. } | Self::NotePackages { .. } => {
+                Requirement::global(Permission::ChangeNodes)
+            }
+        }
+    }
+
+    fn first_release(&self) -> Release {
+        Release::V0_7
+    }
+
+    fn takes_space(&self) -> bool {
+        matches!(self, Self::PutLock { .. } | Self::PutWheel { .. })
+    }
+}
+
+impl fmt::Display for PackageAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::PutLock { function, .. } => write!(f, "lock the packages of {function}"),
+            Self::PutWheel { wheel, .. } => write!(f, "put wheel {}", wheel.file),
+            Self::RemoveWheel { file } => write!(f, "remove wheel {file}"),
+            Self::SetPackageIndex { .. } => f.write_str("set the package index"),
+            Self::NotePackages { function, .. } => write!(f, "record that {function} lacks packages"),
+        }
+    }
+}
+
+impl State {
+    /// Checks that no function uses the wheel named `file`.
+    ///
+    /// # Errors
+    /// A message that names one of the functions.
+    pub fn check_wheel_unused(&self, file: &str) -> Result<(), Message> {
+        let users = self.wheel_users();
+        let named = self
+            .packages
+            .wheels
+            .iter()
+            .filter(|(_, wheel)| wheel.file == file);
+        match named.filter_map(|(sha256, _)| users.get(sha256)).flatten().next() {
+            None => Ok(()),
+            Some(name) => Err(message!(
+                "packages.wheel-in-use",
+                "{file} is used by {name}; remove the package from that function first",
+                file,
+                name = name.to_string()
+            )),
+        }
+    }
+}
+
+impl Change<'_> {
+    fn put_lock(
+        &mut self,
+        function: FunctionName,
+        key: String,
+        targets: WheelsByTarget,
+        wheels: BTreeMap<String, Arc<Wheel>>,
+        retire: &BTreeSet<String>,
+        evict: &BTreeSet<String>,
+    ) {
+        let lock = self.state.packages.locks.entry(key.clone()).or_insert_with(|| {
+            Arc::new(Lock {
+                namespace: function.namespace().to_owned(),
+                targets: BTreeMap::new(),
+            })
+        });
+        let lock = Arc::make_mut(lock);
+        lock.targets.retain(|target, _| !retire.contains(target));
+        for (target, wheels) in targets {
+            lock.targets.entry(target).or_insert(wheels);
+        }
+        let count = lock.wheels().collect::<BTreeSet<_>>().len();
+        for (sha256, wheel) in wheels {
+            self.state.packages.wheels.entry(sha256).or_insert(wheel);
+        }
+        self.drop_unused_locks(|other, _| other != key && evict.contains(other));
+        if count > 0 {
+            let text = message!(
+                "packages.locked",
+                [
+                    "The packages of {name} were locked to 1 wheel.",
+                    "The packages of {name} were locked to {count} wheels."
+                ],
+                name = function,
+                count
+            );
+            self.record(Some(function), None, text);
+        }
+    }
+
+    /// Also removes the unused locks with another version of the package, so that the next function can get this one.
+    fn put_wheel(&mut self, sha256: String, wheel: Arc<Wheel>, evict: &BTreeSet<String>) {
+        let text = message!(
+            "packages.uploaded",
+            "The wheel {file} was uploaded.",
+            file = wheel.file
+        );
+        let package = wheel.package();
+        let others = self.wheels_where(|other| other.package() == package && other.file != wheel.file);
+        self.state.packages.wheels.insert(sha256, wheel);
+        self.drop_unused_locks(|key, lock| {
+            evict.contains(key) || lock.wheels().any(|one| others.contains(one))
+        });
+        self.record(None, None, text);
+    }
+
+    fn remove_wheel(&mut self, file: &str) -> Result<(), Refusal> {
+        self.state.check_wheel_unused(file).map_err(Refusal::Quota)?;
+        let named = self.wheels_where(|wheel| wheel.file == file);
+        self.state
+            .packages
+            .wheels
+            .retain(|sha256, _| !named.contains(sha256));
+        self.drop_unused_locks(|_, lock| lock.wheels().any(|one| named.contains(one)));
+        let text = message!("packages.removed", "The wheel {file} was removed.", file);
+        self.record(None, None, text);
+        Ok(())
+    }
+
+    pub(crate) fn set_package_index(&mut self, index: Option<Index>) {
+        self.state.packages.index = index;
+        let text = message!("packages.index-changed", "The package index was changed.");
+        self.record(None, None, text);
+    }
+
+    fn wheels_where(&self, matches: impl Fn(&Wheel) -> bool) -> BTreeSet<String> {
+        let wheels = self.state.packages.wheels.iter();
+        let found = wheels.filter(|(_, wheel)| matches(wheel));
+        found.map(|(sha256, _)| sha256.clone()).collect()
+    }
+
+    /// Removes the unused locks that match `which`, and the downloaded wheels that no remaining lock lists.
+    fn drop_unused_locks(&mut self, which: impl Fn(&str, &Lock) -> bool) {
+        let unused = self.state.unused_locks();
+        let packages = &mut self.state.packages;
+        packages
+            .locks
+            .retain(|key, lock| !(unused.contains(key) && which(key, lock)));
+        let listed: BTreeSet<&String> = packages.locks.values().flat_map(|lock| lock.wheels()).collect();
+        packages
+            .wheels
+            .retain(|sha256, wheel| wheel.downloaded_for.is_none() || listed.contains(sha256));
+    }
+}

@@ -1,0 +1,187 @@
+//! Each namespace's share of wheel storage, downloads and pip's time.
+//!
+//! As with other [shares](crate::access::shares), `openfaas-fn` has a pool to itself, and all other namespaces draw on a
+//! second one. Uploaded wheels count towards `openfaas-fn`, and a downloaded one towards the namespace that first needed it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use api::{Message, Timestamp, ids::DEFAULT_NAMESPACE, message};
+
+use crate::{
+    access::shares::Tier,
+    packages::PackageAction,
+    state::{State, command::Command},
+    time::Moment,
+};
+
+/// The size of each pool of wheel storage, in bytes.
+pub const STORAGE_POOL: u64 = 256 << 20;
+
+/// The bytes that each pool may download per hour.
+const DOWNLOAD_POOL: u64 = 4 * STORAGE_POOL;
+
+/// The least that a wheel counts, which limits the number of wheels.
+const SMALLEST_WHEEL: u64 = 256 << 10;
+
+/// What a lock counts for each wheel that it lists, and for itself. This limits the size of the replicated state.
+const LOCK_ENTRY: u64 = 32 << 10;
+
+/// The number of targets at which a lock forgets those that no node has. Until then, a node can roll back offline.
+const MAX_TARGETS: usize = 6;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// Returns the part of `pool` that `namespace` may use.
+fn share(state: &State, namespace: &str, pool: u64) -> u64 {
+    match Tier::of(state, namespace) {
+        Tier::Default => pool,
+        Tier::Ordinary => pool / 2,
+        // Enough for pandas and Matplotlib. A class usually needs the same wheels, which count only once.
+        Tier::Pupil => pool / 4,
+    }
+}
+
+/// Returns the sum of the amounts of `namespace`, and the sum for its whole pool.
+fn totals<'a>(namespace: &str, amounts: impl Iterator<Item = (&'a str, u64)>) -> (u64, u64) {
+    let in_pool =
+        amounts.filter(|(other, _)| (*other == DEFAULT_NAMESPACE) == (namespace == DEFAULT_NAMESPACE));
+    in_pool.fold((0, 0), |(own, all), (other, amount)| {
+        (own + if other == namespace { amount } else { 0 }, all + amount)
+    })
+}
+
+/// Returns the storage that `namespace` uses, and the storage that its pool uses.
+fn stored(state: &State, namespace: &str) -> (u64, u64) {
+    let wheels = state.packages.wheels.values().map(|wheel| {
+        // Nodes store wheels unpacked.
+        let bytes = wheel.bytes.max(wheel.unpacked_bytes / 4).max(SMALLEST_WHEEL);
+        (
+            wheel.downloaded_for.as_deref().unwrap_or(DEFAULT_NAMESPACE),
+            bytes,
+        )
+    });
+    let locks = state.packages.locks.values();
+    let locks = locks.map(|lock| {
+        (
+            lock.namespace.as_str(),
+            LOCK_ENTRY * (1 + lock.wheels().count() as u64),
+        )
+    });
+    totals(namespace, wheels.chain(locks))
+}
+
+/// Checks that `action` fits the storage, and makes it evict unused locks if that is necessary: first those of its own
+/// namespace, then all. The `recent` locks stay, because source code that needs them is about to be saved.
+///
+/// # Errors
+/// A message that names the limit. An action that needs no more storage is always admitted.
+pub fn admit(
+    state: &State,
+    action: PackageAction,
+    recent: &BTreeSet<String>,
+) -> Result<PackageAction, Message> {
+    let namespace = match &action {
+        PackageAction::PutLock { function, .. } => function.namespace(),
+        _ => DEFAULT_NAMESPACE,
+    };
+    let (share, before) = (share(state, namespace, STORAGE_POOL), stored(state, namespace));
+    let unused = &state.unused_locks() - recent;
+    let is_own = |key: &&String| state.packages.locks[*key].namespace == namespace;
+    let own = unused.iter().filter(is_own).cloned().collect();
+    let mut is_share_full = false;
+    for (keys, is_last) in [(BTreeSet::new(), false), (own, false), (unused, true)] {
+        let mut action = action.clone();
+        if let PackageAction::PutLock { evict, .. } | PackageAction::PutWheel { evict, .. } = &mut action {
+            *evict = keys;
+        }
+        if let PackageAction::PutLock { key, retire, .. } = &mut action
+            && let Some(lock) = state.packages.locks.get(key)
+            && (is_last || lock.targets.len() >= MAX_TARGETS)
+        {
+            *retire = lock.targets.keys().cloned().collect();
+            for python in state.nodes.values().filter_map(|node| node.facts.python.as_ref()) {
+                retire.remove(&python.target());
+            }
+        }
+        let mut trial = state.clone();
+        trial.apply(Command::by_bramble(Timestamp::default(), action.clone()));
+        let (own, all) = stored(&trial, namespace);
+        is_share_full = own > share.max(before.0);
+        if !is_share_full && all <= STORAGE_POOL.max(before.1) {
+            return Ok(action);
+        }
+    }
+    Err(match is_share_full {
+        true => message!(
+            "packages.share-full",
+            "the packages of namespace {namespace} would exceed its share of {limit} MiB; remove packages that you no longer need",
+            namespace,
+            limit = share >> 20
+        ),
+        false => message!(
+            "packages.pool-full",
+            "the packages of all namespaces would exceed the limit of {limit} MiB; ask an admin to upload the wheels, or to remove unused functions",
+            limit = STORAGE_POOL >> 20
+        ),
+    })
+}
+
+/// An amount of work.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Work {
+    /// The time that pip runs, including its downloads.
+    pub time: Duration,
+    /// The downloaded bytes.
+    pub bytes: u64,
+}
+
+/// The work that each namespace has caused in the current hour. It is held in the leader's memory.
+#[derive(Debug, Default)]
+pub struct Allowances {
+    since: Option<Moment>,
+    spent: BTreeMap<String, Work>,
+}
+
+impl Allowances {
+    /// Returns the work that `namespace` may still cause.
+    ///
+    /// # Errors
+    /// Fails if its time is used up. A namespace without downloads left can still use the stored wheels.
+    pub fn left(&mut self, state: &State, namespace: &str, now: Moment) -> Result<Work, Message> {
+        if self.since.is_none_or(|since| now.since(since) >= HOUR) {
+            self.since = Some(now);
+            self.spent.clear();
+        }
+        let downloads = self.spent.iter().map(|(name, work)| (name.as_str(), work.bytes));
+        let (own, all) = totals(namespace, downloads);
+        let bytes = share(state, namespace, DOWNLOAD_POOL).saturating_sub(own);
+        let time = Duration::from_secs(share(state, namespace, HOUR.as_secs() * 2 / 3));
+        let time = time.saturating_sub(self.spent.get(namespace).map_or(Duration::ZERO, |work| work.time));
+        match time.is_zero() {
+            true => Err(used_up(namespace)),
+            false => Ok(Work {
+                time,
+                bytes: bytes.min(DOWNLOAD_POOL.saturating_sub(all)),
+            }),
+        }
+    }
+
+    /// Records work for `namespace`.
+    pub fn spend(&mut self, namespace: &str, work: Work) {
+        let spent = self.spent.entry(namespace.to_owned()).or_default();
+        spent.time += work.time;
+        spent.bytes += work.bytes;
+    }
+}
+
+/// Returns the error for a namespace that has no time or downloads left.
+pub fn used_up(namespace: &str) -> Message {
+    message!(
+        "packages.allowance-used",
+        "namespace {namespace} has reached the hourly limit for installing packages; try again later",
+        namespace
+    )
+}

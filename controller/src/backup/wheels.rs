@@ -1,0 +1,66 @@
+//! Writes the files of wheels to a backup and reads them back, in pieces that fit a small Pi's memory.
+
+use std::{fs::File, sync::Arc};
+
+use cluster::kv::Value;
+use tokio::{io::AsyncReadExt as _, sync::mpsc, task::spawn_blocking};
+use tracing::warn;
+
+use super::{Backups, Record, file::PassphraseKey, restore::records};
+use crate::{http::ApiError, packages::Packages};
+
+/// The size of a piece, in bytes.
+const PIECE: u64 = 256 << 10;
+
+/// The records of one wheel's file.
+pub(super) struct Pieces(Option<tokio::fs::File>);
+
+impl Pieces {
+    /// Opens a wheel. A lost file gives no records, so that it does not prevent the backup of everything else.
+    pub(super) async fn of(packages: &Packages, sha256: &str) -> Self {
+        let file = packages.open_wheel(sha256).await;
+        if file.is_none() {
+            warn!(sha256, "no controller has this wheel, so the backup lacks it");
+        }
+        Self(file)
+    }
+
+    /// Returns the next record. The last one is empty.
+    pub(super) async fn next(&mut self) -> Option<Record> {
+        let mut piece = Vec::new();
+        let read = self.0.as_mut()?.take(PIECE).read_to_end(&mut piece).await;
+        if !matches!(read, Ok(1..)) {
+            piece.clear();
+            self.0 = None;
+        }
+        Some(Record::WheelPiece(Value::from(&piece[..])))
+    }
+}
+
+impl Backups {
+    /// Stores the wheels in `file`, which has already been validated. Their hashes are their names.
+    pub(super) async fn store_wheels(&self, file: Arc<File>, key: PassphraseKey) -> Result<(), ApiError> {
+        let (give, mut take) = mpsc::channel(2);
+        spawn_blocking(move || {
+            for (_, record) in records(&file, &key).into_iter().flatten().map_while(Result::ok) {
+                if let Record::WheelPiece(piece) = record
+                    && give.blocking_send(piece).is_err()
+                {
+                    return;
+                }
+            }
+        });
+        while let Some(mut piece) = take.recv().await {
+            let mut incoming = self.packages.begin_wheel().await?;
+            while !piece.bytes().is_empty() {
+                incoming.add(piece.bytes()).await?;
+                let Some(next) = take.recv().await else {
+                    return Ok(());
+                };
+                piece = next;
+            }
+            self.packages.keep_wheel(incoming).await?;
+        }
+        Ok(())
+    }
+}

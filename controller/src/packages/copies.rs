@@ -1,0 +1,164 @@
+//! Gives every controller a copy of each wheel, and serves wheels to nodes and backups.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use api::packages::{MAX_WHEEL_BYTES, WHEELS_PREFIX};
+use axum::{
+    body::Body,
+    response::{IntoResponse, Response},
+};
+use cluster::nodes::NodePhase;
+use futures_util::future::join_all;
+use http::{Method, Request, StatusCode};
+use http_body_util::BodyExt as _;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::io::ReaderStream;
+use transport::Peer;
+
+use super::{Incoming, Packages, store::SILENCE};
+use crate::http::{ApiError, NodeRequest};
+
+/// The interval between checks of the files.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long a file may exist without being in the state. Until then, a save that failed need not download it again.
+const GRACE: Duration = Duration::from_secs(30 * 60);
+
+/// How long a change waits for the other controllers to copy its wheels.
+const COPY_LIMIT: Duration = Duration::from_secs(60);
+
+impl Packages {
+    /// Starts to receive a wheel from a backup.
+    pub(crate) async fn begin_wheel(&self) -> Result<Incoming, ApiError> {
+        self.store.begin().await
+    }
+
+    /// Stores a wheel from a backup on all controllers.
+    pub(crate) async fn keep_wheel(&self, incoming: Incoming) -> Result<(), ApiError> {
+        let sha256 = incoming.sha256();
+        self.store.keep(incoming).await?;
+        self.spread(&[sha256].into()).await;
+        Ok(())
+    }
+
+    /// Opens a wheel, after fetching it from another controller if necessary.
+    pub(crate) async fn open_wheel(&self, sha256: &str) -> Option<tokio::fs::File> {
+        if let Some(file) = self.store.open(sha256).await {
+            return Some(file);
+        }
+        self.obtain(sha256).await;
+        self.store.open(sha256).await
+    }
+
+    fn other_controllers(&self) -> Vec<Peer> {
+        self.bramble
+            .other_nodes(|node| node.controller && node.phase != NodePhase::Down)
+    }
+
+    /// Ensures that this controller has a wheel if another one does. Returns whether it has it.
+    pub(super) async fn obtain(&self, sha256: &str) -> bool {
+        if self.store.has(sha256) {
+            return true;
+        }
+        for peer in self.other_controllers() {
+            if self.copy_from(peer, sha256).await.is_some() {
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn copy_from(&self, peer: Peer, sha256: &str) -> Option<()> {
+        let request = Request::get(format!("{WHEELS_PREFIX}{sha256}"));
+        let request = request.body(transport::Body::empty()).ok()?;
+        let answer = timeout(SILENCE, self.bulk.request(peer, request))
+            .await
+            .ok()?
+            .ok()?;
+        if answer.status() != StatusCode::OK {
+            return None;
+        }
+        let mut incoming = self.store.begin().await.ok()?;
+        let data = answer.into_body().into_data_stream();
+        incoming.add_all(data, MAX_WHEEL_BYTES).await.ok()?;
+        if incoming.sha256() != sha256 {
+            return None;
+        }
+        self.store.keep(incoming).await.ok()
+    }
+
+    /// Asks the other controllers to copy these wheels now, so that they survive the loss of this one. A controller
+    /// that fails to do so catches up later.
+    pub(super) async fn spread(&self, wheels: &BTreeSet<String>) {
+        let copies = self.other_controllers().into_iter().map(|peer| async move {
+            for sha256 in wheels {
+                let request = Request::post(format!("{WHEELS_PREFIX}{sha256}"));
+                let request = request.body(transport::Body::empty()).ok()?;
+                self.bulk.request(peer, request).await.ok()?;
+            }
+            Some(())
+        });
+        _ = timeout(COPY_LIMIT, join_all(copies)).await;
+    }
+
+    /// Fetches the wheels that the state lists, and deletes all other files. Does not access the card while nothing
+    /// changes.
+    pub(super) async fn keep_files(&self) {
+        let mut needed = BTreeSet::new();
+        let mut unneeded: BTreeMap<String, Instant> = BTreeMap::new();
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            if self.bramble.raft.leadership().borrow().leader.is_none() {
+                // The state may lack the latest wheels until there is a leader.
+                unneeded.values_mut().for_each(|since| *since = Instant::now());
+                continue;
+            }
+            let listed: BTreeSet<String> = self.bramble.state().packages().wheels.keys().cloned().collect();
+            let is_settled = listed == needed && unneeded.is_empty() && self.memory().lost.is_empty();
+            if !self.store.has_changed() && is_settled {
+                continue;
+            }
+            needed = listed;
+            let there = self.store.list();
+            unneeded.retain(|name, _| there.contains(name) && !needed.contains(name));
+            for name in there.difference(&needed) {
+                unneeded.entry(name.clone()).or_insert_with(Instant::now);
+            }
+            let old = unneeded.iter().filter(|(_, since)| since.elapsed() >= GRACE);
+            let old: Vec<String> = old.map(|(name, _)| name.clone()).collect();
+            if !old.is_empty() {
+                self.store.remove(old).await;
+            }
+            let mut lost = BTreeSet::new();
+            for sha256 in needed.difference(&there) {
+                if !self.obtain(sha256).await {
+                    lost.insert(sha256.clone());
+                }
+            }
+            self.memory().lost = lost;
+        }
+    }
+}
+
+/// Sends a wheel to any member (GET), or copies it from the controller that asks for that (POST).
+pub(super) async fn serve(packages: Packages, request: NodeRequest) -> Response {
+    let (from, sha256) = (request.from, request.rest);
+    if request.http.method() == Method::GET {
+        return match packages.store.open(&sha256).await {
+            Some(file) => Body::from_stream(ReaderStream::with_capacity(file, 64 << 10)).into_response(),
+            None => StatusCode::NOT_FOUND.into_response(),
+        };
+    }
+    let address = packages.bramble.address(from);
+    let Some(address) = address.filter(|_| packages.bramble.raft.members().has(&from)) else {
+        return StatusCode::FORBIDDEN.into_response();
+    };
+    let peer = Peer { id: from, address };
+    match packages.store.has(&sha256) || packages.copy_from(peer, &sha256).await.is_some() {
+        true => StatusCode::OK.into_response(),
+        false => StatusCode::BAD_GATEWAY.into_response(),
+    }
+}

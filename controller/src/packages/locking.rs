@@ -1,0 +1,322 @@
+//! Locks requirements before source code is saved, and completes the locks when a new kind of Python appears.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use api::{
+    FunctionName, FunctionSpec, Message,
+    ids::DEFAULT_NAMESPACE,
+    message,
+    packages::{PythonFacts, Requirements},
+};
+use cluster::{
+    Action, FunctionAction, PackageAction, State,
+    access::permissions,
+    packages::limits::{self, Allowances, Work},
+    placement::packages::{outdated, targets},
+    state::versions::{Release, controllers_before},
+};
+use http::StatusCode;
+use tokio::time::{Instant, timeout};
+
+use super::{
+    Packages,
+    index::Indexes,
+    pip::{Run, too_complex},
+};
+use crate::{access::Permit, http::ApiError, leader::LeaderTask};
+
+/// The time limit for one run of pip.
+const RUN_LIMIT: Duration = Duration::from_secs(300);
+
+/// How long a lock is protected from eviction after a save has relied on it.
+const RECENT: Duration = Duration::from_secs(30);
+
+/// The pause before the leader tries again to complete a lock.
+const RETRY: Duration = Duration::from_secs(600);
+
+/// The unreplicated data of this feature.
+#[derive(Debug, Default)]
+pub(super) struct Memory {
+    allowances: Allowances,
+    /// When a save last relied on each lock.
+    recent: BTreeMap<String, Instant>,
+    /// The wheels in the state that no reachable controller has.
+    pub(super) lost: BTreeSet<String>,
+}
+
+type Targets = BTreeMap<String, PythonFacts>;
+
+impl Packages {
+    /// Ensures that the source code that `action` saves has its packages. It does nothing if `requirements.txt` is
+    /// unchanged, which includes a file that an earlier version stored and ignored.
+    pub(crate) async fn prepare(&self, user: &str, action: &Action) -> Result<(), ApiError> {
+        let state = self.bramble.state();
+        let (spec, source) = match action {
+            Action::Function(FunctionAction::DeploySource { spec, source, .. }) => (Arc::clone(spec), source),
+            Action::Function(FunctionAction::ChangeSource { name, source, .. }) => match state.function(name)
+            {
+                Some(function) => (Arc::clone(&function.spec), source),
+                None => return Ok(()),
+            },
+            _ => return Ok(()),
+        };
+        let current = state
+            .function(&spec.name)
+            .and_then(|function| function.source.as_ref());
+        let current = current.and_then(|current| Requirements::text(&current.source));
+        let Some(text) = Requirements::text(source).filter(|text| Some(*text) != current) else {
+            return Ok(());
+        };
+        permissions::check(&state, user, action)?;
+        let requirements = Requirements::parse(text).map_err(ApiError::bad_request)?;
+        let Some(key) = requirements.key() else {
+            return Ok(());
+        };
+        let targets = checked_targets(&state, &spec)?;
+        self.rely_on(&key);
+        if self.lacking(&state, &key, &targets).is_empty() {
+            return Ok(());
+        }
+        drop(state);
+        let permit = self.wait_for(spec.name.namespace())?;
+        let (packages, user) = (self.clone(), user.to_owned());
+        // Run in a task, so that a client that gives up finds the lock ready at its next attempt.
+        let locked = tokio::spawn(async move {
+            let _permit = permit;
+            Box::pin(packages.lock(Some(&user), &spec.name, &requirements, &targets)).await
+        });
+        locked.await.unwrap_or_else(|_| Err(too_complex()))
+    }
+
+    /// Takes a place in the queue for `namespace`.
+    pub(super) fn wait_for(&self, namespace: &str) -> Result<Permit, ApiError> {
+        let share = if namespace == DEFAULT_NAMESPACE { 16 } else { 1 };
+        self.waiting.take(namespace, 1, share).ok_or_else(|| {
+            let reason = message!(
+                "packages.busy",
+                "other packages are still being installed; try again when they have finished"
+            );
+            ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, reason)
+        })
+    }
+
+    fn rely_on(&self, key: &str) {
+        let recent = &mut self.memory().recent;
+        recent.retain(|_, since| since.elapsed() < RECENT);
+        recent.insert(key.to_owned(), Instant::now());
+    }
+
+    /// Returns those of `targets` that the lock `key` does not list, or lists with a lost wheel.
+    fn lacking(&self, state: &State, key: &str, targets: &Targets) -> Targets {
+        let (lock, lost) = (state.packages().locks.get(key), &self.memory().lost);
+        let mut lacking = targets.clone();
+        lacking.retain(|target, _| {
+            let wheels = lock.and_then(|lock| lock.targets.get(target));
+            wheels.is_none_or(|wheels| wheels.intersection(lost).any(|wheel| !self.store.has(wheel)))
+        });
+        lacking
+    }
+
+    /// Runs pip for the targets that are lacking, and stores the result for `user` or else for the bramble itself.
+    async fn lock(
+        &self,
+        user: Option<&str>,
+        function: &FunctionName,
+        requirements: &Requirements,
+        targets: &Targets,
+    ) -> Result<(), ApiError> {
+        let _turn = self.resolving.lock().await;
+        let (key, namespace) = (requirements.key().unwrap_or_default(), function.namespace());
+        let state = self.bramble.state();
+        // A classmate may have asked for the same packages in the meantime.
+        let targets = self.lacking(&state, &key, targets);
+        if targets.is_empty() {
+            self.rely_on(&key);
+            return Ok(());
+        }
+        let left = self
+            .memory()
+            .allowances
+            .left(&state, namespace, self.bramble.clock.now());
+        let left = left.map_err(|reason| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, reason))?;
+        let (known, indexes) = (state.packages().clone(), Indexes::of(&self.vault, &state)?);
+        drop(state);
+        for sha256 in known.wheels.keys() {
+            self.obtain(sha256).await;
+        }
+        let earlier = known
+            .locks
+            .get(&key)
+            .map(|lock| lock.targets.clone())
+            .unwrap_or_default();
+        let locked = earlier.values().flatten().cloned().collect();
+        let mut run = Run::new(&self.store, indexes, namespace, left.bytes, known.wheels);
+        let began = Instant::now();
+        let resolved = timeout(
+            left.time.min(RUN_LIMIT),
+            run.resolve(requirements, &targets, &locked),
+        )
+        .await;
+        let (time, bytes) = (began.elapsed(), run.downloaded);
+        self.memory().allowances.spend(namespace, Work { time, bytes });
+        let mut resolved = resolved.map_err(|_| too_complex())??;
+
+        // For a target that is already locked, the run only had to bring lost files back.
+        resolved.retain(|target, _| !earlier.contains_key(target));
+        let needed: Vec<&String> = targets
+            .keys()
+            .filter_map(|target| earlier.get(target))
+            .flatten()
+            .collect();
+        let lost = needed.into_iter().find(|sha256| !self.store.has(sha256));
+        if let Some(wheel) = lost.and_then(|sha256| run.wheels.get(sha256)) {
+            return Err(ApiError::unavailable(message!(
+                "packages.wheel-lost",
+                "no controller has the wheel {file} any more; ask an admin to upload it again",
+                file = wheel.file
+            )));
+        }
+        if resolved.is_empty() {
+            return Ok(());
+        }
+        let chosen: BTreeSet<String> = resolved.values().flatten().cloned().collect();
+        run.wheels.retain(|sha256, _| chosen.contains(sha256));
+        self.spread(&chosen).await;
+        self.rely_on(&key);
+        let action = PackageAction::PutLock {
+            function: function.clone(),
+            key,
+            targets: resolved,
+            wheels: run.wheels,
+            retire: BTreeSet::new(),
+            evict: BTreeSet::new(),
+        };
+        self.admit(user, action).await
+    }
+
+    /// Proposes `action` if it fits the storage limits.
+    pub(super) async fn admit(&self, user: Option<&str>, action: PackageAction) -> Result<(), ApiError> {
+        let _turn = self.admitting.lock().await;
+        let action = self.fitted(action)?;
+        match user {
+            Some(user) => self.bramble.change(user, action).await?,
+            None => self.bramble.propose(action).await?.into_result()?,
+        };
+        Ok(())
+    }
+
+    /// Checks that `action` fits the storage limits, and adds the evictions that it needs.
+    pub(super) fn fitted(&self, action: PackageAction) -> Result<PackageAction, ApiError> {
+        let recent = {
+            let memory = self.memory();
+            let recent = memory.recent.iter().filter(|(_, since)| since.elapsed() < RECENT);
+            recent.map(|(key, _)| key.clone()).collect()
+        };
+        let admitted = limits::admit(&self.bramble.state(), action, &recent);
+        admitted.map_err(|reason| ApiError::with_status(StatusCode::INSUFFICIENT_STORAGE, reason))
+    }
+}
+
+/// Returns the kinds of Python that may run `spec`, if all of their nodes support packages.
+fn checked_targets(state: &State, spec: &FunctionSpec) -> Result<Targets, ApiError> {
+    let outdated = outdated(state, spec).join(", ");
+    if !outdated.is_empty() {
+        return Err(ApiError::unavailable(message!(
+            "packages.nodes-outdated",
+            "packages cannot be installed until these Pis are updated: {outdated}",
+            outdated
+        )));
+    }
+    let targets = targets(state, spec);
+    match targets.is_empty() {
+        true => Err(ApiError::unavailable(message!(
+            "packages.no-python",
+            "no Pi that could run this function has Python; check its constraints, or install python3"
+        ))),
+        false => Ok(targets),
+    }
+}
+
+/// Completes the locks in use after a node has joined or been updated, or a wheel's file was lost.
+pub(super) struct Completer<'a> {
+    packages: &'a Packages,
+    /// The attempts that failed, by lock and target.
+    failed: BTreeMap<(String, String), (Instant, Message)>,
+    /// The uploads and indexes at the time of those attempts.
+    sources: (usize, Option<cluster::packages::Index>),
+    /// When the attempts were last made obsolete by a change to those.
+    changed: Instant,
+}
+
+impl<'a> Completer<'a> {
+    pub(super) fn new(packages: &'a Packages) -> Self {
+        Self {
+            packages,
+            failed: BTreeMap::new(),
+            sources: (0, None),
+            changed: Instant::now(),
+        }
+    }
+
+    /// Returns a function whose lock lacks a target that is due for an attempt.
+    fn due(&mut self) -> Option<(FunctionName, Requirements, String, PythonFacts)> {
+        let state = self.packages.bramble.state();
+        let packages = state.packages();
+        if packages.locks.is_empty() || !controllers_before(&state, Release::V0_7).is_empty() {
+            return None;
+        }
+        let uploads = packages
+            .wheels
+            .values()
+            .filter(|wheel| wheel.downloaded_for.is_none());
+        let sources = (uploads.count(), packages.index.clone());
+        if sources != self.sources {
+            (self.sources, self.changed) = (sources, Instant::now());
+        }
+        self.failed.retain(|(key, _), _| packages.locks.contains_key(key));
+        state.functions().iter().find_map(|(name, function)| {
+            let source = &function.source.as_ref()?.source;
+            let (key, _) = packages.lock_of(source)?;
+            let lacking = self
+                .packages
+                .lacking(&state, key, &targets(&state, &function.spec));
+            let (target, python) = lacking.into_iter().find(|(target, _)| {
+                let failed = self.failed.get(&(key.clone(), target.clone()));
+                failed.is_none_or(|(at, _)| *at < self.changed || at.elapsed() >= RETRY)
+            })?;
+            let requirements = Requirements::parse(Requirements::text(source)?).ok()?;
+            Some((name.clone(), requirements, target, python))
+        })
+    }
+}
+
+impl LeaderTask for Completer<'_> {
+    const INTERVAL: Duration = Duration::from_secs(3);
+
+    async fn pass(&mut self) -> Option<Duration> {
+        let (function, requirements, target, python) = self.due()?;
+        let attempt = (requirements.key()?, target.clone());
+        let targets = Targets::from([(target, python)]);
+        match self.packages.lock(None, &function, &requirements, &targets).await {
+            Ok(()) => _ = self.failed.remove(&attempt),
+            Err(error) => {
+                let (_, reason) = error.into_parts();
+                // Only a new reason is recorded, to spare the cards.
+                let before = self.failed.insert(attempt, (Instant::now(), reason.clone()));
+                if before.is_none_or(|(_, before)| before != reason) {
+                    let note = PackageAction::unavailable(function, reason);
+                    self.packages.bramble.propose_and_log(note.into()).await;
+                }
+            }
+        }
+        Some(Duration::from_millis(100))
+    }
+
+    fn reset(&mut self) {
+        self.failed.clear();
+    }
+}

@@ -1,0 +1,93 @@
+//! Turns a function's `requirements.txt` into wheels, and stores them (docs/internals/decisions/0040-python-packages.md).
+//!
+//! ```text
+//! save ─► locking ─► pip ─► index ─► store ─► the other controllers (copies)
+//!            │                         ▲  └─► nodes that run the function, backups
+//!            └─► Raft: the lock        └── http: uploads
+//! ```
+
+mod copies;
+mod http;
+mod index;
+mod locking;
+mod pip;
+mod store;
+
+use std::{
+    path::Path,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use api::packages::WHEELS_PREFIX;
+use tokio_util::sync::CancellationToken;
+use transport::Client;
+
+use crate::{
+    access::Permits,
+    http::{NodeRoute, Route, bind, provides},
+    leader::{Bramble, Vault, run_while_leading},
+};
+pub(crate) use index::{open_index, seal_index};
+pub(crate) use store::Incoming;
+use store::Store;
+
+/// The maximum number of saves and uploads that wait for their packages.
+const MAX_WAITING: usize = 64;
+
+/// The handles for Python packages.
+#[derive(Clone, Debug)]
+pub(crate) struct Packages {
+    bramble: Bramble,
+    vault: Vault,
+    bulk: Client,
+    store: Store,
+    waiting: Permits,
+    /// Held while pip runs, because a small Pi has memory for only one run.
+    resolving: Arc<tokio::sync::Mutex<()>>,
+    /// Held from checking the storage limits until the change is applied.
+    admitting: Arc<tokio::sync::Mutex<()>>,
+    memory: Arc<Mutex<locking::Memory>>,
+}
+
+provides!(Packages {
+    bramble: Bramble,
+    vault: Vault,
+});
+
+impl Packages {
+    pub(crate) fn new(bramble: &Bramble, vault: &Vault, bulk: &Client, dir: &Path) -> Self {
+        Self {
+            bramble: bramble.clone(),
+            vault: vault.clone(),
+            bulk: bulk.clone(),
+            store: Store::new(dir),
+            waiting: Permits::new(MAX_WAITING),
+            resolving: Arc::default(),
+            admitting: Arc::default(),
+            memory: Arc::default(),
+        }
+    }
+
+    /// Returns the feature's management API routes.
+    pub(crate) fn routes(&self) -> Vec<Route> {
+        bind(self, [http::routes()])
+    }
+
+    /// Returns the feature's routes on the node-to-node port.
+    pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
+        vec![NodeRoute::prefix(WHEELS_PREFIX, self, copies::serve)]
+    }
+
+    /// Keeps this controller's files and, on the leader, the locks complete until `stop` is cancelled.
+    pub(crate) async fn run(&self, stop: &CancellationToken) {
+        let completer = run_while_leading(&self.bramble, stop, locking::Completer::new(self));
+        // Both can be interrupted at any point, and a run of pip must not delay the shutdown.
+        let both = async { tokio::join!(Box::pin(self.keep_files()), Box::pin(completer)) };
+        stop.run_until_cancelled(both).await;
+    }
+
+    /// Never hold the guard across an `await`.
+    fn memory(&self) -> MutexGuard<'_, locking::Memory> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,284 @@
+//! Stores wheels on this controller's card, each under its SHA-256.
+
+use std::{
+    collections::BTreeSet,
+    fs, io,
+    path::{Path, PathBuf},
+    pin::pin,
+    process::Stdio,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use api::{
+    Message, message,
+    packages::{MAX_WHEEL_BYTES, WHEEL_SCRIPT, is_sha256, wheel_name},
+    text::hex,
+};
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _};
+use http::StatusCode;
+use serde::Deserialize;
+use sha2::{Digest as _, Sha256};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    process::Command,
+    task::spawn_blocking,
+    time::timeout,
+};
+use tracing::warn;
+
+use crate::http::ApiError;
+
+/// The space that must stay free for the log and for images.
+const RESERVE: u64 = 256 << 20;
+
+/// How long a sender may be silent.
+pub(super) const SILENCE: Duration = Duration::from_secs(30);
+
+/// The time limit for checking a wheel.
+const CHECK_LIMIT: Duration = Duration::from_secs(120);
+
+/// The folder of wheels. Temporary files and folders in it have other names.
+#[derive(Clone, Debug)]
+pub(super) struct Store {
+    dir: Arc<Path>,
+    /// Whether a file was added or removed since the last check.
+    changed: Arc<AtomicBool>,
+}
+
+/// A temporary file or folder, which is removed when this is dropped.
+#[derive(Debug)]
+pub(super) struct Temporary(pub(super) PathBuf);
+
+impl Drop for Temporary {
+    fn drop(&mut self) {
+        _ = fs::remove_file(&self.0).or_else(|_| fs::remove_dir_all(&self.0));
+    }
+}
+
+/// A file that is being received.
+#[derive(Debug)]
+pub(crate) struct Incoming {
+    pub(super) path: Temporary,
+    pub(super) bytes: u64,
+    file: tokio::fs::File,
+    hasher: Sha256,
+}
+
+impl Incoming {
+    /// Appends `piece`.
+    pub(crate) async fn add(&mut self, piece: &[u8]) -> Result<(), ApiError> {
+        self.hasher.update(piece);
+        self.bytes += piece.len() as u64;
+        self.file.write_all(piece).await.map_err(unwritable)?;
+        self.file.flush().await.map_err(unwritable)
+    }
+
+    /// Appends `data`, unless the file would be larger than `limit`. Returns whether it fitted.
+    pub(super) async fn add_all<E>(
+        &mut self,
+        data: impl Stream<Item = Result<Bytes, E>>,
+        limit: u64,
+    ) -> Result<bool, ApiError> {
+        let interrupted = || {
+            let reason = message!("packages.interrupted", "the transfer was interrupted; try again");
+            ApiError::with_status(StatusCode::BAD_GATEWAY, reason)
+        };
+        let mut data = pin!(data);
+        loop {
+            let piece = match timeout(SILENCE, data.next()).await {
+                Ok(Some(Ok(piece))) => piece,
+                Ok(None) => return Ok(true),
+                _ => return Err(interrupted()),
+            };
+            if self.bytes + piece.len() as u64 > limit {
+                return Ok(false);
+            }
+            self.add(&piece).await?;
+        }
+    }
+
+    /// Returns the SHA-256 of everything received so far.
+    pub(crate) fn sha256(&self) -> String {
+        hex(&self.hasher.clone().finalize())
+    }
+}
+
+impl Store {
+    pub(super) fn new(dir: &Path) -> Self {
+        Self {
+            dir: std::path::absolute(dir).unwrap_or_else(|_| dir.into()).into(),
+            changed: Arc::new(AtomicBool::new(true)),
+        }
+    }
+
+    /// Returns the path of a wheel. Anything but a SHA-256 gives a path that does not exist.
+    pub(super) fn path(&self, sha256: &str) -> PathBuf {
+        self.dir.join(if is_sha256(sha256) { sha256 } else { "invalid" })
+    }
+
+    pub(super) fn has(&self, sha256: &str) -> bool {
+        self.path(sha256).is_file()
+    }
+
+    /// Returns whether a file was added or removed since the last call, or since startup.
+    pub(super) fn has_changed(&self) -> bool {
+        self.changed.swap(false, Relaxed)
+    }
+
+    /// Returns an unused path, if the card has room.
+    pub(super) fn temporary(&self) -> Result<Temporary, ApiError> {
+        fs::create_dir_all(&self.dir).map_err(unwritable)?;
+        let card = rustix::fs::statvfs(&*self.dir).map_err(|error| unwritable(error.into()))?;
+        if card.f_bavail.saturating_mul(card.f_frsize) < RESERVE + MAX_WHEEL_BYTES {
+            let reason = message!(
+                "packages.card-full",
+                "the leader's card has too little space for packages; remove unused images or wheels"
+            );
+            return Err(ApiError::with_status(StatusCode::INSUFFICIENT_STORAGE, reason));
+        }
+        Ok(Temporary(self.dir.join(format!(".{:016x}", fastrand::u64(..)))))
+    }
+
+    /// Starts to receive a file.
+    pub(super) async fn begin(&self) -> Result<Incoming, ApiError> {
+        let path = self.temporary()?;
+        let file = tokio::fs::File::create_new(&path.0).await.map_err(unwritable)?;
+        Ok(Incoming {
+            path,
+            bytes: 0,
+            file,
+            hasher: Sha256::new(),
+        })
+    }
+
+    /// Stores a complete file, which is durable when this returns.
+    pub(super) async fn keep(&self, incoming: Incoming) -> Result<(), ApiError> {
+        let keep = async {
+            incoming.file.sync_all().await?;
+            tokio::fs::rename(&incoming.path.0, self.path(&incoming.sha256())).await?;
+            self.changed.store(true, Relaxed);
+            tokio::fs::File::open(&*self.dir).await?.sync_all().await
+        };
+        keep.await.map_err(unwritable)
+    }
+
+    /// Opens a wheel after verifying it. A damaged copy is removed, so that it is fetched again.
+    pub(super) async fn open(&self, sha256: &str) -> Option<tokio::fs::File> {
+        let path = self.path(sha256);
+        let mut file = tokio::fs::File::open(&path).await.ok()?;
+        let (mut hasher, mut piece) = (Sha256::new(), vec![0; 64 << 10]);
+        while let Ok(length @ 1..) = file.read(&mut piece).await {
+            hasher.update(&piece[..length]);
+        }
+        if hex(&hasher.finalize()) != sha256 {
+            warn!(sha256, "a stored wheel is damaged; fetching it again");
+            self.remove(vec![sha256.to_owned()]).await;
+            return None;
+        }
+        tokio::fs::File::open(path).await.ok()
+    }
+
+    /// Returns the names of all files and folders, including temporary ones.
+    pub(super) fn list(&self) -> BTreeSet<String> {
+        let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
+        entries
+            .filter_map(|entry| entry.file_name().into_string().ok())
+            .collect()
+    }
+
+    /// Removes entries that [`Self::list`] returned.
+    pub(super) async fn remove(&self, names: Vec<String>) {
+        let paths: Vec<_> = names.iter().map(|name| Temporary(self.dir.join(name))).collect();
+        _ = spawn_blocking(move || drop(paths)).await;
+        self.changed.store(true, Relaxed);
+    }
+}
+
+pub(super) fn unwritable(error: io::Error) -> ApiError {
+    let reason = message!(
+        "packages.store-failed",
+        "failed to store packages on the leader's card: {error}",
+        error
+    );
+    ApiError::with_status(StatusCode::INSUFFICIENT_STORAGE, reason)
+}
+
+pub(super) fn too_large(file: &str) -> Message {
+    message!(
+        "packages.wheel-too-large",
+        "{file} is larger than {limit} MiB; build an image for a package of this size",
+        file,
+        limit = MAX_WHEEL_BYTES >> 20
+    )
+}
+
+pub(super) fn no_pip() -> ApiError {
+    ApiError::unavailable(message!(
+        "packages.no-pip",
+        "packages need Python with pip 22.2 or later on the leader; flash its card with a current image, or install python3-pip"
+    ))
+}
+
+/// Returns the command that runs `script` in Debian's Python, or else in the one in `PATH`.
+pub(super) fn python(script: &str) -> Command {
+    let debian = Some("/usr/bin/python3").filter(|path| Path::new(path).exists());
+    let mut command = Command::new(debian.unwrap_or("python3"));
+    command.args(["-I", "-B", "-X", "utf8", "-c", script]);
+    // The node's environment may contain a proxy's password, and settings for pip.
+    command
+        .env_clear()
+        .envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+    command.stdin(Stdio::null()).kill_on_drop(true);
+    command
+}
+
+/// The output of `wheel.py check`.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Checked {
+    Unpacked(u64),
+    Refused(String),
+}
+
+/// Checks that the file at `path` is the wheel `file` and safe to unpack. Returns its unpacked size.
+pub(super) async fn check(path: &Path, file: &str) -> Result<u64, ApiError> {
+    let (name, version) = wheel_name(file).map_err(ApiError::bad_request)?;
+    let mut command = python(WHEEL_SCRIPT);
+    command.arg("check").arg(path).args([name.as_str(), version]);
+    let checked = match timeout(CHECK_LIMIT, command.output()).await {
+        Ok(output) => serde_json::from_slice(&output.map_err(|_| no_pip())?.stdout).ok(),
+        Err(_) => Some(Checked::Refused("size".to_owned())),
+    };
+    let reason = match checked {
+        Some(Checked::Unpacked(bytes)) => return Ok(bytes),
+        Some(Checked::Refused(reason)) => reason,
+        None => String::new(),
+    };
+    Err(ApiError::bad_request(match reason.as_str() {
+        "path" => message!(
+            "packages.wheel-unsafe",
+            "{file} was refused because it contains a link or an unsafe path",
+            file
+        ),
+        "size" => message!(
+            "packages.wheel-expands",
+            "{file} was refused because it unpacks to more than 400 MiB or 20,000 files",
+            file
+        ),
+        "name" => message!(
+            "packages.wheel-misnamed",
+            "{file} contains a different package or version; use the file's original name",
+            file
+        ),
+        _ => message!(
+            "packages.wheel-damaged",
+            "{file} is damaged or is not a wheel; download it again",
+            file
+        ),
+    }))
+}
