@@ -322,13 +322,29 @@ impl ApiClient {
         path: &str,
         value: &impl Serialize,
     ) -> Result<Answer, ClientError> {
+        self.send_json_slowly(method, path, value, Duration::ZERO).await
+    }
+
+    /// Like [`Self::send_json`], but waits `extra` longer for the response.
+    ///
+    /// # Errors
+    /// The same as for [`Self::send_json`].
+    pub(crate) async fn send_json_slowly(
+        &self,
+        method: Method,
+        path: &str,
+        value: &impl Serialize,
+        extra: Duration,
+    ) -> Result<Answer, ClientError> {
         let body = serde_json::to_vec(value).map_err(|source| ClientError::Strange {
             url: path.to_owned(),
             source,
         })?;
         let json = HeaderValue::from_static("application/json");
         let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, json)]);
-        let answer = self.send_with(method, path, headers, body, PATIENCE).await?;
+        let answer = self
+            .send_with(method, path, headers, body, PATIENCE + extra)
+            .await?;
         success(answer)
     }
 

@@ -191,6 +191,18 @@ impl Api {
         answer.map_err(|error| self.failure(error))
     }
 
+    /// Sends JSON, and waits `extra` longer for the response.
+    pub(crate) async fn send_json_slowly(
+        &self,
+        method: Method,
+        path: &str,
+        value: &impl Serialize,
+        extra: Duration,
+    ) -> Result<Answer, Failure> {
+        let answer = self.client.send_json_slowly(method, path, value, extra).await;
+        answer.map_err(|error| self.failure(error))
+    }
+
     /// Sends a request unchanged and returns the response, whatever its status. The caller reads the body.
     pub(crate) async fn open(
         &self,

@@ -192,8 +192,14 @@ pub(crate) async fn send(
         }
     }
     let path = "/system/functions";
+    let requirements = deployment
+        .source
+        .as_ref()
+        .and_then(api::packages::Requirements::text);
+    // The bramble responds when it has downloaded the packages.
+    let extra = Duration::from_secs(if requirements.is_some() { 600 } else { 0 });
     let updated = match how.update && !how.replace {
-        true => match api.send_json(Method::PUT, path, deployment).await {
+        true => match api.send_json_slowly(Method::PUT, path, deployment, extra).await {
             Err(failure) if failure.exit == Exit::NotFound => None,
             answer => Some(answer?),
         },
@@ -201,7 +207,10 @@ pub(crate) async fn send(
     };
     let answer = match updated {
         Some(answer) => answer,
-        None => api.send_json(Method::POST, path, deployment).await?,
+        None => {
+            api.send_json_slowly(Method::POST, path, deployment, extra)
+                .await?
+        }
     };
     out.line(format!("\nDeployed. {}.", answer.status))?;
     out.line(format!("URL: {}/function/{}\n", api.base(), connect::of(&name)))?;

@@ -37,6 +37,7 @@ mod namespace;
 mod new;
 mod nodes;
 mod out;
+mod package;
 mod passwords;
 mod power;
 mod recover;
@@ -152,6 +153,9 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     /// Manage the images stored on the bramble
     #[command(subcommand)]
     Image(image::ImageCommand),
+    /// Manage the Python packages that functions can use
+    #[command(subcommand)]
+    Package(package::PackageCommand),
     /// Back up the bramble to an encrypted file or to USB sticks
     Backup(backup::BackupArgs),
     /// Restore a backup
@@ -212,6 +216,7 @@ async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result
         Command::Secret(command) => secret::run(command, out).await,
         Command::Namespace(command) => namespace::run(command, out).await,
         Command::Image(command) => image::run(command, out).await,
+        Command::Package(command) => package::run(command, out).await,
         Command::Backup(args) => backup::backup(args, out).await,
         Command::Restore(args) => backup::restore(args, out).await,
         Command::Update(args) => update::update(args, out).await,

@@ -47,8 +47,8 @@ use folder::Files;
 Without a stack file, a folder that contains a Dockerfile, handler.py, handler.js or handler.sh is
 treated as one function.
 
-Python, JavaScript and shell functions that consist only of text files are deployed as source code.
-For anything else, the bramble builds an image.")]
+Python, JavaScript and shell functions that consist only of text files are deployed as source code,
+with the Python packages in requirements.txt. For anything else, the bramble builds an image.")]
 pub(crate) struct UpArgs {
     /// Folder or stack file to deploy
     #[arg(value_name = "FOLDER|FILE", default_value = ".")]
@@ -264,10 +264,10 @@ fn plan(
             "{name}: builds on the bramble do not support build_secrets"
         )));
     }
-    let context = Context::new(lang, &function, files, out).map_err(about)?;
     if let Some(why) = why {
         out.line(format!("{name} needs an image: {why}."))?;
     }
+    let context = Context::new(lang, &function, files, out).map_err(about)?;
     function.image.get_or_insert_with(|| format!("{name}:latest"));
     let mut deployment = deploy::of_stack(name, function, &args.spec, out)?;
     let selects_conventions = match conventions::runtime_of_image(lang) {
@@ -354,7 +354,11 @@ fn as_source(
     Some(match (set, omitted) {
         (Some((setting, _)), _) => Err(format!("{setting} is set")),
         (None, Some(path)) => Err(format!("source code cannot contain {path}")),
-        (None, None) => source::of(runtime, files),
+        // A fetched template can also compile packages, and install them from URLs.
+        (None, None) => match source::packages(files).filter(|_| is_fetched) {
+            Some(list) => Err(format!("{list} lists packages")),
+            None => source::of(runtime, files),
+        },
     })
 }
 

@@ -3,6 +3,7 @@
 use std::{fs, path::PathBuf};
 
 use api::{
+    packages::{REQUIREMENTS_FILE, Requirements},
     source::{MAX_SOURCE_BYTES, Runtime, Source},
     text,
 };
@@ -42,7 +43,12 @@ pub(super) fn of(runtime: Runtime, files: &Files) -> Result<Source, String> {
             text.ok_or_else(|| format!("{name} is not a text file"))?,
         );
     }
-    if let Some(list) = packages(files) {
+    let mut lists = files.clone();
+    if let Some(text) = Requirements::text(&source) {
+        Requirements::parse(text)?;
+        lists.remove(REQUIREMENTS_FILE);
+    }
+    if let Some(list) = packages(&lists) {
         return Err(format!("{list} lists packages"));
     }
     source.check().map_err(|error| error.to_string())?;
@@ -94,7 +100,7 @@ mod tests {
             &[
                 ("handler.py", b"import dice  # gew\xfcrfelt\n"),
                 ("dice.py", "\u{feff}# gewürfelt\n".as_bytes()),
-                ("requirements.txt", b"\n# nothing\n"),
+                ("requirements.txt", b"\n# games\ndice\n"),
                 ("__pycache__/dice.cpython-313.pyc", b"\xf3\r\r\n\0"),
                 (".DS_Store", b"\0\0\0\x01Bud1"),
             ],
@@ -109,7 +115,7 @@ mod tests {
     #[test]
     fn everything_else_needs_an_image_and_the_reason_is_given() {
         let long = vec![b'x'; MAX_SOURCE_BYTES];
-        let listed: Vec<u8> = "\u{feff}requests\r\n"
+        let listed: Vec<u8> = "\u{feff}-r base.txt\r\n"
             .encode_utf16()
             .flat_map(u16::to_le_bytes)
             .collect();
@@ -119,10 +125,10 @@ mod tests {
             ("my notes.txt", b"x", "invalid file name `my notes.txt`"),
             (
                 "requirements.txt",
-                b"requests\n",
-                "requirements.txt lists packages",
+                b"requests\n./dice\n",
+                "requirements.txt, line 2: files and paths",
             ),
-            ("requirements.txt", &listed, "requirements.txt lists packages"),
+            ("requirements.txt", &listed, "line 1: pip options"),
             (
                 "package.json",
                 br#"{"dependencies":{"left-pad":"1"}}"#,
