@@ -10,7 +10,7 @@ const isHandler = (name) => /^handler\.\w+$/.test(name);
 
 /**
  * `names` gets a button for each file, `tools` those that change the list, `place` the editor. The other arguments are as for
- * `editor`. Answers `{ open(files), read(), mark(name, line, words), unmark() }`; files are texts by name.
+ * `editor`. Answers `{ open(files), read(), write(name, content), mark(name, line, words), unmark() }`; files are texts by name.
  */
 export function files({ names, tools, place }, { locked, changed, ...keys }) {
   const text = editor(place, { locked, changed, ...keys });
@@ -86,6 +86,16 @@ export function files({ names, tools, place }, { locked, changed, ...keys }) {
     read() {
       texts.set(shown, text.shown());
       return Object.fromEntries([...texts.keys()].sort().map((name) => [name, texts.get(name).doc.toString()]));
+    },
+    /** Replaces or adds a file, or removes it if there is no content. */
+    write(name, content) {
+      const before = shown;
+      texts.set(shown, text.shown());
+      shown = null;
+      if (content === undefined) texts.delete(name);
+      else texts.set(name, text.text(name, content));
+      choose(texts.has(before) ? before : all()[0]);
+      changed();
     },
     mark(name, line, words) {
       if (!texts.has(name)) return;

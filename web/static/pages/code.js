@@ -13,6 +13,7 @@ import { handlerStyle } from "../handler-style.js";
 import { invokePanel } from "../invoke.js";
 import { kept } from "../kept.js";
 import { logView } from "../logs.js";
+import { announcePackages, offerPackage, packagesInstalled } from "../packages.js";
 import { newRunId, showPrinted } from "../printed.js";
 import { start } from "../start.js";
 import { t } from "../texts.js";
@@ -140,6 +141,8 @@ async function answered(answer, body, took) {
   }
   const hint = await style?.hint(answer, body);
   if (hint) content.before(hint);
+  const adding = !locked && offerPackage(answer, text, { save, run: panel.run });
+  if (adding) content.before(adding);
   if (!failure?.file) return;
   text.mark(failure.file, failure.line, failure.text);
   say($("state"), t("code.wrong", { file: failure.file, line: String(failure.line) }));
@@ -161,6 +164,7 @@ async function store() {
   }
   if (locked) return;
   const written = text.read();
+  const installs = announcePackages(fn.name ? begun.files : {}, written);
   let version;
   saving = true;
   try {
@@ -172,6 +176,7 @@ async function store() {
       version = (await get(source())).versions.at(-1).version;
     }
   } catch (error) {
+    if (installs) settle();
     if (error.status === 409 && fn.name) await choose();
     throw error;
   } finally {
@@ -179,6 +184,7 @@ async function store() {
   }
   begun = { ...begun, version, files: written };
   $("clash").hidden = true;
+  if (installs) await packagesInstalled(fn, version).finally(settle);
   settle();
   if ($("saved").open) await showVersions();
 }
