@@ -1,0 +1,292 @@
+//! Python packages, with real pip and an index on loopback.
+
+use std::{
+    collections::BTreeMap,
+    io::{BufRead as _, BufReader, Write as _},
+    net::TcpListener,
+    process::Command,
+    sync::{Arc, Mutex},
+    thread,
+};
+
+use api::text::hex;
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+use tests::{
+    demo::{Demo, program},
+    http_client::Answer,
+    reserved::Reserved,
+};
+
+const WHEELS: &str = "/api/v1/packages/wheels";
+const SOURCE: &str = "/api/v1/functions/openfaas-fn/game/source";
+
+/// Writes a wheel to standard output. Its arguments are the name, extra metadata, and a path with its size.
+const MAKE_WHEEL: &str = r#"
+import io, os, sys, zipfile
+name, metadata, path, size = sys.argv[1:]
+with zipfile.ZipFile(wheel := io.BytesIO(), "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive:
+    archive.writestr(f"{name}/__init__.py", f"NAME = '{name}'")
+    archive.writestr(f"{name}-1.0.dist-info/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: 1.0\n{metadata}")
+    with archive.open(path, "w") as file:
+        for _ in range(int(size)):
+            file.write((os.urandom if "random" in path else bytes)(1 << 20))
+sys.stdout.buffer.write(wheel.getvalue())
+"#;
+
+fn wheel_with(name: &str, metadata: &str, path: &str, mib: u32) -> Vec<u8> {
+    let mut python = Command::new("python3");
+    let made = python.args(["-c", MAKE_WHEEL, name, metadata, path, &mib.to_string()]);
+    let made = made.output().unwrap();
+    assert!(made.status.success(), "{made:?}");
+    made.stdout
+}
+
+fn wheel(name: &str, metadata: &str) -> Vec<u8> {
+    wheel_with(name, metadata, &format!("{name}/data"), 0)
+}
+
+fn file(name: &str) -> String {
+    format!("{name}-1.0-py3-none-any.whl")
+}
+
+/// Starts an index that requires a password. Returns its address, and the paths that it is asked for.
+fn index() -> (String, Arc<Mutex<Vec<String>>>) {
+    let mut files = BTreeMap::new();
+    for (name, file, content) in [
+        (
+            "dice",
+            file("dice"),
+            wheel("dice", "Requires-Dist: pips\nRequires-Dist: requests"),
+        ),
+        ("pips", file("pips"), wheel("pips", "")),
+        ("forged", file("forged"), wheel("forged", "")),
+        (
+            "linked",
+            file("linked"),
+            wheel("linked", "Requires-Dist: a @ file:///a.tar.gz"),
+        ),
+        (
+            "foreign",
+            "foreign-1.0-cp27-cp27m-win32.whl".to_owned(),
+            Vec::new(),
+        ),
+        ("unbuilt", "unbuilt-1.0.tar.gz".to_owned(), Vec::new()),
+    ] {
+        let sha256 = hex(&Sha256::digest(if name == "forged" { &[][..] } else { &content }));
+        let page = format!(r#"<a href="../../files/{file}#sha256={sha256}">{file}</a>"#);
+        files.insert(format!("/simple/{name}/"), page.into_bytes());
+        files.insert(format!("/files/{file}"), content);
+    }
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = format!("http://anna:secret@{}/simple", server.local_addr().unwrap());
+    let asked = Arc::new(Mutex::new(Vec::new()));
+    let log = Arc::clone(&asked);
+    thread::spawn(move || {
+        for mut stream in server.incoming().flatten() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            let path = head
+                .first()
+                .and_then(|line| line.split(' ').nth(1))
+                .unwrap_or_default();
+            log.lock().unwrap().push(path.to_owned());
+            let (status, body) = match files.get(path) {
+                _ if !head.iter().any(|line| line.ends_with("Basic YW5uYTpzZWNyZXQ=")) => (401, &[][..]),
+                Some(body) => (200, &body[..]),
+                None => (404, &[][..]),
+            };
+            _ = write!(
+                stream,
+                "HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n",
+                body.len()
+            );
+            _ = stream.write_all(body);
+        }
+    });
+    (address, asked)
+}
+
+fn set_index(demo: &Demo, urls: &[&str]) {
+    let answer = demo
+        .client()
+        .send("PUT", "/api/v1/packages/index", json!({"urls": urls}).to_string());
+    assert_eq!(answer.status, 204, "{}", answer.text());
+}
+
+/// The files of a function that responds with the name of `package`.
+fn files(package: &str, requirements: &str) -> Value {
+    let handler = format!("import {package}\ndef handle(event, context):\n    return {package}.NAME\n");
+    json!({"handler.py": handler, "requirements.txt": requirements})
+}
+
+fn save(demo: &Demo, package: &str, requirements: &str) -> Answer {
+    let body = json!({"files": files(package, requirements)});
+    demo.client().send("PUT", SOURCE, body.to_string())
+}
+
+/// Waits until every replica has the latest code, and checks that they all respond with `expected`.
+fn responds(demo: &Demo, replicas: usize, expected: &str) {
+    demo.wait("the latest code", || {
+        let function = demo.wait_for_ready("game", replicas);
+        let mut placements = function["placements"].as_array()?.iter();
+        placements
+            .all(|one| one["source"] == function["source"]["version"])
+            .then_some(())
+    });
+    for node in demo.node_names() {
+        let client = demo.node_client(&node);
+        let answer = demo.wait("a route", || {
+            Some(client.get("/function/game")).filter(|answer| ![404, 503].contains(&answer.status.as_u16()))
+        });
+        assert_eq!(answer.text(), expected, "{node}");
+    }
+}
+
+#[test]
+fn packages_are_downloaded_once_and_failures_leave_the_running_version_alone() {
+    let demo = Demo::builder().nodes(2).start();
+    let (address, asked) = index();
+    set_index(&demo, &[&address]);
+    let shown = demo.client().get("/api/v1/packages/index").text();
+    assert!(
+        shown.contains("http://***@127.0.0.1") && !shown.contains("secret"),
+        "{shown}"
+    );
+
+    demo.deploy(json!({"service": "game", "source": {"runtime": "python", "files": files("dice", "dice")}}));
+    demo.scale("game", 2);
+    responds(&demo, 2, "dice");
+    // The kit has requests.
+    let expected =
+        ["dice", "pips"].map(|name| [format!("/simple/{name}/"), format!("/files/{}", file(name))]);
+    assert_eq!(*asked.lock().unwrap(), expected.concat());
+    for requirements in ["dice", "pips==1.0\nrequests"] {
+        assert_eq!(save(&demo, "pips", requirements).status, 200);
+        responds(&demo, 2, "pips");
+    }
+    assert_eq!(asked.lock().unwrap().len(), 4);
+
+    let version = demo.function("game")["source"]["version"].clone();
+    let fails = |requirements: &str, status: u16, reason: &str| {
+        let answer = save(&demo, "dice", requirements);
+        let text = answer.text();
+        assert_eq!(answer.status, status, "{requirements}: {text}");
+        assert!(
+            text.contains(reason) && !text.contains("secret"),
+            "{requirements}: {text}"
+        );
+    };
+    fails("dice\n--pre", 400, "line 2: pip options are not supported");
+    fails("nothing", 400, "the package nothing was not found");
+    fails("foreign", 400, "no wheel of foreign for Python 3.");
+    fails("unbuilt", 400, "no wheel of unbuilt");
+    fails("forged", 502, "does not match its SHA-256");
+    fails("linked", 400, "depends on a URL");
+    let closed = Reserved::new();
+    set_index(&demo, &[&format!("http://anna:secret@{}/simple", closed.address)]);
+    fails("nothing", 502, "cannot be reached");
+    assert_eq!(demo.function("game")["source"]["version"], version);
+    responds(&demo, 2, "pips");
+    assert!(!demo.story().contains("anna:secret"));
+}
+
+#[test]
+fn uploaded_wheels_work_offline_survive_the_leader_and_are_restored_from_a_backup() {
+    let demo = Demo::builder().nodes(3).controllers(3).start();
+    set_index(&demo, &[]);
+    let home = tempfile::tempdir().unwrap();
+    let bramble = |words: &[&str]| {
+        let mut command = Command::new(program());
+        command
+            .args(words)
+            .current_dir(home.path())
+            .env("OPENFAAS_URL", &demo.portal);
+        let done = command
+            .env("OPENFAAS_CONFIG", home.path().join("logins"))
+            .output()
+            .unwrap();
+        assert!(done.status.success(), "{words:?}: {done:?}");
+        String::from_utf8_lossy(&done.stdout).into_owned()
+    };
+    bramble(&["login", "-g", &demo.portal, "--password", &demo.password]);
+    // More than one piece of a backup.
+    std::fs::write(
+        home.path().join(file("dice")),
+        wheel_with("dice", "", "dice/random", 1),
+    )
+    .unwrap();
+    bramble(&["package", "upload", &file("dice")]);
+
+    for (name, content, status, reason) in [
+        (
+            "dice",
+            wheel("dice", "Summary: other"),
+            409,
+            "conflicts with the stored wheel",
+        ),
+        ("evil", wheel_with("evil", "", "../evil", 0), 400, "unsafe path"),
+        ("evil", wheel_with("evil", "", "/evil", 0), 400, "unsafe path"),
+        (
+            "evil",
+            wheel_with("evil", "", "evil/zeros", 401),
+            400,
+            "unpacks to more than",
+        ),
+        ("evil", wheel("other", ""), 400, "a different package"),
+        ("evil", b"not a zip".to_vec(), 400, "is damaged"),
+    ] {
+        let answer = demo
+            .client()
+            .send("PUT", &format!("{WHEELS}/{}", file(name)), content);
+        assert!(
+            answer.status == status && answer.text().contains(reason),
+            "{reason}: {}",
+            answer.text()
+        );
+    }
+
+    std::fs::create_dir(home.path().join("game")).unwrap();
+    for (name, text) in files("dice", "dice").as_object().unwrap() {
+        std::fs::write(home.path().join("game").join(name), text.as_str().unwrap()).unwrap();
+    }
+    assert!(bramble(&["up", "game"]).contains("as source code"));
+    responds(&demo, 1, "dice");
+    assert!(bramble(&["package", "list"]).contains("game.openfaas-fn"));
+    assert!(
+        save(&demo, "dice", "pips")
+            .text()
+            .contains("downloads are turned off")
+    );
+    let dice = format!("{WHEELS}/{}", file("dice"));
+    assert_eq!(demo.client().send("DELETE", &dice, "").status, 409);
+
+    // The backup comes from another controller's copy.
+    let leader = demo.leader();
+    let survivor = demo
+        .node_names()
+        .into_iter()
+        .find(|node| *node != leader)
+        .unwrap();
+    let survivor = demo.node_client(&survivor);
+    demo.plug("unplug", &leader);
+    let passphrase = "green-otter-paper-violet";
+    let backup = demo.wait("a backup", || {
+        let body = json!({"passphrase": passphrase}).to_string();
+        survivor
+            .try_send("POST", "/api/v1/backup", body)
+            .filter(|answer| answer.status == 200)
+    });
+    drop(demo);
+
+    let fresh = Demo::builder().nodes(2).start();
+    let admin = fresh.client().with("x-bramble-passphrase", passphrase);
+    let restored = admin.post("/api/v1/restore?confirmed=true", backup.body);
+    assert!(restored.text().contains("1 wheel"), "{}", restored.text());
+    fresh.scale("game", 2);
+    responds(&fresh, 2, "dice");
+    assert_eq!(admin.get("/api/v1/packages/index").json()["urls"], json!([]));
+    assert_eq!(save(&fresh, "os", "").status, 200);
+    assert_eq!(admin.send("DELETE", &dice, "").status, 204);
+    assert_eq!(admin.get(WHEELS).json(), json!([]));
+}
