@@ -85,8 +85,9 @@ def failed(error: BaseException, handle: object) -> tuple[str, bytes]:
     except Exception:
         reason = Mistake("memory") if isinstance(error, MemoryError) else None
     # In Flask, a missing query parameter is the caller's mistake.
-    status = 400 if like_flask and reason and reason.key == "missing-field" else 500
-    return explained(status, place, reason or original(error))
+    origin = traces[-1].tb_frame if traces else None
+    is_missing = origin and (origin.f_globals.get("__name__"), origin.f_code.co_name) == ("_bramble.request", "__missing__")
+    return explained(400 if like_flask and is_missing else 500, place, reason or original(error))
 
 
 def original(error: BaseException) -> str:

@@ -30,7 +30,8 @@ def respond(result: "Any", unwraps: bool = True) -> tuple[str, bytes]:
         replaced = {name.lower() for name, _ in pairs}
         code, pairs = code or own_code, [pair for pair in own_pairs if pair[0].lower() not in replaced] + pairs
     kind, body = content(result, is_wrapped)
-    if not any(name.lower() == "content-type" for name, _ in pairs):
+    # A cache would apply the content type of a 304 to the body that it has stored.
+    if not any(name.lower() == "content-type" for name, _ in pairs) and not (like_flask and code == 304):
         pairs.append(("content-type", kind))
     lines = [str(code or 200), *(f"{name}: {value}" for name, value in pairs)]
     if any("\n" in line or "\r" in line for line in lines):
