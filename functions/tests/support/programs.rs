@@ -200,7 +200,7 @@ pub struct Running {
 #[derive(Debug)]
 pub struct Answer {
     pub status: u16,
-    /// Names in lower case.
+    /// Names in lower case. A repeated header has one line per value.
     pub headers: BTreeMap<String, String>,
     pub body: Vec<u8>,
 }
@@ -257,6 +257,10 @@ impl Running {
         answer
     }
 
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
     /// Its present memory use, in KiB.
     pub fn memory_kib(&self) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
@@ -281,7 +285,10 @@ fn read_answer(stream: &mut impl BufRead) -> Answer {
         let Some((name, value)) = line.trim_end().split_once(':') else {
             break;
         };
-        headers.insert(name.to_lowercase(), value.trim().to_owned());
+        headers
+            .entry(name.to_lowercase())
+            .and_modify(|known| *known = format!("{known}\n{}", value.trim()))
+            .or_insert_with(|| value.trim().to_owned());
     }
     let mut body = Vec::new();
     // A refused body may end the connection early, after the answer.

@@ -1,0 +1,193 @@
+//! Compares Bramble's runtimes with OpenFaaS's templates, and with their own earlier behaviour. See README.md.
+
+#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
+
+mod client;
+#[path = "../support/programs.rs"]
+#[allow(
+    dead_code,
+    unreachable_pub,
+    reason = "each test program uses its own part of this"
+)]
+mod programs;
+mod reference;
+#[path = "../support/mod.rs"]
+mod support;
+mod table;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+use std::{env, fs};
+
+use serde_json::json;
+use tempfile::TempDir;
+
+use crate::client::Outcome;
+use crate::programs::Programs;
+use crate::reference::Frameworks;
+use crate::table::{Function, Results};
+
+/// A test that waits this long has failed.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// The page that must describe every exception.
+const MANUAL: &str = "../../../docs/functions/templates.md";
+
+#[test]
+fn handlers_respond_as_in_their_templates() {
+    let (programs, frameworks) = (Programs::find(), Frameworks::find());
+    let mut comparison = Comparison::new("expected/differences.toml");
+    for function in table::functions() {
+        let ours = run(&programs, &function, Some(&function.template));
+        let theirs = frameworks.run(&function);
+        let is_classic = matches!(function.template.as_str(), "python3" | "node");
+        for ((case, mut ours), theirs) in function.cases.iter().zip(ours).zip(theirs) {
+            if is_classic && theirs.headers.is_empty() {
+                ours.headers.retain(|line| !line.starts_with("content-type:"));
+            }
+            // Bramble explains errors in its own words, which other tests check.
+            let expected = match theirs.is_error_page() && theirs.status == ours.status {
+                true => &ours,
+                false => &theirs,
+            };
+            comparison.check(&case.name, &ours.to_string(), &expected.to_string());
+        }
+    }
+    comparison.finish();
+}
+
+#[test]
+fn successful_responses_are_unchanged_unless_a_template_is_selected() {
+    const RECORDED: &str = "expected/release.toml";
+    let programs = Programs::find();
+    let mut results = Vec::new();
+    for function in table::functions() {
+        let outcomes = run(&programs, &function, None);
+        results.extend(function.cases.into_iter().map(|case| case.name).zip(outcomes));
+    }
+    if env::var_os("RECORD_RELEASE").is_some() {
+        let mut text =
+            "# Recorded from programs that predate `handler_template`. See ../README.md.\n".to_owned();
+        for (name, outcome) in results.iter().filter(|(_, outcome)| outcome.status != 500) {
+            text += &table::line(name, &outcome.to_string());
+        }
+        return fs::write(table::path(RECORDED), text).unwrap();
+    }
+    let mut recorded: Results = table::read(RECORDED);
+    let mut comparison = Comparison::new("expected/corrections.toml");
+    for (name, outcome) in results {
+        if let Some(expected) = recorded.remove(&name) {
+            comparison.check(&name, &outcome.to_string(), &expected);
+        }
+    }
+    comparison.finish();
+    recorded.retain(|name, _| table::is_selected(name));
+    assert!(
+        recorded.is_empty(),
+        "recorded cases are missing from the table: {recorded:#?}"
+    );
+}
+
+/// Returns Bramble's response to each case of `function`.
+fn run(programs: &Programs, function: &Function, template: Option<&str>) -> Vec<Outcome> {
+    let folder = TempDir::new().unwrap();
+    write_files(&folder.path().join("1"), function);
+    fs::write(folder.path().join("current"), "1").unwrap();
+    let is_python = function.template.starts_with("python");
+    let mut image = programs.described(if is_python { "python" } else { "javascript" });
+    let home = folder.path().to_str().unwrap();
+    let settings = [
+        ("function_path", home),
+        ("TMPDIR", home),
+        ("bramble_metrics_port", "0"),
+        ("exec_timeout", "60s"),
+    ];
+    let own = function
+        .env
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_str()));
+    for (name, value) in own
+        .chain(settings)
+        .chain(template.map(|name| ("handler_template", name)))
+    {
+        image["env"][name] = json!(value);
+    }
+    let running = programs.start(&image);
+    function
+        .cases
+        .iter()
+        .map(|case| client::send(running.port(), case))
+        .collect()
+}
+
+fn write_files(folder: &Path, function: &Function) {
+    for (name, text) in &function.files {
+        let file = folder.join(name);
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(file, text).unwrap();
+    }
+}
+
+/// Checks results, allowing only the exceptions that a file lists.
+struct Comparison {
+    file: &'static str,
+    /// Bramble's results for the listed cases that have not been checked yet.
+    exceptions: Results,
+    /// The number of listed cases for each kind of exception.
+    kinds: BTreeMap<String, usize>,
+    cases: usize,
+    problems: Vec<String>,
+}
+
+impl Comparison {
+    fn new(file: &'static str) -> Self {
+        let kinds: BTreeMap<String, Results> = table::read(file);
+        Self {
+            file,
+            exceptions: kinds
+                .values()
+                .flatten()
+                .map(|(name, result)| (name.clone(), result.clone()))
+                .collect(),
+            kinds: kinds
+                .into_iter()
+                .map(|(kind, cases)| (kind, cases.len()))
+                .collect(),
+            cases: 0,
+            problems: Vec::new(),
+        }
+    }
+
+    fn check(&mut self, name: &str, ours: &str, theirs: &str) {
+        self.cases += 1;
+        let problem = match self.exceptions.remove(name) {
+            Some(_) if ours == theirs => "no longer differs, so remove it from the list".to_owned(),
+            Some(listed) if ours != listed => format!("listed as: {listed}"),
+            None if ours != theirs => format!("expected: {theirs}"),
+            _ => return,
+        };
+        self.problems
+            .push(format!("{}  # {problem}", table::line(name, ours)));
+    }
+
+    fn finish(mut self) {
+        println!(
+            "{} cases; exceptions in {}: {:#?}",
+            self.cases, self.file, self.kinds
+        );
+        let unknown = self.exceptions.keys().filter(|name| table::is_selected(name));
+        self.problems
+            .extend(unknown.map(|name| format!("there is no case `{name}`")));
+        let manual = fs::read_to_string(table::path(MANUAL)).unwrap();
+        for (kind, &cases) in &self.kinds {
+            if cases == 0 || !manual.contains(&format!("| {kind} |")) {
+                self.problems
+                    .push(format!("`{kind}` needs a case, and a row in {MANUAL}"));
+            }
+        }
+        assert!(self.cases > 0, "no cases were selected");
+        let (count, problems) = (self.problems.len(), self.problems.join("\n"));
+        assert!(count == 0, "{count} problems (see {}):\n{problems}", self.file);
+    }
+}
