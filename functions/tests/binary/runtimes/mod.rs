@@ -10,6 +10,8 @@ mod limits;
 mod mistakes;
 mod node;
 mod python;
+mod reported;
+mod shell;
 mod versions;
 
 use std::path::Path;
@@ -82,6 +84,11 @@ impl Written {
 
     fn save(&self, version: u32, files: &[(&str, &str)]) {
         save(&self.folder, version, files);
+    }
+
+    /// Returns the output of a function that was started with `logged`.
+    fn log(&self) -> String {
+        fs::read_to_string(self.folder.path().join("log")).unwrap()
     }
 
     /// Waits until the function remembers this key.

@@ -1,0 +1,89 @@
+//! Errors, logs and content types of shell scripts.
+
+use super::{Written, told};
+
+fn start(template: &str, script: &str) -> Written {
+    let variables = [
+        ("handler_template", template),
+        ("fprocess", "logged functions runtime shell"),
+    ];
+    Written::start_with("shell", "60s", &variables, &[("handler.sh", script)])
+}
+
+#[test]
+fn bash_syntax_is_explained_instead_of_giving_a_wrong_result() {
+    let function = start("", "#!/bin/bash\necho fine\n");
+    assert_eq!(function.running.get("").text(), "fine\n");
+    assert!(function.log().contains("asks for Bash"));
+    let rows = [
+        (
+            "if [[ -n $(cat) ]]; then echo hi; else echo nobody >&2; fi",
+            "bash-syntax",
+            "`[[` is Bash syntax",
+        ),
+        ("pets=(cat dog)", "bash-syntax", "Use `set -- a b c`"),
+        (
+            "function greet() { echo hi; }",
+            "bash-syntax",
+            "`function` is Bash syntax",
+        ),
+        (
+            "for ((i = 0; i < 3; i++)); do echo $i; done",
+            "bash-syntax",
+            "$(seq 10)",
+        ),
+        ("cat <<< hi", "bash-syntax", "`<<<` is Bash syntax"),
+        (
+            "echo ${HOME^^}",
+            "bash-script",
+            "Bad substitution. This script asks for Bash",
+        ),
+        ("pet = cat", "spaces-in-assignment", "`pet=value`"),
+        ("shout hi", "command-not-found", "shout: command not found"),
+    ];
+    for (version, (line, id, expected)) in (2..).zip(rows) {
+        function.save(version, &[("handler.sh", &format!("#!/bin/bash\n{line}\n"))]);
+        let answer = function.running.post("", b"Ada");
+        let (status, place, text) = told(&answer);
+        assert!(
+            (status, place) == (500, "handler.sh:2") && text.contains(expected),
+            "{line}: {text}"
+        );
+        assert!(
+            answer.headers["x-function-error-i18n"].contains(&format!("\"shell.{id}\"")),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn only_a_call_with_a_valid_run_id_is_marked_in_the_log() {
+    let function = start("", "echo response\nprintf unfinished >&2\nexit $(cat)\n");
+    for (id, code) in [("0123abcd", b"0"), ("not an id", b"1"), ("ABCDEF012", b"1")] {
+        function.running.ask("POST", "/", &[("X-Function-Run", id)], code);
+    }
+    let expected = [
+        "[run 0123abcd] unfinished",
+        "[run 0123abcd]",
+        "unfinished",
+        "[run ABCDEF012] unfinished",
+        "[run ABCDEF012] response",
+        "[run ABCDEF012]",
+    ];
+    assert_eq!(function.log().lines().collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn handler_template_selects_content_type_detection() {
+    for (template, status, kind) in [
+        ("", 200, "text/plain"),
+        ("bramble", 200, "text/html"),
+        ("node", 500, "text/plain"),
+    ] {
+        let answer = start(template, "echo '<h1>Hi</h1>'").running.get("");
+        assert!(
+            answer.status == status && answer.headers["content-type"].starts_with(kind),
+            "{answer:?}"
+        );
+    }
+}
