@@ -47,7 +47,8 @@ function missingPackage(headers) {
   try {
     const { id, args } = JSON.parse(headers.get("x-function-error-i18n") ?? "");
     // The function controls this header, so only a plain name is accepted.
-    return id === "python.unknown-module" ? /^[A-Za-z0-9]([\w.-]{0,98}[A-Za-z0-9])?$/.exec(args.package ?? "")?.[0] : undefined;
+    const isMissing = id === "python.unknown-module" || id === "python.kit-missing";
+    return isMissing ? /^[A-Za-z0-9]([\w.-]{0,98}[A-Za-z0-9])?$/.exec(args.package ?? "")?.[0] : undefined;
   } catch {
     return undefined;
   }
