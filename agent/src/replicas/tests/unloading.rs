@@ -1,0 +1,83 @@
+//! Tests replicas that were unloaded for being idle.
+
+use super::*;
+
+/// Creates a world in which R1 was ready and was then unloaded for being idle.
+fn with_r1_stopped() -> World {
+    let mut world = World::new();
+    world.order(&[(R1, function(r#","labels":{"com.openfaas.scale.zero":"true"}"#))]);
+    world.pass();
+    world.answer(R1, Ok(()));
+    world.engine.run(&Step::Unload { replica: R1 });
+    world.look();
+    world.called(false);
+    world
+}
+
+#[test]
+fn a_stopped_replica_counts_as_ready_and_is_started_for_a_call() {
+    let mut world = with_r1_stopped();
+    assert!(world.pass().is_empty());
+    assert_eq!(world.phase(R1), Phase::Ready);
+    assert_eq!(world.replicas.addresses(), [(R1, None)].into());
+    assert!(world.replicas.may_sleep().is_empty());
+
+    world.called(true);
+    assert!(matches!(&world.pass()[..], [Step::Start { .. }]));
+    for _ in 0..9 {
+        world.answer(R1, Err("nothing listens on port 8080"));
+    }
+    assert!(world.pass().is_empty(), "a slow start should be tolerated");
+    assert_eq!(world.phase(R1), Phase::Ready);
+    assert_eq!(
+        world.replicas.addresses(),
+        [(R1, None)].into(),
+        "the replica has not responded yet"
+    );
+
+    world.answer(R1, Ok(()));
+    assert!(world.replicas.addresses()[&R1].is_some());
+    assert_eq!((world.phase(R1), world.report(R1).restarts), (Phase::Ready, 0));
+}
+
+#[test]
+fn a_stopped_replica_fails_if_it_no_longer_starts_or_responds() {
+    let mut world = with_r1_stopped();
+    world.called(true);
+    world.pass();
+    world.dies(R1, 1);
+    world.look();
+    assert_eq!(world.phase(R1), Phase::Failing);
+    assert!(world.replicas.addresses().is_empty());
+
+    let mut world = with_r1_stopped();
+    world.called(true);
+    world.pass();
+    world.answer(R1, Err("nothing listens on port 8080"));
+    world.now = world.replicas.due(world.now).unwrap();
+    assert_eq!(world.phase(R1), Phase::Failing);
+}
+
+#[test]
+fn a_restarted_agent_leaves_a_stopped_replica_as_it_is() {
+    let mut world = with_r1_stopped();
+    world.replicas = Replicas::new(MEMORY);
+    world.look();
+    assert_eq!(world.phase(R1), Phase::Ready);
+    world.order(&[(R1, function(r#","labels":{"com.openfaas.scale.zero":"true"}"#))]);
+    world.called(false);
+    assert!(world.pass().is_empty());
+    assert_eq!(world.phase(R1), Phase::Ready);
+}
+
+#[test]
+fn a_stopped_replica_is_removed_or_started_when_it_may_no_longer_sleep() {
+    let mut world = with_r1_stopped();
+    world.order(&[]);
+    assert!(matches!(&world.pass()[..], [Step::Stop { .. }]));
+
+    let mut world = with_r1_stopped();
+    world.order(&[(R1, env())]);
+    world.called(false);
+    assert!(matches!(&world.pass()[..], [Step::Start { .. }]));
+}
