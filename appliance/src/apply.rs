@@ -2,10 +2,12 @@
 //!
 //! - [`read`]: the combined content of all files; also for programs that show it.
 //! - [`apply`]: the resulting configuration.
+//! - `cmdline`: warns about kernel options in the wrong file.
 //! - `copies`: finds a `bramble.toml` that was renamed.
 //! - `network`: the configuration for addresses, DNS, time servers and the proxy.
 //! - `wifi`: the configuration of `wpa_supplicant`.
 
+mod cmdline;
 mod copies;
 mod network;
 #[cfg(test)]
@@ -125,7 +127,10 @@ pub fn is_settings_file(name: &str) -> bool {
 
 /// Whether a file of this lower-case name may be a part of [`Found::files`].
 pub fn reads(name: &str) -> bool {
-    is_settings_file(name) || imager::NAMES.contains(&name) || Certificate::is_file_name(name)
+    is_settings_file(name)
+        || imager::NAMES.contains(&name)
+        || cmdline::NAMES.contains(&name)
+        || Certificate::is_file_name(name)
 }
 
 /// Reads the card's files: `bramble.toml`, and Imager's files for settings that it lacks. Any of them may be missing,
@@ -147,6 +152,7 @@ pub fn read(found: &Found) -> Said {
             complaints.extend(imager::fill(&mut card, name, &text));
         }
     }
+    complaints.extend(cmdline::ignored(found));
     load_certificates(&mut card, found, &mut complaints);
     if card.wifi.len() > MOST_NETWORKS {
         complaints.push(format!(

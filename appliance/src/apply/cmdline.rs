@@ -1,0 +1,64 @@
+//! Warns about kernel options that the firmware does not read. Pure.
+//!
+//! Most guides for the Raspberry Pi say to edit `cmdline.txt` at the top of the card, but a card with system slots has
+//! one in each slot's folder.
+
+use super::Found;
+
+/// The files that [`ignored`] examines.
+pub(super) const NAMES: [&str; 2] = ["config.txt", "cmdline.txt"];
+
+/// The prefixes of the options that Raspberry Pi Imager adds. Its other files hold the same settings.
+const IMAGER: [&str; 4] = [
+    "systemd.run",
+    "systemd.unit=kernel-command-line.target",
+    "cfg80211.ieee80211_regdom=",
+    "ds=nocloud",
+];
+
+/// Returns a complaint if the card has system slots and a user has written options to the wrong `cmdline.txt`.
+pub(super) fn ignored(found: &Found) -> Option<String> {
+    let [config, options] =
+        NAMES.map(|name| found.files.get(name).map(|bytes| String::from_utf8_lossy(bytes)));
+    let (config, options) = (config?, options?);
+    let folder = config.lines().find_map(|line| line.strip_prefix("os_prefix="))?;
+    let is_from_imager = |option: &str| IMAGER.iter().any(|prefix| option.starts_with(prefix));
+    (!options.split_whitespace().all(is_from_imager)).then(|| {
+        format!(
+            "cmdline.txt is not read on this card: move its options to the end of the line in {0}cmdline.txt \
+             (Pi 5: {0}cmdline-pi5.txt), and delete it",
+            folder.trim()
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::apply::{Found, read};
+
+    fn complaints(config: &str, options: &str) -> Vec<String> {
+        let files = [("config.txt", config), ("cmdline.txt", options)];
+        let found = Found {
+            files: files.map(|(name, text)| (name.to_owned(), text.into())).into(),
+            ..Found::default()
+        };
+        read(&found).complaints
+    }
+
+    #[test]
+    fn options_at_the_top_of_a_card_with_slots_are_reported() {
+        let [complaint] = &complaints("arm_64bit=1\r\nos_prefix=b/\r\n", "usbcore.autosuspend=-1\n")[..]
+        else {
+            panic!("expected one complaint");
+        };
+        assert!(complaint.contains(" b/cmdline.txt "), "{complaint}");
+    }
+
+    #[test]
+    fn imagers_options_and_cards_without_slots_are_not_reported() {
+        let imager = " cfg80211.ieee80211_regdom=GB systemd.run=/boot/firstrun.sh systemd.run_success_action=reboot \
+                      systemd.unit=kernel-command-line.target";
+        assert_eq!(complaints("os_prefix=a/\n", imager), [""; 0]);
+        assert_eq!(complaints("arm_64bit=1\n", "root=/dev/mmcblk0p2 quiet"), [""; 0]);
+    }
+}
