@@ -12,13 +12,14 @@ const { tokenize } = require("./tokens.js");
 const IMPORT = "$mport";
 /** The variable of a default export that has no name. */
 const DEFAULT = "$default";
+/** A function that returns its argument. */
+const VALUE = "$value";
 
 class Rewriter {
   /** @type {Request[]} */
   requests = [];
   /** Pairs of a variable and the name under which it is exported. @type {string[][]} */
   exports = [];
-  isModule = false;
   hasExports = false;
   #output = "";
   #copied = 0;
@@ -32,6 +33,10 @@ class Rewriter {
     this.#file = file;
     this.#source = source;
     this.#tokens = tokenize(source);
+    const isStatement = (/** @type {Token} */ { text, depth }, /** @type {number} */ index) =>
+      (text === "import" || text === "export") && this.#tokens[index - 1]?.text !== "." &&
+      (this.#tokens[index + 1]?.text === "." || (depth === 0 && this.#tokens[index + 1]?.text !== "("));
+    this.isModule = file.endsWith(".mjs") || this.#tokens.some(isStatement);
   }
 
   /** @returns {Token} */
@@ -187,21 +192,27 @@ class Rewriter {
 
   /** Returns whether the `(` that comes next starts the parameters of a method. */
   #isMethod() {
+    if (this.#peek().depth === 0 || this.#peek(-2).text === "await") return false;
     let ahead = 1;
     while (this.#peek(ahead).depth > this.#peek().depth) ahead++;
     return this.#peek(ahead + 1).text === "{";
   }
 
+  /** Returns whether the token just read starts `name?.(…)`, which the engine miscompiles inside the loader's `with` statement. */
+  #isOptionalCall() {
+    const isCall = this.#peek().text === "?" && this.#peek(1).text === "." && this.#peek(2).text === "(";
+    return isCall && this.#peek(-1).kind === "word" && this.#peek(-2).text !== ".";
+  }
+
   rewrite() {
     while (this.#at < this.#tokens.length) {
       const token = this.#tokens[this.#at++];
+      if (this.isModule && this.#isOptionalCall()) this.#replace(token, `${VALUE}(${token.text})`);
       if ((token.text !== "import" && token.text !== "export") || this.#peek(-2).text === ".") continue;
       const next = this.#peek().text;
       if (token.text === "import" && (next === "." || (next === "(" && !this.#isMethod()))) {
-        this.isModule ||= next === ".";
         this.#replace(token, IMPORT);
       } else if (token.depth === 0) {
-        this.isModule = true;
         if (token.text === "import") this.#import(token);
         else this.#export(token);
       }

@@ -152,7 +152,7 @@ function importer(module) {
 function compile(file, text, wrap) {
   try {
     // Outside an asynchronous function, `await (x)` would compile as a call.
-    const probe = text.replace(/(?<![.\w$])await(?=\s*[([`])/g, "await void ");
+    const probe = text.replace(/await(?<![.\w$]await|\bfor\s+await)(?=\s*[([`])/g, "await void ");
     if (probe !== text) host.compile(file, wrap("", probe));
     return { run: host.compile(file, wrap("", text)), isAsync: false };
   } catch (error) {
@@ -177,7 +177,7 @@ function compileCommon(module, file, text) {
 function runModule(module, file, { text, requests, exports, hasExports }) {
   const getters = exports.map(([variable]) => `() => ${variable}`).join();
   const wrap = (/** @type {string} */ keyword, /** @type {string} */ body) =>
-    `(function ($mport, $export) { with (this) return ${keyword}function* () {"use strict"; $export(${getters}); yield; ${body}\n}})`;
+    `(function ($mport, $export, $value) { with (this) return ${keyword}function* () {"use strict"; $export(${getters}); yield; ${body}\n}})`;
   const { run, isAsync } = compile(file, text, wrap);
   const namespace = newNamespace();
   const scope = Object.create(null);
@@ -196,7 +196,7 @@ function runModule(module, file, { text, requests, exports, hasExports }) {
     return { ...request, target, getter };
   });
   const publish = (/** @type {(() => unknown)[]} */ ...values) => exports.forEach(([, name], index) => expose(namespace, name, values[index]));
-  const steps = run.call(scope, importer(module), publish)();
+  const steps = run.call(scope, importer(module), publish, (/** @type {unknown} */ value) => value)();
   steps.next();
 
   const waits = links.flatMap((link) => {
@@ -215,6 +215,12 @@ function runModule(module, file, { text, requests, exports, hasExports }) {
       throw error;
     }
   });
+  // A namespace lists its names in alphabetical order.
+  for (const name of Object.keys(namespace).sort()) {
+    const property = Object.getOwnPropertyDescriptor(namespace, name) ?? {};
+    delete namespace[name];
+    Object.defineProperty(namespace, name, property);
+  }
   if (isAsync || waits.length > 0) return Promise.all(waits).then(() => steps.next());
   steps.next();
 }
@@ -243,7 +249,7 @@ function run(module) {
     if (start) return start();
   }
   const parsed = require("./esm.js").rewrite(file, text);
-  return parsed.isModule || file.endsWith(".mjs") ? runModule(module, file, parsed) : compileCommon(module, file, parsed.text)();
+  return parsed.isModule ? runModule(module, file, parsed) : compileCommon(module, file, parsed.text)();
 }
 
 /**

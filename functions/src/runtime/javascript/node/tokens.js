@@ -25,7 +25,7 @@ function matchAt(pattern, text, at) {
 function tokenize(source) {
   /** @type {Token[]} */
   const tokens = [];
-  /** The open brackets: `${`, `if` for the condition of a statement, or the bracket itself. @type {string[]} */
+  /** The open brackets: `${`, `if` for the condition of a statement, `(` for an object, or the bracket itself. @type {string[]} */
   const open = [];
   let allowsRegex = true;
   for (let start = 0; ; ) {
@@ -43,7 +43,9 @@ function tokenize(source) {
     /** @type {Token["kind"]} */
     const kind = word ? "word" : string ? "string" : number || (literal && !opens) ? "value" : "sign";
     tokens.push({ kind, text, start, end: start + text.length, depth: open.length });
-    if (opens) open.push(isTemplate ? "${" : text === "(" && /^(if|for|while)$/.test(previous) ? "if" : text);
+    const isCondition = text === "(" && /^(if|for|while)$/.test(previous === "await" ? (tokens.at(-3)?.text ?? "") : previous);
+    const isObject = text === "{" && /^([=(,[?]|return)$/.test(previous);
+    if (opens) open.push(isTemplate ? "${" : isCondition ? "if" : isObject ? "(" : text);
     if (kind === "word") allowsRegex = previous !== "." && BEFORE_EXPRESSION.has(text);
     else allowsRegex = kind === "sign" && closed !== "(" && closed !== "[" && text !== "++" && text !== "--";
     start += text.length;
