@@ -68,7 +68,7 @@ function load(next = () => {}) {
     const handler = require("./calls/handler.js").handlerOf(module);
     if (!handler) throw mistake("no-handler");
     const { codeOf, signature } = require("./calls/source.js");
-    const { classic, callsSecond } = signature(codeOf(Function.prototype.toString.call(handler)), template === "node");
+    const { classic, callsSecond } = signature(codeOf(Function.prototype.toString.call(handler)), template === "node", require("./node/loader.js").sources.values());
     if (classic) kind = "classic";
     loaded = { handler, callsSecond };
     next();

@@ -52,6 +52,7 @@ const FILES: &[(&str, &str)] = files![
     "node/fs.js",
     "node/hooks.js",
     "node/inspect.js",
+    "node/legacy.js",
     "node/loader.js",
     "node/missing.js",
     "node/os.js",

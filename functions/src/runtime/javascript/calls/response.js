@@ -54,7 +54,9 @@ function expressType(type, isText) {
 function replyOf(value, { statusCode, headerValues }, template) {
   const isExpress = template === "node22";
   const isScalar = isExpress && (typeof value === "number" || typeof value === "boolean");
-  const [content, isJson] = isScalar ? [JSON.stringify(value), true] : contentOf(value);
+  // Version 0.6 sent other typed arrays, such as a `Float32Array`, as JSON.
+  const isNumbers = !template && ArrayBuffer.isView(value) && !(value instanceof Uint8Array);
+  const [content, isJson] = isScalar || isNumbers ? [JSON.stringify(value), true] : contentOf(value);
   /** @type {[string, unknown][]} */
   let given = typeof headerValues?.getSetCookie === "function" || headerValues instanceof Map ? [...headerValues] : Object.entries({ ...headerValues });
   if (isExpress && !headerValues?.getSetCookie) given = [...new Map(given.map(([name, one]) => [name.toLowerCase(), one]))];

@@ -110,7 +110,7 @@ class Run {
   #handle(handler) {
     const [call, settings] = [this.#call, this.#settings];
     const { codeOf, signature } = require("./source.js");
-    const { classic, callsSecond } = signature(codeOf(Function.prototype.toString.call(handler)), settings.template === "node");
+    const { classic, callsSecond } = signature(codeOf(Function.prototype.toString.call(handler)), settings.template === "node", sources.values());
     const { refuse, run } = require("./handler.js");
     // The source code did not reveal that the file has such a handler.
     if (!classic) {

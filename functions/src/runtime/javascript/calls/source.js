@@ -1,6 +1,6 @@
 // Inspects source code without running it.
 
-const WORD = /[\w$]+$/;
+const WORD = /\.?[\w$\u00aa-\uffff]+$/;
 const BEFORE_REGEXP = new Set(["return", "typeof", "case", "in", "of", "void", "delete", "else", "do", "yield", "await"]);
 
 /**
@@ -38,7 +38,7 @@ function codeOf(text) {
     } else if (token === "/") {
       const word = WORD.exec(previous)?.[0];
       regexp.lastIndex = found.index;
-      const literal = (word ? BEFORE_REGEXP.has(word) : !/[)\]"'`]$/.test(previous)) && regexp.exec(text);
+      const literal = (word ? BEFORE_REGEXP.has(word) : !/([)\]"'`]|\+\+|--)$/.test(previous)) && regexp.exec(text);
       if (literal) token = `"${blank(literal[0].slice(2))}"`;
     } else if (token !== "}") {
       token = token[0] + blank(token.slice(1, -1)) + token[0];
@@ -56,7 +56,8 @@ function codeOf(text) {
  */
 const exportsHandler = (code) =>
   [
-    /\bmodule\s*(\.\s*exports|\[\s*["'].{7}["']\s*\])\s*=(?![=>]|\s*\{)/,
+    /\bmodule\s*(\.\s*exports|\[\s*["'`].{7}["'`]\s*\])\s*=(?![=>]|\s*\{)/,
+    /^(?=[^]*\bmodule\b)[^]*\.\s*exports\s*=(?![=>]|\s*\{)/,
     /\bObject\s*\.\s*\w+\(\s*module\s*,/,
     /\bexports\s*\.\s*(handler?|default)\s*=/,
     /\bexports\s*=\s*\{[^]*\bhandler?\b/,
@@ -84,20 +85,27 @@ const exportedLiteral = (code) =>
  * Works out what a handler expects. Both of OpenFaaS's signatures have two parameters, so only their names and uses differ.
  * @param {string} code The code of the function.
  * @param {boolean} prefersClassic Whether the deployment selected the classic template.
+ * @param {Iterable<string>} [files] The text of the function's files, to which it may pass its second parameter.
  * @returns {{classic: boolean, callsSecond: boolean}} `classic` means `(input, callback)`; `callsSecond` means that the second
  *   parameter is a callback.
  */
-function signature(code, prefersClassic) {
-  const [, single, list = ""] = /^(?:async\s+)?([\w$]+)\s*=>|^[^(]*\(([^)]*)\)/.exec(code) ?? [];
+function signature(code, prefersClassic, files = []) {
+  const [head = "", single, list = ""] = /^(?:async\s+)?([\w$]+)\s*=>|^[^(]*\(([^)]*)\)/.exec(code) ?? [];
   const parameters = (single ?? list).replace(/\{[^]*?\}/g, "{}").split(",").filter((part) => part.trim());
   const [first = "", second = ""] = parameters.map((part) => part.split("=")[0].trim());
-  const uses = (/** @type {string} */ name, /** @type {string} */ how) =>
-    /^[\w$]+$/.test(name) && new RegExp(`(?<![\\w$.])${name.replaceAll("$", "\\$")}\\s*${how}`).test(code);
-  const usesContext = second === "{}" || uses(second, "\\??\\.\\s*(status|headers|succeed|fail)\\b");
-  const callsSecond = parameters.length === 2 && !usesContext && (/^(callback|cb)$/.test(second) || uses(second, "\\("));
-  const readsEvent =
-    first === "{}" || uses(first, "\\??\\.\\s*(body|query|headers|method|path|form)\\b") ||
-    new RegExp(`\\}\\s*=\\s*${first.replace(/[^\w]/g, "\\$&")}\\s*[;\\n]`).test(code);
+  const body = code.slice(head.length);
+  const has = (/** @type {string} */ name, /** @type {string} */ pattern) =>
+    /^[\w$]+$/.test(name) && new RegExp(pattern.replaceAll("NAME", () => `(?<![\\w$.])${name.replaceAll("$", "\\$")}(?![\\w$])`)).test(body);
+  const reads = (/** @type {string} */ name, /** @type {string} */ properties) =>
+    name === "{}" || has(name, `NAME\\s*\\??\\.\\s*(${properties})\\b|\\}\\s*=\\s*NAME\\s*[;\\n]`);
+  const usesContext = reads(second, "status|headers|succeed|fail");
+  const readsEvent = reads(first, "body|query|headers|method|path|form");
+  // An inner function can use the same name, as in `new Promise((res) => res())`.
+  const isShadowed = () => has(second, "NAME\\s*=>|NAME[\\w$\\s,]*\\)\\s*=>|\\bfunction[\\w$\\s]*\\([\\w$\\s,]*NAME|\\b(const|let|var|function)\\s+NAME");
+  const isPassedOn = () => has(second, "NAME") && ![...files].some((text) => /\.\s*(succeed|fail)\s*\(/.test(text));
+  const isCalled = has(second, "NAME\\s*(\\?\\.)?\\(");
+  const isCallback = /^(callback|cb)$/.test(second) ? prefersClassic || isCalled || isPassedOn() : isCalled && !isShadowed();
+  const callsSecond = parameters.length === 2 && !usesContext && isCallback;
   const namesEvent = /^_?(context|ctx)$/.test(second) || (first === "event" && !(prefersClassic && callsSecond));
   const isEvent = parameters.length > 2 || usesContext || readsEvent || (namesEvent && (first === "event" || !callsSecond));
   return { classic: !isEvent && (prefersClassic || callsSecond), callsSecond };

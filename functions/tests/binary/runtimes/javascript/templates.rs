@@ -42,7 +42,7 @@ fn the_template_decides_how_a_body_is_parsed() {
         (
             "text/plain; charset=iso-8859-1",
             b"\xfc",
-            [r#"{"type":"Buffer","data":[252]}"#, r#""ü""#],
+            [r#"{"0":252}"#, r#""ü""#],
         ),
     ] {
         for (function, expected) in functions.iter().zip(expected) {
@@ -143,8 +143,13 @@ fn classic_handlers_get_the_body_and_variables_and_others_keep_their_event() {
             ["Adaa=1"; 2],
         ),
         (
-            "async (context, callback) => ({ said: context })",
-            ["{\"said\":\"Ada\"}", "{\"said\":\"Ada\"}\n"],
+            "async (context, callback) => ({ said: typeof context })",
+            ["{\"said\":\"object\"}", "{\"said\":\"string\"}\n"],
+        ),
+        ("(input, cb) => { setTimeout(cb, 1, null, input); }", ["Ada"; 2]),
+        (
+            "async (req, res) => { await new Promise((res) => res()); return typeof req; }",
+            ["object", "string"],
         ),
         (
             "async function (text, done) { setTimeout(() => done(null, text), 5); }",
@@ -181,6 +186,8 @@ fn a_handler_can_be_exported_in_several_ways_and_keeps_its_variables() {
     let forms = [
         "module['exports'] = count",
         "exports = module.exports = count",
+        "((target) => { target.exports = count; })(module)",
+        "const é = 4, half = é / 2, sign = `/`;\nmodule.exports = count",
         "exports.handler = count",
         "export default count",
         "await 0; export { count as handle }",
@@ -194,6 +201,40 @@ fn a_handler_can_be_exported_in_several_ways_and_keeps_its_variables() {
             ["1", "2"],
             "{form}"
         );
+    }
+}
+
+#[test]
+fn a_second_parameter_that_is_not_called_is_the_context() {
+    let function = Written::javascript("");
+    let cases = [
+        ("(event, callback) => {}", ""),
+        ("(request, cb) => reply(request, cb)", "Ada"),
+        ("(event, cb) => reply(event, cb)", "Ada"),
+    ];
+    for (version, (handler, expected)) in (2..).zip(cases) {
+        let text =
+            format!("const reply = (one, other) => other.succeed(one.body);\nmodule.exports = {handler}");
+        function.save(version, &[("handler.js", &text)]);
+        let response = function.running.post("", b"Ada");
+        assert_eq!(told(&response), (200, "", expected.to_owned()), "{handler}");
+    }
+}
+
+#[test]
+fn bytes_behave_as_in_the_release_unless_a_template_is_selected() {
+    let handler = r#"module.exports = async (event) => event.method === "GET" ? Int8Array.of(65) : [
+  event.body.slice().reverse() && event.body[0],
+  require("fs").readFileSync("handler.js").subarray(0, 1),
+  `${new TextEncoder().encode("A")} ${await new Response("B").bytes()}`,
+];"#;
+    for (template, methods, numbers) in [
+        ("", r#"[255,{"0":109},"A B"]"#, r#"{"0":65}"#),
+        ("bramble", r#"[1,{"type":"Buffer","data":[109]},"65 66"]"#, "A"),
+    ] {
+        let function = with(template, handler);
+        assert_eq!(post(&function, BYTES, b"\xff\x01"), methods);
+        assert_eq!(function.running.get("").text(), numbers);
     }
 }
 

@@ -39,7 +39,12 @@ fn snippets_give_the_same_results_as_on_node_js() {
     let server = format!("http://127.0.0.1:{}", servers::http());
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let silent = format!("http://{}", listener.local_addr().unwrap());
-    let variables = [("TZ", "Europe/Berlin"), ("SERVER", &server), ("SILENT", &silent)];
+    let variables = [
+        ("handler_template", "bramble"),
+        ("TZ", "Europe/Berlin"),
+        ("SERVER", &server),
+        ("SILENT", &silent),
+    ];
     let files = [
         ("handler.js", include_str!("driver.js")),
         ("snippets.txt", include_str!("snippets.txt")),
