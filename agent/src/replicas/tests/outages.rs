@@ -1,6 +1,6 @@
 //! Tests that functions are not blamed for an engine outage.
 
-use super::*;
+use super::{unloading::with_r1_stopped, *};
 
 const SILENCE: Result<(), &str> = Err("nothing listens on its port");
 

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Creates a world in which R1 was ready and was then unloaded for being idle.
-fn with_r1_stopped() -> World {
+pub(super) fn with_r1_stopped() -> World {
     let mut world = World::new();
     world.order(&[(R1, function(r#","labels":{"com.openfaas.scale.zero":"true"}"#))]);
     world.pass();
