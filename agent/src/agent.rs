@@ -45,7 +45,7 @@ use crate::{
         handles::{OrderSink, Report, SharedReplicas},
         logs::Logs,
         reconciler::{self, Reconciler},
-        sleep, usage,
+        renewal, sleep, usage,
     },
     updates::{self, Updates},
 };
@@ -377,6 +377,7 @@ impl Agent {
             source_code
                 .clone()
                 .follow(orders.needed_source_code(), leaving, fetched, stop.clone());
+        let delayed = source_code.delayed();
         let updater = self.updates.map(|updates| {
             let channels = updates::Channels {
                 order: self.sync_outputs.update_order.subscribe(),
@@ -397,6 +398,12 @@ impl Agent {
             gateway.clone(),
             stop.clone(),
         );
+        let renewer = renewal::run(
+            engine.clone(),
+            self.replicas.clone(),
+            report.clone(),
+            gateway.clone(),
+        );
         let meter = usage::run(
             engine.clone(),
             self.replicas.clone(),
@@ -416,6 +423,7 @@ impl Agent {
         let inputs = channels::Inputs {
             report,
             usage,
+            delayed,
             vitals,
             controller_warning: self.controller_warning,
             update,
@@ -439,6 +447,7 @@ impl Agent {
             sync.run(self.heartbeat, stop.clone()),
             OptionFuture::from(cleaner),
             sleeper,
+            stop.run_until_cancelled(Box::pin(renewer)),
             meter,
             fetch_secrets,
             fetch_source_code,

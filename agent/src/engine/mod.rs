@@ -54,6 +54,20 @@ pub trait Engine: Send + Sync + 'static {
     /// Fails with a message for users.
     fn run(&self, step: &Step, progress: &Progress) -> impl Future<Output = Result<(), EngineError>> + Send;
 
+    /// Returns whether `replica` has an older runtime than a new replica would get. If so, the new runtime is ready when
+    /// this returns, and [`Step::Start`] recreates the replica once it is unloaded. Only containers can be outdated,
+    /// because processes do not outlive the agent.
+    ///
+    /// # Errors
+    /// Fails if the engine cannot be reached or the new runtime cannot be prepared.
+    fn prepare_renewal(
+        &self,
+        _replica: ReplicaId,
+        _desired: &DesiredReplica,
+    ) -> impl Future<Output = Result<bool, EngineError>> + Send {
+        async { Ok(false) }
+    }
+
     /// Lists the local images that have a name or were added by Bramble.
     ///
     /// # Errors

@@ -114,6 +114,8 @@ struct Inner<K: Kind> {
     installer: Installer,
     /// The versions that were written. Starts empty, so the files of an earlier agent are fetched again.
     have: Mutex<Needed<K>>,
+    /// The functions whose latest files are waiting for wheels, each with the reason.
+    delayed: watch::Sender<BTreeMap<FunctionName, Message>>,
 }
 
 impl<K: Kind> Clone for FunctionFiles<K> {
@@ -130,6 +132,7 @@ impl<K: Kind> FunctionFiles<K> {
             gateway,
             installer,
             have: Mutex::default(),
+            delayed: watch::Sender::default(),
         }))
     }
 
@@ -163,6 +166,11 @@ impl<K: Kind> FunctionFiles<K> {
         }
     }
 
+    /// Returns a receiver of the functions whose latest files are waiting for wheels, each with the reason.
+    pub(crate) fn delayed(&self) -> watch::Receiver<BTreeMap<FunctionName, Message>> {
+        self.0.delayed.subscribe()
+    }
+
     /// Waits until another attempt to fetch is worthwhile.
     async fn pause(&self) {
         _ = timeout(AGAIN, self.0.installer.ended()).await;
@@ -187,9 +195,12 @@ impl<K: Kind> FunctionFiles<K> {
             .ok()
             .flatten()
             .ok_or_else(|| EngineError::Refused(K::unavailable()))?;
-        if let Some(wheels) = K::wheels(&answer) {
-            self.0.installer.ensure(wheels).map_err(EngineError::Refused)?;
-        }
+        let installed = K::wheels(&answer).map_or(Ok(()), |wheels| self.0.installer.ensure(wheels));
+        self.0.delayed.send_modify(|delayed| match &installed {
+            Ok(()) => _ = delayed.remove(function),
+            Err(reason) => _ = delayed.insert(function.clone(), reason.clone()),
+        });
+        installed.map_err(EngineError::Refused)?;
         let versions = K::versions(&answer);
         let directory = self.0.home.join(function.to_string());
         let written = tokio::task::spawn_blocking(move || {
@@ -245,6 +256,9 @@ impl<K: Kind> FunctionFiles<K> {
             return true;
         };
         have.retain(|function, _| wanted.contains_key(function));
+        self.0
+            .delayed
+            .send_modify(|delayed| delayed.retain(|function, _| wanted.contains_key(function)));
         let Some(leaving) = leaving() else {
             return false;
         };

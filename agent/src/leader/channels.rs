@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use api::{
-    NodeVitals, ReplicaId,
+    FunctionName, Message, NodeVitals, ReplicaId,
     join::BrambleId,
     power::PowerAction,
     sensors::Warning,
@@ -28,6 +28,8 @@ pub(crate) struct Inputs {
     pub(crate) report: watch::Receiver<Report>,
     /// Written by the usage meter.
     pub(crate) usage: watch::Receiver<BTreeMap<ReplicaId, ReplicaUsage>>,
+    /// The reason why a function's latest code is waiting for its packages. Written by the task that fetches it.
+    pub(crate) delayed: watch::Receiver<BTreeMap<FunctionName, Message>>,
     /// Written by the health monitor.
     pub(crate) vitals: watch::Receiver<NodeVitals>,
     /// Written by the supervisor of this node's controller.

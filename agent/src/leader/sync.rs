@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use api::{
     Generation, Message, NodeId, NodeVitals,
     images::Holdings,
-    sync::{Orders, SYNC_PATH, SyncAnswer, SyncRequest},
+    sync::{Orders, Phase, SYNC_PATH, SyncAnswer, SyncRequest},
     totals::Totals,
     updates::UpdateOrder,
     versioned,
@@ -297,6 +297,11 @@ impl Sync {
         for (id, replica) in report.replicas.iter_mut().flatten() {
             replica.usage = usage.get(id).copied();
             replica.source = sources::current(self.config.node, &replica.function);
+            // The replica keeps serving the previous code, so its phase does not show the delay.
+            let delay = self.inputs.delayed.borrow().get(&replica.function).cloned();
+            if let Some(reason) = delay.filter(|_| replica.phase == Phase::Ready) {
+                (replica.reason, replica.reason_i18n) = bounded::into_parts(reason);
+            }
         }
         let update = self.inputs.update.borrow().clone();
         let mut facts = self.machine.facts(&self.config, &report.engine_facts);

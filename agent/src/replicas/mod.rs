@@ -21,6 +21,7 @@ pub mod probe;
 mod prober;
 mod reasons;
 pub(crate) mod reconciler;
+pub(crate) mod renewal;
 pub(crate) mod sleep;
 #[cfg(test)]
 mod tests;

@@ -116,6 +116,8 @@ pub(crate) async fn run<E: Engine>(
         let limit = if is_short { IDLE_WHEN_SHORT } else { IDLE };
         for replica in uses.idle(limit, now) {
             if !frozen.0.contains_key(&replica)
+                // It may be held while its runtime is updated.
+                && !gateway.is_held(replica)
                 && let Some(hold) = gateway.hold(replica)
             {
                 let (engine, shared, report) = (Arc::clone(&engine), shared.clone(), report.clone());
@@ -241,7 +243,11 @@ async fn thaw(engine: &impl Engine, replica: ReplicaId) -> bool {
 
 /// Waits until the reconciler has reported the stopped replica to the gateway. Until then, calls would go to its old
 /// address, which may already belong to another replica.
-async fn until_noticed(shared: &SharedReplicas, mut report: watch::Receiver<Report>, replica: ReplicaId) {
+pub(super) async fn until_noticed(
+    shared: &SharedReplicas,
+    mut report: watch::Receiver<Report>,
+    replica: ReplicaId,
+) {
     let is_noticed = |report: &Report| {
         let replicas = report.replicas.as_ref();
         let is_reported =

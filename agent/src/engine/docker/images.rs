@@ -81,6 +81,18 @@ impl Images {
         python.ok()??.kit.clone()
     }
 
+    /// Describes the current version of the built-in `image` and its mounts. Returns `None` if this node cannot create it.
+    pub(super) async fn describe(&self, image: &str) -> Option<String> {
+        let builtins = self.builtin.builtins().await.ok()?;
+        let needs = builtins.function(builtin::name_of(image)?)?.needs;
+        let program = self.builtin.programs.get(needs).await.ok()?;
+        let kit = program.as_ref().and_then(|program| program.kit.as_ref());
+        let mounts = kit.iter().flat_map(|kit| &kit.mounts);
+        let mounts = mounts.map(|(host, _)| host.display().to_string());
+        let labels = builtins.labels(program.as_deref()).into_values();
+        Some(labels.chain(mounts).collect::<Vec<_>>().join(" "))
+    }
+
     /// Ensures that the image of `desired` is on this node. Returns the name or id under which Docker runs it.
     pub(super) async fn ensure(
         &self,

@@ -28,6 +28,8 @@ pub const GRACE: &str = "bramble.grace";
 pub const MEMORY: &str = "bramble.memory";
 /// The destinations allowed besides the gateway; absent if there is no restriction. Also set on closed networks.
 pub const EGRESS: &str = "bramble.egress";
+/// Identifies the runtime image and the mounts of a function with source code; absent before version 0.7.
+pub const RUNTIME: &str = "bramble.runtime";
 
 /// The content of one container's labels.
 #[derive(Clone, Debug, PartialEq, Eq)]

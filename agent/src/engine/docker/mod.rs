@@ -46,7 +46,7 @@ use std::{
 
 use api::{
     FunctionName, Memory, Message, NodeId, Platform, ReplicaId, images::HeldImage, message,
-    namespaces::Egress, node::memory_for_replicas,
+    namespaces::Egress, node::memory_for_replicas, sync::DesiredReplica,
 };
 use bollard::{Docker, errors::Error, query_parameters::ContainerArchiveInfoOptionsBuilder};
 use futures_util::{StreamExt, stream, stream::BoxStream};
@@ -286,6 +286,18 @@ impl Engine for DockerEngine {
             Step::Freeze { replica } => self.freeze(&open?, *replica).await,
             Step::Thaw { replica } => self.thaw(open, *replica).await,
             Step::Unload { replica } => self.unload(&open?, *replica).await,
+        }
+    }
+
+    async fn prepare_renewal(
+        &self,
+        replica: ReplicaId,
+        desired: &DesiredReplica,
+    ) -> Result<bool, EngineError> {
+        let open = self.opened()?;
+        match self.containers(&open.docker, Some(replica)).await?.first() {
+            Some(container) => self.prepare_replacement(&open, container, desired).await,
+            None => Ok(false),
         }
     }
 

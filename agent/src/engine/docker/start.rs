@@ -1,8 +1,11 @@
 //! Starts a replica, by reusing its container or creating a new one.
 
+use std::sync::Arc;
+
 use api::{Generation, Message, ReplicaId, message, sync::DesiredReplica};
 use bollard::{
     errors::Error,
+    models::ContainerSummary,
     query_parameters::{CreateContainerOptionsBuilder, StartContainerOptions},
 };
 
@@ -10,7 +13,7 @@ use super::{
     DockerEngine, Open,
     client::{is_gone, start_failed, status},
     create, devices, images,
-    labels::Labels,
+    labels::{Labels, RUNTIME},
     network,
 };
 use crate::engine::{EngineError, PACKAGES, Progress, State, packages_for};
@@ -30,8 +33,12 @@ impl DockerEngine {
             let is_there = match seen.filter(|(_, seen)| seen.is(desired)) {
                 Some((_, seen)) => match seen.state {
                     State::Running { .. } => true,
-                    // A container that cannot be restarted is recreated.
-                    State::Unloaded => self.load(open, &container, &seen.egress).await.is_ok(),
+                    // A container that is outdated or cannot be restarted is recreated.
+                    State::Unloaded => {
+                        let is_outdated = self.prepare_replacement(open, &container, desired).await;
+                        !is_outdated.unwrap_or(false)
+                            && self.load(open, &container, &seen.egress).await.is_ok()
+                    }
                     _ => false,
                 },
                 None => false,
@@ -70,6 +77,11 @@ impl DockerEngine {
         let image_config = found.and_then(|found| found.config).unwrap_or_default();
         create::allow(&mut body, image_config.user.as_deref().unwrap_or_default());
         body.image = Some(image.clone());
+        if let Some(runtime) = self.runtime(desired).await {
+            body.labels
+                .get_or_insert_default()
+                .insert(RUNTIME.to_owned(), runtime);
+        }
         if !spec.secrets.is_empty() {
             let secrets = self.config.secrets_dir.join(spec.name.to_string());
             create::mount_secrets(&mut body, &secrets);
@@ -121,6 +133,35 @@ impl DockerEngine {
             return Err(error);
         }
         Ok(())
+    }
+
+    /// Returns the [`RUNTIME`] label for a new container of `desired`, if it has source code.
+    async fn runtime(&self, desired: &DesiredReplica) -> Option<String> {
+        desired.source?;
+        let image = self.images.describe(&desired.spec.image).await?;
+        Some(match packages_for(desired, &self.config.packages_dir) {
+            Some(packages) => format!("{image} {}", packages.display()),
+            None => image,
+        })
+    }
+
+    /// Returns whether the runtime of `container` is outdated, and creates the current image if it is.
+    pub(super) async fn prepare_replacement(
+        &self,
+        open: &Open,
+        container: &ContainerSummary,
+        desired: &DesiredReplica,
+    ) -> Result<bool, EngineError> {
+        let has = container.labels.as_ref().and_then(|labels| labels.get(RUNTIME));
+        let current = self.runtime(desired).await;
+        if current.is_none() || has == current.as_ref() {
+            return Ok(false);
+        }
+        let progress: Progress = Arc::new(|_| {});
+        let image = self
+            .images
+            .ensure(&open.docker, desired, &open.platforms, &progress);
+        image.await.map(|_| true)
     }
 
     /// Rejects a program that this node's kernel cannot load, with an explanation. If in doubt, allows it.

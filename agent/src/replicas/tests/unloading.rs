@@ -81,3 +81,38 @@ fn a_stopped_replica_is_removed_or_started_when_it_may_no_longer_sleep() {
     world.called(false);
     assert!(matches!(&world.pass()[..], [Step::Start { .. }]));
 }
+
+#[test]
+fn a_replica_stays_ready_and_routed_while_its_runtime_is_replaced() {
+    let mut world = World::new();
+    let source = Some(1);
+    world.order(&[(R1, DesiredReplica { source, ..env() }), (R2, env())]);
+    let renewable =
+        |world: &World| -> Vec<_> { world.replicas.renewable().map(|(replica, _)| replica).collect() };
+    world.pass();
+    assert!(renewable(&world).is_empty());
+    world.answer(R1, Ok(()));
+    world.answer(R2, Ok(()));
+    assert_eq!(renewable(&world), [R1]);
+
+    world.engine.run(&Step::Unload { replica: R1 });
+    world.look();
+    world.called(false);
+    let start = world.replicas.steps(world.now).remove(0);
+    // The engine removes the old container before it creates the new one.
+    let grace = Duration::ZERO;
+    for step in [&Step::Stop { replica: R1, grace }, &start] {
+        world.engine.run(step);
+        world.look();
+        assert_eq!(
+            (world.phase(R1), world.replicas.addresses()[&R1]),
+            (Phase::Ready, None)
+        );
+        assert!(renewable(&world).is_empty());
+    }
+    world.replicas.ended(&start, Ok(()), world.now);
+    world.look();
+    world.answer(R1, Ok(()));
+    assert!(world.replicas.addresses()[&R1].is_some());
+    assert_eq!((world.phase(R1), world.report(R1).restarts), (Phase::Ready, 0));
+}

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use agent::engine::{Engine, State};
+use agent::engine::{Engine, State, Step};
 use api::Memory;
 use bollard::query_parameters::StopContainerOptionsBuilder;
 
@@ -19,9 +19,7 @@ fn a_frozen_replica_responds_again_after_thawing() {
             .await;
         let address = world.ready(R1).await;
         for _ in 0..2 {
-            world
-                .run(agent::replicas::plan::Step::Freeze { replica: R1 })
-                .await;
+            world.run(Step::Freeze { replica: R1 }).await;
         }
         assert_eq!(world.state(R1).await, State::Frozen { address });
         let call = tokio::spawn(invoke(address, b""));
@@ -29,7 +27,7 @@ fn a_frozen_replica_responds_again_after_thawing() {
         world.inspect(R1).await;
         assert!(!call.is_finished(), "it was not frozen");
         for _ in 0..2 {
-            world.run(agent::replicas::plan::Step::Thaw { replica: R1 }).await;
+            world.run(Step::Thaw { replica: R1 }).await;
         }
         assert_eq!(call.await.unwrap().0, 200);
         assert_eq!(world.ready(R1).await, address);
@@ -45,9 +43,7 @@ fn a_new_agent_resumes_replicas_however_they_were_frozen() {
                 .await;
             world.ready(replica).await;
         }
-        world
-            .run(agent::replicas::plan::Step::Freeze { replica: R1 })
-            .await;
+        world.run(Step::Freeze { replica: R1 }).await;
         // This is how an agent without write access to control groups freezes a container.
         let id = world.list().await[&R2].run.clone();
         world.docker.pause_container(&id).await.unwrap();
@@ -55,7 +51,7 @@ fn a_new_agent_resumes_replicas_however_they_were_frozen() {
         for replica in [R1, R2] {
             let state = world.state(replica).await;
             assert!(matches!(state, State::Frozen { .. }), "{state:?}");
-            world.run(agent::replicas::plan::Step::Thaw { replica }).await;
+            world.run(Step::Thaw { replica }).await;
             world.ready(replica).await;
         }
     });
@@ -68,13 +64,11 @@ fn a_frozen_replica_stops_gracefully() {
             .run(start(R1, desired("env", "bramble/env:latest", "")))
             .await;
         world.ready(R1).await;
-        world
-            .run(agent::replicas::plan::Step::Freeze { replica: R1 })
-            .await;
+        world.run(Step::Freeze { replica: R1 }).await;
         // This also works for an agent that did not freeze it.
         world.restart_agent().await;
         let grace = Duration::from_secs(60);
-        let end = agent::replicas::plan::Step::Stop { replica: R1, grace };
+        let end = Step::Stop { replica: R1, grace };
         let began = Instant::now();
         world.run(end).await;
         assert!(
@@ -97,9 +91,7 @@ fn usage_is_measured_even_while_a_container_is_frozen() {
         assert_eq!(invoke(address, &vec![b'x'; 1 << 20]).await.0, 200);
         let second = measure();
         assert!(second.cpu_time > first.cpu_time, "{first:?} {second:?}");
-        world
-            .run(agent::replicas::plan::Step::Freeze { replica: R1 })
-            .await;
+        world.run(Step::Freeze { replica: R1 }).await;
         let third = measure();
         assert!(third.cpu_time >= second.cpu_time && third.memory > Memory::ZERO);
     });
@@ -109,13 +101,11 @@ fn usage_is_measured_even_while_a_container_is_frozen() {
 fn an_unloaded_replica_restarts_unchanged() {
     with_docker(async |world| {
         let env = || start(R1, desired("env", "bramble/env:latest", ""));
-        let unload = || agent::replicas::plan::Step::Unload { replica: R1 };
+        let unload = || Step::Unload { replica: R1 };
         world.run(env()).await;
         world.ready(R1).await;
         let before = world.inspect(R1).await;
-        world
-            .run(agent::replicas::plan::Step::Freeze { replica: R1 })
-            .await;
+        world.run(Step::Freeze { replica: R1 }).await;
         world.run(unload()).await;
         world.shows(R1, &State::Unloaded).await;
         world.run(unload()).await;
@@ -144,5 +134,36 @@ fn an_unloaded_replica_restarts_unchanged() {
         world.run(unload()).await;
         world.run(stop(R1)).await;
         assert!(world.list().await.is_empty());
+    });
+}
+
+#[test]
+fn an_unloaded_replica_is_recreated_only_if_its_runtime_is_outdated() {
+    with_docker(async |world| {
+        let (sources, packages) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        crate::written::write(sources.path(), "dice.openfaas-fn");
+        world.config.sources_dir = sources.path().to_owned();
+        world.restart_agent().await;
+        let mut dice = desired("dice", "bramble/python:latest", "");
+        dice.source = Some(1);
+        world.run(start(R1, dice.clone())).await;
+        world.ready(R1).await;
+        let first = world.list().await[&R1].run.clone();
+        for is_outdated in [false, true] {
+            if is_outdated {
+                world.config.packages_dir = packages.path().join("packages");
+            }
+            world.restart_agent().await;
+            assert_eq!(
+                world.engine.prepare_renewal(R1, &dice).await.unwrap(),
+                is_outdated
+            );
+            world.run(Step::Unload { replica: R1 }).await;
+            world.shows(R1, &State::Unloaded).await;
+            world.run(start(R1, dice.clone())).await;
+            assert_eq!(invoke(world.ready(R1).await, b"").await.0, 200);
+            assert_eq!(world.list().await[&R1].run != first, is_outdated);
+            assert!(!world.engine.prepare_renewal(R1, &dice).await.unwrap());
+        }
     });
 }

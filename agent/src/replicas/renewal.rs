@@ -1,0 +1,117 @@
+//! Replaces replicas whose runtime is outdated, such as the containers that kept running during an update.
+//!
+//! The engine prepares the new runtime first. The replica is then unloaded between two calls, as if it were idle, and
+//! its next start recreates it. Calls wait in the meantime, and the leader still considers the replica ready.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use api::{ReplicaId, ToMessage, sync::DesiredReplica};
+use gateway::{Gateway, Hold};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
+use tracing::{info, warn};
+
+use super::{
+    Replicas,
+    handles::{Report, SharedReplicas},
+    sleep::until_noticed,
+};
+use crate::engine::{Engine, EngineError, Step};
+
+/// The delay after the agent's start. It normally lets an update finish its trial first.
+const SETTLE: Duration = Duration::from_secs(20);
+
+/// The pause before each replica, which spreads the load of their starts.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The interval between checks of the same replica. It is long, because a failed attempt may write to the card.
+const AGAIN: Duration = Duration::from_secs(600);
+
+/// How often, and how many times, a replica is checked for a moment without calls before the others have their turn.
+const GAP: (Duration, u32) = (Duration::from_millis(20), 250);
+
+impl Replicas {
+    /// Returns the orders for the ready replicas of source code, apart from unloaded ones.
+    pub(super) fn renewable(&self) -> impl Iterator<Item = (ReplicaId, &DesiredReplica)> {
+        self.known.iter().filter_map(|(replica, known)| {
+            let desired = self.desired(*replica)?;
+            let is_settled = known.history.is_ready() && !known.is_away() && known.actual.busy.is_none();
+            (self.looked && is_settled && desired.source.is_some()).then_some((*replica, desired))
+        })
+    }
+}
+
+/// Replaces outdated replicas one at a time. Never returns.
+pub(crate) async fn run(
+    engine: Arc<impl Engine>,
+    shared: SharedReplicas,
+    report: watch::Receiver<Report>,
+    gateway: Gateway,
+) {
+    sleep(SETTLE).await;
+    let (mut checked, mut since) = (BTreeSet::new(), Instant::now());
+    loop {
+        if since.elapsed() >= AGAIN {
+            (checked, since) = (BTreeSet::new(), Instant::now());
+        }
+        let renewable: BTreeSet<_> = shared.lock().renewable().map(|(replica, _)| replica).collect();
+        for replica in &renewable - &checked {
+            let is_done = renew(&*engine, &shared, &report, &gateway, replica).await;
+            if let Err(error) = &is_done {
+                warn!(%replica, error = %error.message(), "failed to update a replica's runtime");
+            }
+            checked.extend(is_done.unwrap_or(true).then_some(replica));
+        }
+        sleep(5 * PAUSE).await;
+    }
+}
+
+/// Unloads `replica` if it is outdated. Returns `false` if it was too busy.
+async fn renew(
+    engine: &impl Engine,
+    shared: &SharedReplicas,
+    report: &watch::Receiver<Report>,
+    gateway: &Gateway,
+    replica: ReplicaId,
+) -> Result<bool, EngineError> {
+    let order = || {
+        let replicas = shared.lock();
+        let found = replicas.renewable().find(|(other, _)| *other == replica);
+        found.map(|(_, desired)| desired.clone())
+    };
+    let Some(desired) = order() else { return Ok(false) };
+    if !engine.prepare_renewal(replica, &desired).await? {
+        return Ok(true);
+    }
+    sleep(PAUSE).await;
+    let hold = between_calls(gateway, replica).await;
+    let Some(hold) = hold.filter(|_| order().is_some()) else {
+        return Ok(false);
+    };
+    info!(%replica, function = %desired.spec.name, "replacing a replica whose runtime is outdated");
+    // A replica is not probed while its calls are held.
+    shared.wake_reconciler();
+    let progress = Arc::new(|_| {}) as _;
+    let unloaded = engine.run(&Step::Unload { replica }, &progress).await;
+    if unloaded.is_ok() {
+        until_noticed(shared, report.clone(), replica).await;
+    }
+    drop(hold);
+    shared.wake_reconciler();
+    unloaded.map(|()| true)
+}
+
+/// Holds the calls to `replica` as soon as it has none. A frozen replica is resumed first, because it is already held.
+async fn between_calls(gateway: &Gateway, replica: ReplicaId) -> Option<Hold> {
+    for _ in 0..GAP.1 {
+        if gateway.is_held(replica) {
+            gateway.wake(replica);
+        } else if let Some(hold) = gateway.hold(replica) {
+            return Some(hold);
+        }
+        sleep(GAP.0).await;
+    }
+    None
+}
