@@ -5,10 +5,13 @@ import { Refusal, get } from "./api.js";
 import { t } from "./texts.js";
 
 /** @typedef {Record<string, string>} Files */
+/** @typedef {{ node: string, phase: string, source?: number, reason: string, reason_i18n?: { id: string } }} Placement */
 
 const FILE = "requirements.txt";
 const POLL_MS = 500;
 const MAX_POLLS = 1200;
+/** The ids of the reasons that a Pi reports when it cannot install packages. */
+const FAILURES = ["install-failed", "no-room-for-packages", "packages-not-locked", "wheel-unavailable"].map((name) => `replicas.${name}`);
 
 /**
  * Returns whether saving `after` may install packages, and shows that in the editor's status line.
@@ -23,17 +26,21 @@ export function announcePackages(before, after) {
 
 /**
  * Waits until the replicas have `version`. A Pi takes a new version only when it has installed its packages.
+ * Throws the reason if a Pi cannot install them.
  * @param {{ name: string, namespace: string }} fn
  * @param {number} version
  */
 export async function packagesInstalled({ name, namespace }, version) {
   const path = `/api/v1/functions/${encodeURIComponent(namespace)}/${encodeURIComponent(name)}`;
-  /** @type {(placement: { phase: string, source?: number }) => boolean} */
-  const isBehind = ({ phase, source = 0 }) => ["starting", "ready"].includes(phase) && source < version;
   for (let polls = 0; polls < MAX_POLLS; polls += 1) {
     say($("state"), t("packages.installing"));
     await new Promise((resolve) => { setTimeout(resolve, POLL_MS); });
-    if (!(await get(path)).placements.some(isBehind)) return;
+    /** @type {Placement[]} */
+    const placements = (await get(path)).placements;
+    const behind = placements.filter(({ source = 0 }) => source < version);
+    const failed = behind.find(({ reason_i18n: reason }) => FAILURES.includes(reason?.id ?? ""));
+    if (failed) throw new Refusal(0, t("packages.failed", { node: failed.node, reason: failed.reason }));
+    if (!behind.some(({ phase }) => ["starting", "ready"].includes(phase))) return;
   }
   throw new Refusal(0, t("packages.still_installing"));
 }

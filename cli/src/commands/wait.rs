@@ -22,6 +22,27 @@ const STUCK_FOR: Duration = Duration::from_secs(15);
 /// How long to retry an unresponsive bramble, which may be electing a leader.
 const SILENT_FOR: Duration = Duration::from_secs(20);
 
+/// The ids of the reasons that a node reports when it cannot install a function's packages.
+const PACKAGE_FAILURES: [&str; 4] = [
+    "replicas.install-failed",
+    "replicas.no-room-for-packages",
+    "replicas.packages-not-locked",
+    "replicas.wheel-unavailable",
+];
+
+/// Describes a replica that still serves the previous code because its node cannot install the packages.
+fn package_failure(function: &v1::Function) -> Option<String> {
+    let mut ready = function.placements.iter().filter(|one| one.phase == Phase::Ready);
+    let failed = ready.find(|one| {
+        let id = one.reason_i18n.as_ref();
+        id.is_some_and(|id| PACKAGE_FAILURES.contains(&&*id.id))
+    })?;
+    Some(format!(
+        "{} still runs the previous code: {}.",
+        failed.node, failed.reason
+    ))
+}
+
 /// The progress of a rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
@@ -42,7 +63,10 @@ fn progress(function: &v1::Function) -> Progress {
     let surplus = function.placements.len().saturating_sub(wanted);
     if ready >= wanted && surplus == 0 {
         Progress::Ready { ready }
-    } else if new.iter().any(|placement| placement.phase == Phase::Failing) || !function.refusals.is_empty() {
+    } else if new.iter().any(|placement| placement.phase == Phase::Failing)
+        || !function.refusals.is_empty()
+        || package_failure(function).is_some()
+    {
         Progress::Stuck
     } else {
         Progress::Working { ready, wanted }
@@ -82,7 +106,8 @@ pub(crate) async fn until_ready(
             }
         };
         silent_since = None;
-        let sentences = describe::sentences(&function).join(" ");
+        let sentences =
+            package_failure(&function).unwrap_or_else(|| describe::sentences(&function).join(" "));
         let state = progress(&function);
         match state {
             Progress::Ready { ready } => {
@@ -175,6 +200,29 @@ mod tests {
         // Another user may have saved a newer version in the meantime.
         let all = with_code([Some(12), Some(13)]);
         assert_eq!(progress(&all), Progress::Ready { ready: 2 });
+    }
+
+    #[test]
+    fn a_failed_installation_of_packages_is_reported() {
+        let mut behind = function(1, &[("ready", 9, Some(9))], false);
+        behind.source = Some(SourceInUse {
+            runtime: Runtime::Python,
+            version: 12,
+        });
+        behind.placements[0].reason = "disk full".to_owned();
+        let working = Progress::Working { ready: 0, wanted: 1 };
+        for (id, expected) in [
+            ("installing-packages", working),
+            ("install-failed", Progress::Stuck),
+        ] {
+            let id = serde_json::json!({"id": format!("replicas.{id}")});
+            behind.placements[0].reason_i18n = serde_json::from_value(id).unwrap();
+            assert_eq!(progress(&behind), expected);
+        }
+        assert_eq!(
+            package_failure(&behind).unwrap(),
+            "pi still runs the previous code: disk full."
+        );
     }
 
     #[test]

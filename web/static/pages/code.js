@@ -33,6 +33,8 @@ const locked = !may("change_functions");
 let begun;
 let fresh;
 let saving = false;
+/** Whether the saved code may still be waiting for its packages. */
+let installing = false;
 /** The control for `handler_template`, once the function exists. */
 let style;
 /** The id of the latest call, and the controller that stops reading its output. */
@@ -160,6 +162,7 @@ async function store() {
   if (fn.name && (locked || !isTyped())) {
     // What is about to run is what is shown.
     await look();
+    await installed();
     return;
   }
   if (locked) return;
@@ -184,9 +187,15 @@ async function store() {
   }
   begun = { ...begun, version, files: written };
   $("clash").hidden = true;
-  if (installs) await packagesInstalled(fn, version).finally(settle);
+  installing ||= installs;
+  await installed();
   settle();
   if ($("saved").open) await showVersions();
+}
+
+async function installed() {
+  if (installing) await packagesInstalled(fn, begun.version).finally(settle);
+  installing = false;
 }
 
 async function create(written) {
