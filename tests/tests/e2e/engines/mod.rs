@@ -4,7 +4,7 @@ mod callbacks;
 mod contract;
 mod demo_command;
 mod log_floods;
-mod packages;
+pub(crate) mod packages;
 mod streaming;
 mod updates;
 mod webhook;

@@ -42,11 +42,11 @@ fn wheel_with(name: &str, metadata: &str, path: &str, mib: u32) -> Vec<u8> {
     made.stdout
 }
 
-fn wheel(name: &str, metadata: &str) -> Vec<u8> {
+pub(crate) fn wheel(name: &str, metadata: &str) -> Vec<u8> {
     wheel_with(name, metadata, &format!("{name}/data"), 0)
 }
 
-fn file(name: &str) -> String {
+pub(crate) fn file(name: &str) -> String {
     format!("{name}-1.0-py3-none-any.whl")
 }
 
@@ -107,11 +107,20 @@ fn index() -> (String, Arc<Mutex<Vec<String>>>) {
     (address, asked)
 }
 
-fn set_index(demo: &Demo, urls: &[&str]) {
+pub(crate) fn set_index(demo: &Demo, urls: &[&str]) {
     let answer = demo
         .client()
         .send("PUT", "/api/v1/packages/index", json!({"urls": urls}).to_string());
     assert_eq!(answer.status, 204, "{}", answer.text());
+}
+
+/// Makes every installation fail, by putting a file where each node needs its temporary folder.
+pub(crate) fn prevent_installation(demo: &Demo) {
+    for node in demo.node_names() {
+        let packages = demo.node_file(&node, "packages");
+        std::fs::create_dir_all(&packages).unwrap();
+        std::fs::write(packages.join(".unfinished"), "").unwrap();
+    }
 }
 
 /// The files of a function that responds with the name of `package`.
@@ -189,6 +198,28 @@ fn packages_are_downloaded_once_and_failures_leave_the_running_version_alone() {
     assert_eq!(demo.function("game")["source"]["version"], version);
     responds(&demo, 2, "pips");
     assert!(!demo.story().contains("anna:secret"));
+
+    prevent_installation(&demo);
+    let path = format!("{WHEELS}/{}", file("cards"));
+    assert!(
+        demo.client()
+            .send("PUT", &path, wheel("cards", ""))
+            .status
+            .is_success()
+    );
+    assert_eq!(save(&demo, "cards", "cards").status, 200);
+    let all_report = |expected: Value| {
+        let function = demo.wait_for_ready("game", 2);
+        let mut placements = function["placements"].as_array()?.iter();
+        placements
+            .all(|one| one["reason_i18n"]["id"] == expected)
+            .then_some(())
+    };
+    demo.wait("the reason", || all_report(json!("replicas.install-failed")));
+    assert_eq!(demo.client().get("/function/game").text(), "pips");
+    assert_eq!(save(&demo, "dice", "dice").status, 200);
+    responds(&demo, 2, "dice");
+    demo.wait("no reason", || all_report(Value::Null));
 }
 
 #[test]

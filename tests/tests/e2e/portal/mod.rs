@@ -21,6 +21,7 @@ mod load;
 mod manage;
 mod mending;
 mod newcomer;
+mod packages;
 mod pages;
 mod people;
 mod preview;

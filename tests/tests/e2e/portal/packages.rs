@@ -1,0 +1,132 @@
+//! Python packages: *Add package* in the editor, and the wheels and indexes in the settings.
+
+use serde_json::{Value, json};
+use tests::browser::Browser;
+
+use super::{code::shows, visit::Visit};
+use crate::engines::packages::{file, prevent_installation, set_index, wheel};
+
+const INDEX: &str = "/api/v1/packages/index";
+
+/// Waits until the element contains `text`.
+fn contains(browser: &Browser, selector: &str, text: &str) {
+    let content = format!("document.querySelector({})?.textContent", json!(selector));
+    browser.wait(text, &format!("{content}?.includes({})", json!(text)));
+}
+
+fn open_settings(visit: &Visit) {
+    visit.open("/ui/settings");
+    let is_loaded = "document.querySelectorAll('#packages fieldset:enabled').length === 2";
+    visit.browser.wait("the package settings", is_loaded);
+}
+
+/// Uploads `content` as the wheel of `package`.
+fn upload(browser: &Browser, package: &str, content: &[u8]) {
+    let choose = "const chosen = new DataTransfer();
+        chosen.items.add(new File([new Uint8Array(arguments[0])], arguments[1]));
+        document.querySelector('#wheel-upload [name=wheels]').files = chosen.files;";
+    browser.run(choose, vec![json!(content), json!(file(package))]);
+    browser.click("#wheel-upload button");
+}
+
+/// Opens the editor, and runs the function until it fails at its import of `package`.
+fn fails_to_import(visit: &Visit, package: &str) {
+    visit.open("/ui/functions/openfaas-fn/game/code");
+    shows(&visit.browser, &format!("import {package}"));
+    visit.invoke();
+    contains(&visit.browser, "#add-package", &format!("Add package {package}"));
+}
+
+fn saved_files(visit: &Visit) -> Value {
+    let source = visit
+        .demo
+        .client()
+        .get("/api/v1/functions/openfaas-fn/game/source");
+    source.json()["files"].take()
+}
+
+fn deploy(visit: &Visit, package: &str) {
+    let handler = format!("import {package}\nprint('Loaded', {package}.NAME)\n");
+    let source = json!({"runtime": "python", "files": {"handler.py": handler}});
+    visit.demo.deploy(json!({"service": "game", "source": source}));
+}
+
+#[test]
+fn an_unknown_import_offers_a_package_that_an_admin_has_uploaded() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    set_index(&visit.demo, &[]);
+    deploy(&visit, "dice");
+
+    fails_to_import(&visit, "dice");
+    browser.click("#add-package");
+    contains(browser, "#add-package + .problem", "downloads are turned off");
+    assert_eq!(browser.text("#names").trim(), "handler.py");
+    assert_eq!(browser.barriers(), [""; 0]);
+
+    open_settings(&visit);
+    contains(browser, "#wheel-state", "No wheels are stored.");
+    contains(browser, "#pythons", "Python 3.");
+    upload(browser, "dice", b"not a zip");
+    contains(browser, "#wheel-upload .problem", "is damaged");
+    for package in ["dice", "pips"] {
+        upload(browser, package, &wheel(package, ""));
+        contains(browser, "#wheels", &file(package));
+    }
+
+    fails_to_import(&visit, "dice");
+    browser.click("#add-package");
+    contains(browser, "#answer pre", "Loaded dice");
+    assert_eq!(saved_files(&visit)["requirements.txt"], "dice\n");
+
+    open_settings(&visit);
+    contains(browser, "#wheels", "used by 1 function");
+    assert_eq!(browser.barriers(), [""; 0]);
+    // Only the unused wheel can be removed. Both presses come from one script, because the first one expires.
+    assert_eq!(
+        browser.value("document.querySelectorAll('#wheels button').length"),
+        1
+    );
+    let remove = "const button = document.querySelector('#wheels button'); button.click(); button.click();";
+    browser.run(remove, Vec::new());
+    browser.wait(
+        "one wheel",
+        "document.querySelectorAll('#wheels li').length === 1",
+    );
+    contains(browser, "#wheels", &file("dice"));
+
+    browser.fill("#index-urls", "mirror");
+    browser.click("#package-index button");
+    contains(browser, "#package-index .problem", "invalid index address");
+    browser.fill("#index-urls", "http://anna:secret@127.0.0.1:9/simple");
+    browser.click("#package-index button");
+    let is_masked = "document.querySelector('#index-urls').value === 'http://***@127.0.0.1:9/simple/'";
+    browser.wait("the address without its password", is_masked);
+    browser.click("#index-reset");
+    browser.wait(
+        "the default indexes",
+        "document.querySelector('#index-reset').hidden",
+    );
+    assert_eq!(visit.demo.client().get(INDEX).json()["default"], true);
+    visit.no_complaints("packages", &["400 (Bad Request)", "500 (Internal Server Error)"]);
+}
+
+#[test]
+fn the_editor_shows_why_a_pi_cannot_install_a_package() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    set_index(&visit.demo, &[]);
+    let path = format!("/api/v1/packages/wheels/{}", file("dice"));
+    let uploaded = visit.demo.client().send("PUT", &path, wheel("dice", ""));
+    assert!(uploaded.status.is_success(), "{}", uploaded.text());
+    deploy(&visit, "dice");
+    prevent_installation(&visit.demo);
+
+    fails_to_import(&visit, "dice");
+    browser.click("#add-package");
+    let reason = "cannot run it yet: failed to install its packages";
+    contains(browser, "#add-package + .problem", reason);
+    visit.invoke();
+    contains(browser, "#request-problem", reason);
+    visit.no_complaints("a failed installation", &["500 (Internal Server Error)"]);
+}
