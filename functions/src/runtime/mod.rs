@@ -4,6 +4,7 @@
 //!   functions runtime python FOLDER       becomes the interpreter `python3` (python/start.py)
 //!   functions runtime javascript FOLDER   a small engine within this program (javascript)
 //!   functions runtime shell FOLDER        a process for each call (shell)
+//!   functions runtime python-byte-code    prints the Python runtime's compiled modules, for its image
 //! ```
 //!
 //! The watchdog starts them in its mode `source`, one process for a version of the code, and sends them calls over their standard
@@ -29,6 +30,9 @@ const TEXT: &str = "text/plain; charset=utf-8";
 /// When there is no such runtime, or no such folder.
 pub(crate) fn run(arguments: Vec<OsString>) -> Result<u8, Failure> {
     let words = args::all_utf8(arguments)?;
+    if words == ["python-byte-code"] {
+        return python::print_byte_code();
+    }
     let [language, folder] = words.as_slice() else {
         return Err(Failure::Usage(
             "expected `runtime python`, `javascript` or `shell`, followed by the source code folder"

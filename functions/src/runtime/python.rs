@@ -15,7 +15,13 @@ use crate::tools::Failure;
 /// The script that the interpreter is started with.
 const START: &str = include_str!("python/start.py");
 
-/// Bramble's own modules, by the name that imports them. They take precedence over the standard library and the kit, and each is compiled
+/// The part of starting that only runs without byte code.
+const FROM_SOURCE: &str = include_str!("python/from_source.py");
+
+/// Where the runtime image has the output of [`print_byte_code`]. Without it, each start compiles the modules that it needs.
+const BYTE_CODE: &str = "/usr/lib/bramble-python.bin";
+
+/// Bramble's own modules, by the name that imports them. They take precedence over the standard library and the kit, and each is loaded
 /// when it is first imported. A module is a package if another name starts with its name and a dot.
 const MODULES: &[(&str, &str)] = &[
     ("bramble", include_str!("python/bramble.py")),
@@ -69,8 +75,8 @@ pub(super) fn run(folder: &str) -> Result<u8, Failure> {
     let (sources, index) = sources()?;
     let why = Command::new("python3")
         .args(OPTIONS)
-        .args([START, folder, &sources.as_raw_fd().to_string()])
-        .args(index)
+        .args([START, folder, &sources.as_raw_fd().to_string(), &index])
+        .arg(env::var_os("BRAMBLE_PYTHON_BYTE_CODE").unwrap_or_else(|| BYTE_CODE.into()))
         .envs(packages().map(|folders| ("BRAMBLE_PYTHON_PACKAGES", folders)))
         .exec();
     let sentence = match why.kind() {
@@ -94,6 +100,23 @@ pub(super) fn run(folder: &str) -> Result<u8, Failure> {
     }
 }
 
+/// Becomes the interpreter, which compiles all [`MODULES`] and writes them to standard output.
+///
+/// # Errors
+/// When Python cannot be started.
+pub(super) fn print_byte_code() -> Result<u8, Failure> {
+    let (sources, index) = sources()?;
+    let error = Command::new("python3")
+        .args(OPTIONS)
+        .args([
+            include_str!("python/byte_code.py"),
+            &sources.as_raw_fd().to_string(),
+            &index,
+        ])
+        .exec();
+    Err(error.into())
+}
+
 /// Returns the folders of this version's wheels, separated by colons. The node lists them in a file beside the code.
 fn packages() -> Option<String> {
     let home = env::var("packages_path").unwrap_or_else(|_| "/home/app/packages".to_owned());
@@ -102,16 +125,16 @@ fn packages() -> Option<String> {
     Some(folders.join(":"))
 }
 
-/// Returns a file in memory with the source of all [`MODULES`], and `NAME:START:LENGTH` for each. The interpreter inherits the file;
-/// it would keep several copies of an argument, at four bytes per character.
-fn sources() -> io::Result<(File, Vec<String>)> {
+/// Returns a file in memory with [`FROM_SOURCE`] and all [`MODULES`], and `NAME:START:LENGTH` for each. The interpreter inherits the
+/// file; it would keep several copies of an argument, at four bytes per character.
+fn sources() -> io::Result<(File, String)> {
     let mut file = File::from(memfd_create("modules", MemfdFlags::empty())?);
     let mut index = Vec::new();
     let mut start = 0;
-    for (name, source) in MODULES {
+    for (name, source) in [("", FROM_SOURCE)].iter().chain(MODULES) {
         file.write_all(source.as_bytes())?;
         index.push(format!("{name}:{start}:{}", source.len()));
         start += source.len();
     }
-    Ok((file, index))
+    Ok((file, index.join(" ")))
 }

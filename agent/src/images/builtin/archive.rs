@@ -1,7 +1,7 @@
 //! Packs the built-in functions as images, in the format that every `docker load` accepts (`docker save`, version 1).
 //!
 //! All images share one layer with both binaries, so the engine stores it once. They differ only in their
-//! configuration, and in a second layer for those that need a host program. The output is reproducible and contains no
+//! configuration, and in further layers for those that need a host program. The output is reproducible and contains no
 //! names from this machine.
 
 use std::{
@@ -16,8 +16,9 @@ use sha2::{Digest, Sha256};
 use tar::{Builder, EntryType};
 
 use super::{
-    Builtins, Function, Program,
+    Builtins, Function, Need, Program,
     layer::{Content, Layer, header},
+    python,
 };
 
 /// The user id that built-in functions run as. OpenFaaS images use the same id.
@@ -92,6 +93,11 @@ impl Archive {
         let mut layers = vec![Layer::new(Content::Builtins(builtins.clone()))?];
         if let Some(program) = program {
             layers.push(Layer::new(Content::Program(program.clone()))?);
+            if program.need == Need::Python3
+                && let Some(bytes) = python::byte_code(&builtins.functions())
+            {
+                layers.push(Layer::new(Content::ByteCode(bytes))?);
+            }
         }
         let labels = builtins.labels(program.map(Arc::as_ref));
         let (mut files, mut manifest) = (Vec::new(), Vec::new());
@@ -191,7 +197,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::images::builtin::{Kit, Need, Table};
+    use crate::images::builtin::{Kit, Table};
 
     const TABLE: &str = r#"{"v":1,"functions":[
         {"name":"env","title":"Environment","sentence":"Prints it.","fprocess":"env","mode":"serializing"},
@@ -301,6 +307,14 @@ mod tests {
                 .keys()
                 .any(|name| name.ends_with("test") || name.ends_with("long.py"))
         );
+
+        // A `functions` that can compile the runtime adds a layer. A link avoids running a file that was just written.
+        let compiling = tempfile::tempdir().unwrap();
+        let compiler = self::builtins(compiling.path());
+        fs::remove_file(compiler.functions()).unwrap();
+        symlink("/bin/echo", compiler.functions()).unwrap();
+        let (_, _, layers) = image(&Archive::new(&compiler, Some(&python)).unwrap());
+        assert_eq!(layers[2][python::BYTE_CODE].0, b"runtime python-byte-code\n");
 
         // A shell is known by the name of a link.
         let shell = root.join("sh");

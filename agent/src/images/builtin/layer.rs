@@ -28,6 +28,8 @@ pub(super) enum Content {
     Builtins(Arc<Builtins>),
     /// A host program.
     Program(Arc<Program>),
+    /// The Python runtime's byte code. It changes with both other layers, so it is part of neither.
+    ByteCode(Vec<u8>),
 }
 
 /// A layer with its size and hash.
@@ -75,6 +77,13 @@ impl Content {
                     folders,
                 };
                 copies.program(program)?;
+            }
+            Self::ByteCode(bytes) => {
+                for name in ["usr/", "usr/lib/"] {
+                    layer.append_data(&mut header(EntryType::Directory, 0o755, 0), name, io::empty())?;
+                }
+                let mut header = header(EntryType::Regular, 0o644, bytes.len() as u64);
+                layer.append_data(&mut header, python::BYTE_CODE, bytes.as_slice())?;
             }
         }
         layer.finish()

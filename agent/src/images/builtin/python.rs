@@ -24,6 +24,9 @@ const PROGRAM: &str = "/usr/bin/python3";
 /// Debian's location for TLS certificates.
 const CERTIFICATES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
+/// Where the runtime looks for its [`byte_code`], as a path in a layer.
+pub(super) const BYTE_CODE: &str = "usr/lib/bramble-python.bin";
+
 /// The name prefixes of standard library parts that no function needs: tests, GUI modules, tools for installing or
 /// embedding Python, the `help` texts, and `nis`, which alone would add eight libraries.
 const LEFT_OUT: [&str; 12] = [
@@ -85,6 +88,24 @@ pub(super) fn find() -> Result<Program, NoPython> {
     of(PROGRAM)
         .or_else(|_| of("python3"))
         .map_err(|error| NoPython(error.to_string()))
+}
+
+/// Returns the runtime's modules, compiled by the host's Python, so that replicas need not compile them at each start.
+/// They still start without this, only more slowly.
+pub(super) fn byte_code(functions: &Path) -> Option<Vec<u8>> {
+    let mut command = Command::new(functions);
+    command.args(["runtime", "python-byte-code"]);
+    if ask(PROGRAM).is_ok() {
+        command.env("PATH", Path::new(PROGRAM).parent()?);
+    }
+    match command.output() {
+        Ok(output) if output.status.success() => Some(output.stdout),
+        failure => {
+            let error = failure.map(|output| String::from_utf8_lossy(&output.stderr).into_owned());
+            tracing::warn!(?error, "cannot compile the Python runtime in advance");
+            None
+        }
+    }
 }
 
 fn with_files(needs: &Needs) -> io::Result<Program> {

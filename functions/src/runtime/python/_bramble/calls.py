@@ -1,6 +1,5 @@
 """Keeps the log lines and the `Http_*` variables of concurrent calls apart."""
 
-import _contextvars
 import _thread
 import io
 import posix
@@ -11,7 +10,13 @@ from _bramble import template
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from contextvars import Context as Context
+    from contextvars import ContextVar
     from typing import Any
+else:
+    # Both classes are part of the interpreter, but their module is a shared library, and loading it costs time and memory.
+    found = {kind.__name__: kind for kind in object.__subclasses__() if kind.__module__ == "_contextvars"}
+    Context, ContextVar = (found.get(name) or getattr(__import__("_contextvars"), name) for name in ("Context", "ContextVar"))
 
 # Longer lines are split, so that the watchdog never cuts off their tag and a pipe never mixes them with other lines.
 MAX_LINE = 4000
@@ -88,7 +93,7 @@ class Call:
 
 
 outside = Call(Log())
-current = _contextvars.ContextVar("call", default=outside)
+current = ContextVar("call", default=outside)
 
 
 class Stream(io.RawIOBase):

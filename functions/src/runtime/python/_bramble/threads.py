@@ -1,6 +1,5 @@
 """Serves a handler. One thread waits for the next call while the others work."""
 
-import _contextvars
 import _thread
 import sys
 
@@ -55,7 +54,7 @@ def take_calls(stays: bool = False) -> None:
                     start_thread(take_calls, ())
                 except RuntimeError:
                     pass  # There is no room for another thread. This one reads again when it has finished.
-        response = _contextvars.Context().run(work, kind, head, body, log)
+        response = calls.Context().run(work, kind, head, body, log)
         # `stop` has already responded if the call took too long.
         if working.pop(number, None):
             log.end()

@@ -1,5 +1,6 @@
 //! Tests the Python runtime. Most tests exchange the watchdog's messages with it directly, which lets them read its log.
 
+mod byte_code;
 mod handlers;
 mod mistakes;
 mod scripts;

@@ -1,0 +1,37 @@
+//! The runtime image has the runtime's modules as byte code.
+
+use std::fs;
+
+use super::Runtime;
+use crate::programs::Programs;
+
+/// Responds with whether the runtime has compiled its modules itself.
+const CODE: &str = "
+import sys
+def handle(req):
+    return str('pending' in vars(sys.modules['__main__'])) + req[0]
+";
+
+#[test]
+fn byte_code_is_used_only_if_it_fits() {
+    let mut command = Programs::find().functions();
+    let output = command.args(["runtime", "python-byte-code"]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let mut other_python = output.stdout.clone();
+    let version = other_python.windows(2).position(|pair| pair == b"3.").unwrap();
+    other_python[version] = b'2';
+
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("byte-code");
+    let env = [("BRAMBLE_PYTHON_BYTE_CODE", path.to_str().unwrap())];
+    for (bytes, expected) in [
+        (output.stdout, "False!"),
+        (other_python, "True!"),
+        (Vec::new(), "True!"),
+    ] {
+        fs::write(&path, bytes).unwrap();
+        let mut function = Runtime::with(&[("handler.py", CODE)], &env);
+        assert_eq!(function.post("!").body, expected);
+        assert!(function.post("").body.contains("the index is out of range"));
+    }
+}
