@@ -58,6 +58,7 @@ const MODULES: &[(&str, &str)] = &[
     ("_bramble.request", include_str!("python/_bramble/request.py")),
     ("_bramble.response", include_str!("python/_bramble/response.py")),
     ("_bramble.script", include_str!("python/_bramble/script.py")),
+    ("_bramble.svg", include_str!("python/_bramble/svg.py")),
     ("_bramble.syntax", include_str!("python/_bramble/syntax.py")),
     ("_bramble.texts", include_str!("python/_bramble/texts.py")),
     ("_bramble.threads", include_str!("python/_bramble/threads.py")),

@@ -12,6 +12,7 @@ mod node;
 mod python;
 mod reported;
 mod shell;
+mod svg;
 mod versions;
 
 use std::path::Path;

@@ -1,6 +1,8 @@
 // Recognises pictures and pages by their content.
+const host = require("../node/host.js");
 
 const HTML = "text/html; charset=utf-8";
+const SVG = "image/svg+xml";
 
 /** @type {[RegExp, string][]} */
 const SIGNATURES = [
@@ -31,8 +33,40 @@ function detect(bytes) {
   const text = (/** @type {Uint8Array} */ part) => String.fromCharCode(...part);
   const start = text(bytes.subarray(0, 4096)).replace(/^(\xef\xbb\xbf)?(\s|<\?xml[^>]*>|<!--[^]*?-->|<!doctype svg[^>]*>)*/i, "");
   const isSvg = /^<svg[\s>/]/.test(start) && /(<\/svg>|\/>)(\s|<!--[^]*?-->)*$/.test(text(bytes.subarray(-1024)));
-  if (isSvg) return "image/svg+xml";
+  if (isSvg) return SVG;
   return new RegExp(`^<(!doctype\\s+html|${ELEMENTS})(/?>|\\s[^]*>)`, "i").test(start) ? HTML : undefined;
 }
 
-module.exports = { detect };
+/** Returns whether markup follows the rules of XML that a page does not enforce. @param {string} markup */
+function isXml(markup) {
+  const plain = markup.replace(/<!--[^]*?-->|<!\[CDATA\[[^]*?\]\]>|<[?!][^>]*>/g, "");
+  /** @type {string[]} */
+  const open = [];
+  let [roots, isNested] = [0, true];
+  const rest = plain.replace(/<(\/?)([\w-]+)(?:\s+(?:xml:|xmlns:)?[\w-]+\s*=\s*(?:"[^"<]*"|'[^'<]*'))*\s*(\/?)>/g, (_, closes, name, isEmpty) => {
+    if (!open.length) roots++;
+    if (closes) isNested &&= open.pop() === name;
+    else if (!isEmpty) open.push(name);
+    return "";
+  });
+  return isNested && roots === 1 && !open.length && !rest.includes("<") && !/&(?!(amp|lt|gt|quot|apos|#\w+);)/.test(plain);
+}
+
+/**
+ * Adds the namespace that an SVG file needs. If that is not enough, the SVG is sent as a page, where the rules are less strict.
+ * @param {string | Uint8Array} content
+ * @param {string} template OpenFaaS's templates never change a body.
+ * @returns {[string, string | Uint8Array]}
+ */
+function drawable(content, template) {
+  const text = typeof content === "string" ? content : host.decode(content, true);
+  const mayChange = !template.startsWith("node");
+  const [, before = "", tag = ""] = /^((?:<!--[^]*?-->|[^<]|<[?!][^>]*>)*?<svg)([^>]*)/.exec(text?.slice(0, 8192) ?? "") ?? [];
+  if (!text || !before) return [SVG, content];
+  // Nothing may precede an XML declaration.
+  if (/\sxmlns\s*=/.test(tag)) return [SVG, mayChange && /^\s+<\?xml/.test(before) ? text.trimStart() : content];
+  if (!mayChange || !isXml(text)) return [HTML, content];
+  return [SVG, `${before.trimStart()} xmlns="http://www.w3.org/2000/svg"${text.slice(before.length)}`];
+}
+
+module.exports = { detect, drawable };

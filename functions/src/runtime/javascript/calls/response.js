@@ -24,6 +24,15 @@ function detected(content) {
   return require("./media.js").detect(asBytes(content));
 }
 
+/**
+ * Returns a reply with a content type that Bramble has chosen.
+ * @param {Reply} reply @param {string} type @param {string} template @returns {Reply}
+ */
+function withType(reply, type, template) {
+  const [chosen, content] = type === EXTENSIONS.svg ? require("./media.js").drawable(reply.content, template) : [type, reply.content];
+  return { status: reply.status, headers: [...reply.headers, ["content-type", chosen]], content };
+}
+
 /** Returns a result's content, and whether that is JSON. @param {unknown} value @returns {[string | Uint8Array, boolean]} */
 function contentOf(value) {
   if (typeof value === "function" || typeof value === "symbol") throw unsendable("unsendable", { type: typeof value });
@@ -72,8 +81,8 @@ function replyOf(value, { statusCode, headerValues }, template) {
   const isEmpty = value === undefined || value === null;
   if (type && isExpress) type[1] = expressType(type[1], typeof content === "string" && value !== undefined);
   else if (!type && isJson) headers.push(["content-type", isExpress ? expressType(JSON_TYPE, true) : JSON_TYPE]);
-  else if (!type && !(isExpress && isEmpty)) headers.push(["content-type", typeOf(content, template)]);
+  else if (!type && !(isExpress && isEmpty)) return withType({ status: statusCode, headers, content }, typeOf(content, template), template);
   return { status: statusCode, headers, content };
 }
 
-module.exports = { TEXT, JSON_TYPE, BYTES, detected, contentOf, replyOf };
+module.exports = { TEXT, JSON_TYPE, BYTES, detected, contentOf, replyOf, withType };

@@ -5,7 +5,7 @@ const { open, sources } = /** @type {any} */ (require("../node/loader.js"));
 const input = require("./input.js");
 const { Output } = require("./output.js");
 const { inputOf, variablesOf } = require("./request.js");
-const { BYTES, JSON_TYPE, TEXT, contentOf, detected, replyOf } = require("./response.js");
+const { BYTES, JSON_TYPE, TEXT, contentOf, detected, replyOf, withType } = require("./response.js");
 
 /** @typedef {import("./handler.js").Call} Call */
 /** @typedef {import("./handler.js").Settings} Settings */
@@ -179,8 +179,10 @@ class Run {
     // Questions are not part of a picture or a page.
     const bare = withoutQuestions(printed);
     const found = detected(bare) ?? detected(bytes);
-    const type = contentType || (isJson ? JSON_TYPE : (found ?? (printed === bytes ? BYTES : TEXT)));
-    this.#call.respond({ status: 200, headers: [["content-type", type]], content: found ? bare : printed });
+    const content = found ? bare : printed;
+    if (contentType) return this.#call.respond({ status: 200, headers: [["content-type", contentType]], content });
+    const type = isJson ? JSON_TYPE : (found ?? (printed === bytes ? BYTES : TEXT));
+    this.#call.respond(withType({ status: 200, headers: [], content }, type, template));
   }
 }
 

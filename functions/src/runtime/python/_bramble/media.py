@@ -54,4 +54,8 @@ def printed(output: bytearray, questions: list[bytes]) -> "tuple[str, bytes | by
             return None
         body = value if isinstance(value, bytes) else b""
     kind = detect(body)
+    if kind == SVG:
+        from _bramble.svg import drawable
+
+        return drawable(bytes(body))
     return (kind, body) if kind else None

@@ -9,6 +9,8 @@ if TYPE_CHECKING:
     from typing import Any
 
 BYTES = (bytes, bytearray, memoryview)
+# Ordinary text does not start like this, so it never needs the module `media`.
+MEDIA_STARTS = (b"<", b"\xef\xbb\xbf", b"\x89", b"\xff", b"GIF8", b"RIFF", b"BM")
 # Beside `body`, these keys show that a dictionary describes a response. They are compared in lower case and without underscores.
 RESPONSE_KEYS = {"headers", "header", "status", "statuscode", "code", "isbase64encoded", "contenttype"}
 
@@ -32,6 +34,10 @@ def respond(result: "Any", unwraps: bool = True) -> tuple[str, bytes]:
     kind, body = content(result, is_wrapped)
     # A cache would apply the content type of a 304 to the body that it has stored.
     if not any(name.lower() == "content-type" for name, _ in pairs) and not (like_flask and code == 304):
+        if kind == "image/svg+xml":
+            from _bramble.svg import drawable
+
+            kind, body = drawable(body)
         pairs.append(("content-type", kind))
     lines = [str(code or 200), *(f"{name}: {value}" for name, value in pairs)]
     if any("\n" in line or "\r" in line for line in lines):
@@ -129,7 +135,7 @@ def joined(pieces: "Any") -> bytes:
 
 
 def typed(body: bytes, default: str) -> tuple[str, bytes]:
-    if template:
+    if template and (body[:4096].lstrip().startswith(MEDIA_STARTS) or body[4:8] == b"ftyp"):
         from _bramble.media import detect
 
         if found := detect(body):

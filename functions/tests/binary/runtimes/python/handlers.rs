@@ -4,6 +4,7 @@ use super::{HTML, RUN, Runtime, TEXT};
 
 const JSON: &str = "application/json";
 const SVG: &str = "image/svg+xml";
+const DRAWING: &str = r#"<svg xmlns="http://www.w3.org/2000/svg"/>"#;
 
 const EVALUATES: &str = "
 import os
@@ -33,8 +34,8 @@ fn results_become_responses() {
             ("200", JSON, r#"{"title": "a", "body": "b"}"#),
         ),
         ("{'headers': {}, 'body': 'b'}", ("200", TEXT, "b")),
-        ("Chart()", ("200", SVG, "<svg/>")),
-        ("{'statusCode': 404, 'body': Chart()}", ("404", SVG, "<svg/>")),
+        ("Chart()", ("200", SVG, DRAWING)),
+        ("{'statusCode': 404, 'body': Chart()}", ("404", SVG, DRAWING)),
     ] {
         assert_eq!(function.post(result).summary(), expected, "{result}");
     }

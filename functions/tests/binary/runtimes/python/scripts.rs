@@ -7,7 +7,7 @@ use super::{HTML, PATIENCE, RUN, Runtime, STOP, TEXT};
 
 #[test]
 fn a_script_reads_the_request_and_prints_the_response() {
-    let svg = "<svg></svg>\n";
+    let svg = "<svg xmlns=\"http://www.w3.org/2000/svg\"></svg>\n";
     for (code, input, kind, output) in [
         ("print('Hello')", "", TEXT, "Hello\n"),
         ("", "", TEXT, ""),

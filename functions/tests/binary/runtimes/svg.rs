@@ -1,0 +1,32 @@
+//! Browsers draw an SVG that was written as it would be inside a page.
+
+use super::Written;
+
+#[test]
+fn a_printed_svg_gets_its_namespace_or_is_sent_as_a_page() {
+    let functions = [
+        Written::python("print(input(), end='')"),
+        Written::javascript("process.stdout.write(input())"),
+    ];
+    // `@` is where the namespace is added.
+    for (markup, kind) in [
+        (
+            "<svg@ width='9'><text x='1'>ü &amp; a</text><g/></svg>",
+            "image/svg+xml",
+        ),
+        ("<?xml version='1.0'?><!-- <svg> --><svg@/>", "image/svg+xml"),
+        ("<svg xmlns='http://www.w3.org/2000/svg'></svg>", "image/svg+xml"),
+        ("<svg width=9></svg>", "text/html"),
+        ("<svg><circle r='4'></svg>", "text/html"),
+        ("<svg><text>a & b</text></svg>", "text/html"),
+        ("<svg><use xlink:href='#a'/></svg>", "text/html"),
+        ("<svg></svg><svg></svg>", "text/html"),
+    ] {
+        let expected = markup.replace('@', r#" xmlns="http://www.w3.org/2000/svg""#);
+        for function in &functions {
+            let response = function.running.post("", markup.replace('@', "").as_bytes());
+            assert!(response.headers["content-type"].starts_with(kind), "{markup}");
+            assert_eq!(response.body, expected.as_bytes());
+        }
+    }
+}
