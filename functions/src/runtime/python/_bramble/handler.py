@@ -2,7 +2,7 @@
 
 import sys
 
-from _bramble import setting, template
+from _bramble import like_openfaas, setting, template
 from _bramble.request import Context, Event
 from _bramble.response import respond
 
@@ -20,7 +20,7 @@ passes_body = template in ("python3-flask", "python3")
 def invoke(handle: "Any", head: str, body: bytes) -> tuple[str, bytes]:
     """Returns the head and body of the response."""
     has_event = wants_event(handle)
-    arguments = (Event(head, body), Context) if has_event else (plain_body(body),)
+    arguments = (Event(head, body), context()) if has_event else (plain_body(body),)
     # Flask sends every dictionary as JSON.
     unwraps = has_event or template != "python3-flask"
     if "flask" in sys.modules:
@@ -28,6 +28,15 @@ def invoke(handle: "Any", head: str, body: bytes) -> tuple[str, bytes]:
 
         return within_request(head, body, lambda: handle(*arguments), unwraps)
     return respond(handle(*arguments), unwraps)
+
+
+def context() -> object:
+    """OpenFaaS's templates pass a new object to each call. Otherwise, all calls share the class itself."""
+    if not like_openfaas:
+        return Context
+    fresh = Context()
+    fresh.hostname = Context.hostname
+    return fresh
 
 
 def plain_body(body: bytes) -> "str | bytes":

@@ -70,6 +70,13 @@ fn content_is_detected_only_if_the_deployment_selects_that() {
 }
 
 #[test]
+fn the_http_template_passes_a_new_context_to_each_call() {
+    let mut function = with_template("python3-http", EVALUATES);
+    function.post("setattr(context, 'user', 'ada')");
+    assert_eq!(function.post("' '.join(vars(context))").body, "hostname");
+}
+
+#[test]
 fn queries_and_forms_are_parsed() {
     let mut function = Runtime::new(
         "def handle(event, context):\n  files = [(f.filename, f.read().decode()) for f in event.files.values()]\n  \
