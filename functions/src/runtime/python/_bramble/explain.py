@@ -125,6 +125,11 @@ def explain_other(error: "Any", site: Site) -> "Mistake | None":
             return Mistake("incomplete-address", address=site.below[-1].f_locals["self"].full_url)
         if isinstance(error, TypeError) and site.below[-1].f_code.co_name == "do_request_":
             return Mistake("data-not-bytes")
+        libraries = {str(frame.f_globals.get("__name__")).partition(".")[0] for frame in site.below}
+        if isinstance(error, TypeError) and libraries <= {"turtle", "random"}:
+            from _bramble.probes import explain_argument
+
+            return explain_argument(error, site)
         return None
     if isinstance(error, NameError):
         return explain_name(error, site)
@@ -231,6 +236,8 @@ def explain_attribute(error: AttributeError, site: Site) -> "Mistake | None":
         return Mistake("attribute-similar", owner=kind, name=name, similar=FOREIGN[name])
     if isinstance(owner, dict) and name in owner:
         return Mistake("attribute-similar", owner=kind, name=name, similar=f"[{name!r}]")
+    if isinstance(owner, type(sys)) and hasattr(inner := vars(owner).get(kind), name) and isinstance(inner, type):
+        return Mistake("attribute-similar", owner=kind, name=name, similar=f"{kind}.{kind}.{name}")
     if similar := closest(name, dir(owner), 0.75):
         return Mistake("attribute-similar", owner=kind, name=name, similar=similar)
     return Mistake("attribute-missing", owner=kind, name=name)

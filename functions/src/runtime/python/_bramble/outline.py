@@ -104,9 +104,24 @@ def leading_imports() -> "Iterator[tuple[str, list[str]]]":
             yield module, names
 
 
+def is_final_pause(line: int) -> bool:
+    """Returns whether this line is an `input(…)` that ends a longer script, where it only keeps a terminal or a window open."""
+    statements = [node for node in parse().body if not isinstance(node, (ast.Import, ast.ImportFrom))]
+    if len(statements) < 2 or not isinstance(last := statements[-1], ast.Expr) or not isinstance(last.value, ast.Call):
+        return False
+    is_input = getattr(last.value.func, "id", "") == "input" and statements[-2].end_lineno < last.lineno <= line
+    # Without a question, it could also be the last of several that skip lines.
+    return is_input and bool(last.value.args or not reads(statements[-2], "input"))
+
+
 def forgotten_function() -> "tuple[int, Mistake] | None":
-    """Explains why a script printed nothing, if it defines a function that it never uses. Returns the line too."""
+    """Explains why a script printed nothing, if it never runs one of its functions or its main block. Returns the line too."""
     tree = parse()
+    for node in tree.body:
+        if isinstance(node, ast.If) and isinstance(test := node.test, ast.Compare) and isinstance(test.ops[0], ast.Eq):
+            words = [str(getattr(side, "id", getattr(side, "value", ""))) for side in (test.left, test.comparators[0])]
+            if [word.strip("_ ").lower() for word in words] == ["name", "main"] and (words[1] != "__main__" or not reads(test, "__name__")):
+                return node.lineno, Mistake("misspelt-main")
     unused = [node for node in tree.body if isinstance(node, FUNCTIONS) and not node.decorator_list and not reads(tree, node.name)]
     for node in unused:
         first = node.args.args[0].arg if node.args.args else ""

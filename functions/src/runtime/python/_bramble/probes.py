@@ -45,6 +45,7 @@ def probes() -> "Iterator[Probe]":
     """Yields each mistake with a function and the arguments that cause it. Earlier ones take precedence."""
     action: Any
     value: object
+    yield Mistake("repeat-not-whole"), operator.mul, "a", 1.5
     for number in NUMBERS:
         yield from both_ways(Mistake("text-and-number"), ["add", "iadd"], "a", number)
         yield from both_ways(Mistake("text-in-calculation"), ARITHMETIC, "a", number)
@@ -93,7 +94,32 @@ def recognise(error: BaseException, site: "Site") -> "Mistake | None":
         return found
     if type(error) is TypeError and (found := explain_call(error, site)):
         return found
+    if type(error) is TypeError and is_remainder_of_text(error, site):
+        return Mistake("text-in-calculation")
+    found = first_match(error)
+    if found and found.key == "number-in-loop" and site.step.opname != "GET_ITER":
+        return Mistake("needs-list")
+    return found
+
+
+def first_match(error: BaseException) -> "Mistake | None":
     return next((mistake for mistake, action, *arguments in probes() if fails_alike(error, action, *arguments)), None)
+
+
+def explain_argument(error: TypeError, site: "Site") -> "Mistake | None":
+    """Explains a string, typically from `input()`, that was passed to the turtle or to `random` in place of a number."""
+    found = first_match(error)
+    keys = "text-and-number", "text-in-calculation", "text-in-comparison", "repeat-not-whole"
+    has_text = any(isinstance(value, str) for frame in site.below for value in frame.f_locals.values())
+    return Mistake("text-in-calculation") if found and found.key in keys and has_text else None
+
+
+def is_remainder_of_text(error: BaseException, site: "Site") -> bool:
+    """Returns whether the line has `text % number`, where the text is not a format."""
+    if not fails_alike(error, operator.mod, "a", 1):
+        return False
+    values = [resolve(node.left, site) for node in nodes(site, ast.BinOp) if isinstance(node.op, ast.Mod)]
+    return any(isinstance(value, str) and value.strip().lstrip("-").isdigit() for value in values)
 
 
 def explain_number(error: ValueError) -> "Mistake | None":
@@ -123,15 +149,15 @@ def explain_unpacking(error: ValueError, site: "Site") -> "Mistake | None":
     return explain_number(error)
 
 
-def calls(site: "Site") -> list[ast.Call]:
-    """Returns the calls in the failing line."""
+def nodes(site: "Site", kind: "type[ast.expr]") -> "list[Any]":
+    """Returns the expressions of this kind in the failing line."""
     with open(site.frame.f_code.co_filename, "rb") as file:
-        nodes = ast.walk(ast.parse(file.read()))
-    return [node for node in nodes if isinstance(node, ast.Call) and node.lineno <= site.trace.tb_lineno <= (node.end_lineno or 0)]
+        found = ast.walk(ast.parse(file.read()))
+    return [node for node in found if isinstance(node, kind) and node.lineno <= site.trace.tb_lineno <= (node.end_lineno or 0)]
 
 
 def called_names(site: "Site") -> set[str]:
-    return {call.func.id for call in calls(site) if isinstance(call.func, ast.Name)}
+    return {call.func.id for call in nodes(site, ast.Call) if isinstance(call.func, ast.Name)}
 
 
 def resolve(node: ast.expr, site: "Site") -> "Any":
@@ -149,10 +175,13 @@ def resolve(node: ast.expr, site: "Site") -> "Any":
 
 def explain_call(error: TypeError, site: "Site") -> "Mistake | None":
     """Explains a call with the wrong arguments, or of a variable that hides a built-in function."""
-    for call in calls(site) if site.step.opname.startswith(("CALL", "PRECALL")) else []:
+    for call in nodes(site, ast.Call) if site.step.opname.startswith(("CALL", "PRECALL")) else []:
         callee, name = resolve(call.func, site), ast.unparse(call.func)
         if name in site.frame.f_builtins and not callable(callee) and fails_alike(error, callee):
             return Mistake("hidden-builtin", name=name)
+        is_bare = type(callee) is type and all(getattr(callee, method) is getattr(object, method) for method in ("__new__", "__init__"))
+        if is_bare and callee is not object and fails_alike(error, callee, None):
+            return Mistake("missing-init", name=name)
         if isinstance(callee, type) and inspect.isfunction(initialiser := inspect.getattr_static(callee, "__init__")):
             callee = initialiser.__get__(callee)
         keywords = {keyword.arg: None for keyword in call.keywords if keyword.arg}
@@ -171,6 +200,9 @@ def explain_call(error: TypeError, site: "Site") -> "Mistake | None":
         parameters = [str(parameter.replace(annotation=parameter.empty)) for parameter in signature.parameters.values()]
         if inspect.ismethod(callee) and parameters[:1] not in (["self"], ["cls"]):
             return Mistake("missing-self", definition=f"def {function.__name__}({', '.join(['self', *parameters])}):")
+        owner = resolve(call.func.value, site) if isinstance(call.func, ast.Attribute) else None
+        if isinstance(owner, type) and not inspect.ismethod(callee) and parameters[:1] == ["self"] and name[-2:] != "__":
+            return Mistake("class-not-called", name=name.rpartition(".")[0], type=owner.__name__)
         return Mistake("wrong-arguments", name=name, usage=f"{name}({', '.join(parameters[inspect.ismethod(callee) :])})")
     return None
 

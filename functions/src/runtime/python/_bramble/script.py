@@ -8,11 +8,12 @@ import marshal
 import posix
 import sys
 
-from _bramble import Mistake, calls, main, setting, template
+from _bramble import Mistake, calls, main, outline, setting, template
 from _bramble.request import variables
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from types import CodeType
     from typing import Any
 
@@ -38,16 +39,42 @@ report = Report()
 read_line = input
 # Whether the request has a body.
 has_input = False
+# A script that retries after every error would ask for input until it is stopped. It may find none this many times.
+attempts_left = 100
+# Responds to an error and exits, without raising anything that the script could catch.
+abort: "Callable[[BaseException], None]"
 
 
 def ask(prompt: object = "", /) -> str:
     """Replaces `input`. A question is followed by its answer, as in a terminal."""
+    global attempts_left
     question = str(prompt)
-    line = read_line(question)
+    try:
+        line = read_line(question)
+    except EOFError as error:
+        caller = sys._getframe(1)
+        is_top_level = (caller.f_code.co_filename, caller.f_code.co_name) == (main.FILE, "<module>")
+        if not is_top_level or not outline.is_final_pause(caller.f_lineno):
+            attempts_left -= 1
+            if not attempts_left:
+                abort(with_callers(error))
+            raise
+        line = ""
     if question:
         sys.stdout.write(line + "\n")
         report.questions.append(f"{question}{line}\n".encode(errors="replace"))
     return line
+
+
+def with_callers(error: BaseException) -> BaseException:
+    """Extends the traceback of an error that the caller has caught, as if nothing had caught it."""
+    from types import TracebackType
+
+    frame = sys._getframe(1).f_back
+    while frame:
+        error.__traceback__ = TracebackType(error.__traceback__, frame, frame.f_lasti, frame.f_lineno)
+        frame = frame.f_back
+    return error
 
 
 def leave(code: "str | int | None" = None) -> None:
@@ -57,7 +84,7 @@ def leave(code: "str | int | None" = None) -> None:
 
 def run(code: "CodeType", is_classic: bool, head: str, body: bytes, pipes: list[int], stop_signal: int) -> None:
     """Runs the call and exits. The pipes are the three standard streams, the report, and the traceback of a crash."""
-    global has_input
+    global has_input, abort
     pid, has_input = posix.getpid(), bool(body)
     *streams, reporting, tracing = pipes
     for target, descriptor in enumerate(streams):
@@ -76,24 +103,35 @@ def run(code: "CodeType", is_classic: bool, head: str, body: bytes, pipes: list[
     if "numpy.random" in sys.modules:
         # Unlike `random`, it would repeat the parent's numbers in every call.
         sys.modules["numpy.random"].seed()
+
+    def finish(error: "BaseException | None") -> None:
+        if error is not None:
+            report_failure(error)
+        shut_down()
+        # The script may have forked.
+        if posix.getpid() == pid:
+            with open(reporting, "wb") as pipe:
+                marshal.dump(tuple(vars(report).items()), pipe)
+        posix._exit(0)
+
+    abort = finish
     try:
         execute(code, is_classic, head, body)
     except BaseException as error:
-        if isinstance(error, MemoryError):
-            release_memory(error)
-        from _bramble.failure import failed
+        finish(error)
+    finish(None)
 
-        # The parent logs the traceback after the output that preceded it.
-        calls.flush()
-        sys.stderr = captured = io.StringIO()
-        report.response = failed(error, vars(sys.modules.get("handler", sys)).get("handle"))
-        report.traceback, sys.stderr = captured.getvalue().encode(errors="replace"), sys.__stderr__
-    shut_down()
-    # The script may have forked.
-    if posix.getpid() == pid:
-        with open(reporting, "wb") as pipe:
-            marshal.dump(tuple(vars(report).items()), pipe)
-    posix._exit(0)
+
+def report_failure(error: BaseException) -> None:
+    if isinstance(error, MemoryError):
+        release_memory(error)
+    from _bramble.failure import failed
+
+    # The parent logs the traceback after the output that preceded it.
+    calls.flush()
+    sys.stderr = captured = io.StringIO()
+    report.response = failed(error, vars(sys.modules.get("handler", sys)).get("handle"))
+    report.traceback, sys.stderr = captured.getvalue().encode(errors="replace"), sys.__stderr__
 
 
 def execute(code: "CodeType", is_classic: bool, head: str, body: bytes) -> None:

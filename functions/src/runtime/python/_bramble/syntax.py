@@ -11,6 +11,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 CURLY = {ord(quote): plain for quotes, plain in (("“”„«»", '"'), ("‘’‚´`", "'")) for quote in quotes}
+# Spaces and marks that are never valid outside strings and comments.
+INVISIBLE = {0xA0, 0xAD, *range(0x2000, 0x200C), 0x202F, 0x2060, 0x3000, 0xFEFF}
 CLOSING = {"(": ")", "[": "]", "{": "}"}
 COMMENT_OR_STRING = r"""#.*|"{3}(?:\\[\s\S]|[^\\])*?"{3}|'{3}(?:\\[\s\S]|[^\\])*?'{3}|(?!"{3}|'{3})(["'])(?:\\[\s\S]|(?!\1)[^\\\n])*\1"""
 # What other languages write, and what Python writes instead.
@@ -46,6 +48,8 @@ def explain_syntax(error: SyntaxError) -> "tuple[Mistake | None, int | None]":
         return explain_indentation(masked, number), None
     if any(ord(letter) in CURLY for letter in bare) and is_corrected(lines, number, line.translate(CURLY)):
         return Mistake("curly-quotes"), None
+    if any(ord(letter) in INVISIBLE for letter in bare):
+        return Mistake("invisible-character"), None
     unbalanced = find_unbalanced("\n".join(masked))
     if unbalanced and unbalanced[1] <= number:
         return unbalanced

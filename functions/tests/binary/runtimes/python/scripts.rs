@@ -68,6 +68,7 @@ fn a_script_reads_the_request_and_prints_the_response() {
             HTML,
             "<h1>Ada</h1>\n",
         ),
+        ("print(1)\ninput('Press Enter')", "", TEXT, "1\nPress Enter\n"),
         ("print('<3 you>')", "", TEXT, "<3 you>\n"),
         ("print('<svg></svg>')", "", "image/svg+xml", svg),
         ("print(b'<svg></svg>\\n')", "", "image/svg+xml", svg),
