@@ -61,7 +61,14 @@ fn the_scripts_that_draw_respond_with_a_picture() {
         ("shell", "picture", "sh"),
     ] {
         let text = example(&format!("{runtime}/{name}.{ending}"));
-        let function = Written::start(runtime, "60s", &[(&format!("handler.{ending}"), &text)]);
+        // The editor sets this for new functions. Without it, a shell script's output stays text.
+        let variables = [("handler_template", "bramble")];
+        let function = Written::start_with(
+            runtime,
+            "60s",
+            &variables,
+            &[(&format!("handler.{ending}"), &text)],
+        );
         let answer = function.running.get("");
         let is_picture = answer.headers["content-type"].starts_with("image/svg+xml");
         assert!(is_picture, "{runtime}, {name}: {}", answer.text());
