@@ -479,6 +479,7 @@ fn an_unresponsive_docker_is_reported_with_its_address() {
         secrets_dir: std::env::temp_dir().join("bramble-test-secrets"),
         sources_dir: std::env::temp_dir().join("bramble-test-sources"),
         packages_dir: std::env::temp_dir().join("bramble-test-packages"),
+        mock_pins: false,
         root: "/".into(),
         image_store: agent::engine::docker::DockerImageStore::new(Some(
             "/nonexistent/docker.sock".to_owned(),
