@@ -20,6 +20,13 @@ fn only(answers: &BTreeSet<Answer>, address: Ipv4Addr) -> bool {
     !answers.is_empty() && answers.iter().all(right)
 }
 
+/// Returns the first answers for a name. Like a resolver, it repeats a query that gets no response in time.
+fn resolve(lan: &Lan, name: &str) -> BTreeSet<Answer> {
+    lan.wait(&format!("an answer for {name}"), SOON, |lan| {
+        Some(lan.ask(name)).filter(|answers| !answers.is_empty())
+    })
+}
+
 /// Waits until the leader, and only the leader, consistently answers for the bramble's name. Returns its host.
 fn wait_for_the_name(lan: &Lan) -> usize {
     let began = Instant::now();
@@ -33,7 +40,7 @@ fn wait_for_the_name(lan: &Lan) -> usize {
         began.elapsed()
     );
     for _ in 0..3 {
-        let answers = lan.ask("bramble.local");
+        let answers = resolve(lan, "bramble.local");
         assert!(
             only(&answers, lan.hosts[leader].address()),
             "host {leader} leads: {answers:?}"
@@ -49,7 +56,7 @@ fn only_the_leader_answers_for_the_brambles_name_and_every_node_for_its_own() {
     let leader = wait_for_the_name(&lan);
     for host in &lan.hosts {
         let name = format!("{}.local", host.name().unwrap());
-        let answers = lan.ask(&name);
+        let answers = resolve(&lan, &name);
         assert!(
             only(&answers, host.address()),
             "{name} is {}: {answers:?}",
