@@ -120,7 +120,7 @@ export function editor(place, { describedBy, locked, changed, run, save }) {
   return {
     /** The text `content` of the file `name`. */
     text(name, content) {
-      const label = EditorView.contentAttributes.of({ "aria-label": name, "aria-describedby": describedBy });
+      const label = EditorView.contentAttributes.of({ "aria-label": name, "aria-describedby": describedBy, tabindex: "0" });
       const ending = name.split(".").pop();
       const quotes = CODE.has(ending) ? straightQuotes(CODE.get(ending)) : [];
       return EditorState.create({ doc: content, extensions: [common, label, LANGUAGES.get(ending) ?? [], quotes] });
