@@ -98,7 +98,7 @@ async function shown(blob, { type, address, page, isError, messageId }) {
   if (essence.startsWith("video/")) return [h("video", { controls: true, src: address })];
   const text = await decoded(blob);
   if (text === null || (!textual(type, essence) && /[\0-\x08]/.test(text))) return [h("p", { class: "faint" }, t("answer.not_text", { type: essence || "?" }))];
-  if (essence === "text/html" || essence === "application/xhtml+xml") {
+  if (page && (essence === "text/html" || essence === "application/xhtml+xml")) {
     return either(t("answer.preview"), preview(text, page), t("answer.text"), cut(text, isError));
   }
   const neat = essence.endsWith("json") || /^\s*[[{]/.test(text) ? pretty(text) : null;
@@ -119,8 +119,8 @@ function fileName(name, type, ending) {
 }
 
 /**
- * Shows an answer below `parent`. `page` has the options of `preview`, including the address that the link opens. An earlier answer has
- * its time in `at`, and no `body.blob` if it was too large to keep. Answers what frees the memory that it takes.
+ * Shows an answer below `parent`. For a function, `page` has the options of `preview`, including the address that the link opens.
+ * An earlier answer has its time in `at`, and no `body.blob` if it was too large to keep. Returns a function that frees its memory.
  */
 export async function showAnswer(parent, { name, ending, answer, body, took, page, at }) {
   const type = answer.headers.get("content-type") ?? "";
@@ -142,7 +142,7 @@ export async function showAnswer(parent, { name, ending, answer, body, took, pag
     at && h("p", { class: "hint" }, t("answer.earlier", { time: new Date(at).toLocaleString(LANGUAGE) })),
     body.blob && !body.whole && h("p", { class: "problem" }, t("answer.too_large", { most: bytes(MOST_BYTES) })),
     h("div", { class: "content" }, content),
-    h("p", { class: "address" }, h("a", { id: "open", href: page.open, target: "_blank", rel: "noopener noreferrer" }, t("answer.open")), " ", h("code", { class: "faint" }, location.origin + page.open)),
+    page && h("p", { class: "address" }, h("a", { id: "open", href: page.open, target: "_blank", rel: "noopener noreferrer" }, t("answer.open")), " ", h("code", { class: "faint" }, location.origin + page.open)),
     h("div", { class: "after" },
       h("details", null, h("summary", null, t("answer.headers", { count: headers.length })), h("table", null, h("tbody", null, headers))),
       body.blob && h("a", { href: address, download: fileName(name, type, ending) }, t("answer.download"))),
