@@ -21,13 +21,15 @@ pub(super) fn ignored(found: &Found) -> Option<String> {
     let [config, options] =
         NAMES.map(|name| found.files.get(name).map(|bytes| String::from_utf8_lossy(bytes)));
     let (config, options) = (config?, options?);
-    let folder = config.lines().find_map(|line| line.strip_prefix("os_prefix="))?;
+    let folder = config
+        .lines()
+        .find_map(|line| line.strip_prefix("os_prefix="))?
+        .trim();
     let is_from_imager = |option: &str| IMAGER.iter().any(|prefix| option.starts_with(prefix));
-    (!options.split_whitespace().all(is_from_imager)).then(|| {
+    (!folder.is_empty() && !options.split_whitespace().all(is_from_imager)).then(|| {
         format!(
-            "cmdline.txt is not read on this card: move its options to the end of the line in {0}cmdline.txt \
-             (Pi 5: {0}cmdline-pi5.txt), and delete it",
-            folder.trim()
+            "cmdline.txt is not read on this card: move its options to the end of the line in {folder}cmdline.txt \
+             (Pi 5: {folder}cmdline-pi5.txt), and delete it"
         )
     })
 }
