@@ -24,8 +24,8 @@ use transport::{Body, Client, Peer, REMOVED};
 
 use crate::{
     bounded,
-    config::AgentConfig,
-    files::sources,
+    config::{AgentConfig, EngineConfig},
+    files::{packages, sources},
     images::listing::ImageList,
     leader::{
         channels::{Inputs, Outputs},
@@ -136,6 +136,13 @@ impl Sync {
 
     /// Exchanges reports and orders until `stop` is cancelled, and fires `heartbeat` on each round.
     pub(crate) async fn run(mut self, heartbeat: Heartbeat, stop: CancellationToken) {
+        if !matches!(self.config.engine, EngineConfig::Fake(_)) {
+            // The first report describes the node's Python, which is slow to start on a busy Pi.
+            let mut python = tokio::task::spawn_blocking(packages::facts);
+            while !stop.is_cancelled() && timeout(RETRY.1, &mut python).await.is_err() {
+                heartbeat.beat();
+            }
+        }
         loop {
             heartbeat.beat();
             let exchange = tokio::select! {
@@ -310,7 +317,7 @@ impl Sync {
         }
         facts.system = update.system;
         if facts.engine != api::node::EngineKind::Fake {
-            facts.python = crate::files::packages::facts().cloned();
+            facts.python = packages::facts().cloned();
         }
         let on_stick = self.inputs.update_on_stick.borrow().clone();
         let (systems, programs): (Vec<_>, Vec<_>) = on_stick.into_iter().partition(|id| id.system.is_some());
