@@ -92,7 +92,7 @@ pub fn conventions_of(lang: &str) -> Option<&'static str> {
     }
 }
 
-/// Returns the template `lang`, or else the one whose example handler also works with OpenFaaS's template of that name.
+/// Returns the built-in template for `lang`: an exact match, or one whose example handler follows the same conventions.
 pub fn nearest(lang: &str) -> Option<&'static Template> {
     find(match conventions_of(lang) {
         Some("python3-flask") => "python3",

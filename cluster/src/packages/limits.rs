@@ -23,10 +23,10 @@ pub const STORAGE_POOL: u64 = 256 << 20;
 /// The bytes that each pool may download per hour.
 const DOWNLOAD_POOL: u64 = 4 * STORAGE_POOL;
 
-/// The least that a wheel counts, which limits the number of wheels.
+/// The minimum storage charged for a wheel, which limits the number of wheels.
 const SMALLEST_WHEEL: u64 = 256 << 10;
 
-/// What a lock counts for each wheel that it lists, and for itself. This limits the size of the replicated state.
+/// The storage charged for a lock, and again for each wheel in it. This limits the size of the replicated state.
 const LOCK_ENTRY: u64 = 32 << 10;
 
 /// The number of targets at which a lock forgets those that no node has. Until then, a node can roll back offline.

@@ -1,7 +1,7 @@
 # Provides `places` and `compiled` to start.py when there is no byte code for this Python.
 #
-# What compiling leaves behind would take a megabyte for as long as the function runs. A child process therefore compiles the modules
-# that starting needs, and then, while this process continues, those that the first call is likely to need.
+# Compiling would leave a megabyte of heap allocated for the life of the replica, so a child process does it. The child compiles the
+# start-up modules first, and then, in the background, those that the first call is likely to need.
 import marshal
 import posix
 

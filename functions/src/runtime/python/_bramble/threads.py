@@ -78,7 +78,7 @@ def work(kind: int, head: str, body: bytes, log: calls.Log) -> tuple[str, bytes]
         if kind == LOAD:
             return "", b""  # The first call tries again and reports the error.
         if isinstance(error, MemoryError):
-            # What the code still holds would leave no room for the explanation.
+            # Free the handler's local variables, so that there is enough memory to explain the error.
             trace = error.__traceback__
             while trace := trace and trace.tb_next:
                 trace.tb_frame.clear()

@@ -209,7 +209,7 @@ def finite(value: float) -> float:
 
 _current: "ContextVar[Drawing | None]" = ContextVar("drawing", default=None)
 
-# What the handler's file set up and drew while it was imported. Each call starts with a copy.
+# The drawing that the handler's module created at import time. Each call starts with a copy.
 _prepared: "Drawing | None" = None
 
 

@@ -1,4 +1,4 @@
-//! What handlers receive, return and log. The differential test compares the templates with Flask.
+//! Tests the requests, responses and logs of handlers. The differential test compares the templates with Flask.
 
 use super::{HTML, RUN, Runtime, TEXT};
 
