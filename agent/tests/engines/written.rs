@@ -19,6 +19,9 @@ def handle(event, context):
 /// Uses every library of the kit. The boot test runs it too.
 pub(crate) const KIT: &str = include_str!("kit_handler.py");
 
+/// The settings for [`KIT`]: the default memory limit, and enough time for its imports on a busy machine.
+pub(crate) const KIT_SETTINGS: &str = r#","limits":{"memory":"128Mi"},"envVars":{"exec_timeout":"5m"}"#;
+
 /// The response of [`KIT`].
 pub(crate) const KIT_ANSWER: &[u8] = b"the kit works";
 

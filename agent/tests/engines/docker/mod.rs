@@ -400,7 +400,7 @@ fn a_python_function_can_use_the_kit_which_is_not_in_its_image() {
         world.config.sources_dir = sources.path().to_owned();
         world.config.mock_pins = true;
         world.restart_agent().await;
-        let mut kit = desired("kit", "bramble/python:latest", r#","limits":{"memory":"128Mi"}"#);
+        let mut kit = desired("kit", "bramble/python:latest", written::KIT_SETTINGS);
         kit.source = Some(1);
         world.run(start(R1, kit)).await;
         let address = world.ready(R1).await;

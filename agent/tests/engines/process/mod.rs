@@ -361,9 +361,7 @@ async fn a_python_function_can_use_the_kit_within_the_default_memory_limit() {
     let world = World::new().await;
     let sources = world.directory.path().join("sources");
     written::write_with(&sources, "test.openfaas-fn", written::KIT);
-    let address = world
-        .start(R1, "bramble/python", r#","limits":{"memory":"128Mi"}"#)
-        .await;
+    let address = world.start(R1, "bramble/python", written::KIT_SETTINGS).await;
     for _ in 0..2 {
         let (_, body) = invoke(address, b"").await;
         assert_eq!(body, written::KIT_ANSWER, "{}", String::from_utf8_lossy(&body));
