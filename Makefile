@@ -36,7 +36,7 @@ test-quick: ## Run the unit tests (CRATE=api limits them to that crate and the c
 	scripts/tool cargo-nextest nextest run --locked --workspace --lib --bins $(CRATE:%=--filterset 'rdeps(%)')
 
 test-all: ## Run every test, including those that take hours (PART=arm runs one part of scripts/test-all)
-	$(if $(PART),,scripts/test first second)
+	$(if $(PART),,scripts/test first second long)
 	scripts/test-all $(PART)
 
 test-list: ## List the tests with their tiers, and the parts of test-all
