@@ -43,6 +43,7 @@ pub mod packages;
 pub mod portal;
 pub mod power;
 pub mod proxy;
+pub mod sandboxes;
 pub mod schedule;
 pub mod secrets;
 pub mod sensors;

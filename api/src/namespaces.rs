@@ -39,7 +39,7 @@ pub struct Quota {
 
 /// The addresses that functions can connect to, apart from the gateway. Written as `none`, or as a comma-separated list
 /// of `internet`, `lan`, addresses and networks.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Egress {
     /// Addresses elsewhere on the Internet.
     pub internet: bool,

@@ -38,8 +38,8 @@ const ZERO: &str = "com.openfaas.scale.zero";
 /// The label that sets how long a function must be idle before it sleeps.
 const ZERO_DURATION: &str = "com.openfaas.scale.zero-duration";
 
-/// The default for [`ZERO_DURATION`].
-const IDLE_LIMIT: Duration = Duration::from_secs(15 * 60);
+/// The default idle time after which a function that may sleep is scaled to zero.
+pub const IDLE_LIMIT: Duration = Duration::from_secs(15 * 60);
 
 /// The annotation that names the user of the program, by number.
 const USER: &str = "com.openfaas.uid";
@@ -60,7 +60,7 @@ pub const MIN_MEMORY_LIMIT: Memory = Memory::from_mib(6);
 pub const DEFAULT_CPU_REQUEST: Cpu = Cpu::from_millis(50);
 
 /// Memory limit of a replica whose function has source code and sets none: a mistake in it must not take a Pi's memory.
-const SOURCE_MEMORY_LIMIT: &str = "128Mi";
+pub(crate) const SOURCE_MEMORY_LIMIT: &str = "128Mi";
 
 /// More replicas than any bramble can run: certainly a typing error.
 pub const MAX_REPLICAS: u32 = 10_000;

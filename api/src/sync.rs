@@ -31,6 +31,7 @@ use crate::{
     namespaces::Egress,
     node::{NodeFacts, NodeVitals},
     power::PowerAction,
+    sandboxes::Pool,
     spec::FunctionSpec,
     totals::Totals,
     units::{Cpu, Memory, Timestamp},
@@ -129,6 +130,9 @@ pub struct SyncRequest {
     /// The id of the newest system update for each architecture on this node's USB sticks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub systems_on_stick: Vec<String>,
+    /// The last [`Orders::urgent`] that this agent received; `None` before version 0.7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub urgent: Option<BTreeSet<ReplicaId>>,
     /// The latest totals that this node received, or saved at a planned stop; sent only to a leader that has not
     /// answered yet.
     #[serde(default, skip_serializing_if = "Totals::is_empty")]
@@ -325,6 +329,12 @@ pub struct Orders {
     /// The other nodes that hold the images which this node needs, by [`ImageFacts::digest`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub holders: BTreeMap<String, BTreeSet<NodeId>>,
+    /// This node's replicas that calls are waiting for. They start before all others.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub urgent: BTreeSet<ReplicaId>,
+    /// The sandboxes to keep ready if memory allows, most important first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pools: Vec<Pool>,
     /// Invocation totals that are not yet in the log, so that they outlive this leader.
     #[serde(default, skip_serializing_if = "Totals::is_empty")]
     pub totals: Totals,

@@ -15,9 +15,10 @@ use api::{
 };
 
 use crate::{
-    AccessAction, Action, Command, FunctionAction, NodeAction, Observed, Outcome, PlacementAction, Plan,
-    State,
+    AccessAction, Action, Command, FunctionAction, LessonAction, NodeAction, Observed, Outcome,
+    PlacementAction, Plan, State,
     access::{namespaces::Namespace, permissions::Role, users::User},
+    lessons::{Lesson, Pupil},
     nodes::NodePhase,
     placement::{PhaseChange, Preconditions, occupancy::Occupancy, plan::plan},
     state::{command::Expect, outcome::Refusal},
@@ -158,6 +159,32 @@ impl World {
     /// Adds Pis 1 to `count`, each with 1 GB.
     pub(crate) fn nodes(self, count: u128) -> Self {
         (1..=count).fold(self, |world, number| world.node(number, 724))
+    }
+
+    /// Starts the lesson `class` without quotas, and lets these pupils join it.
+    pub(crate) fn lesson(self, pupils: &[&str]) -> Self {
+        let code = || "class".to_owned();
+        let lesson = Lesson {
+            title: code(),
+            began: Timestamp::default(),
+            by: "admin".to_owned(),
+            quota: api::Quota::default(),
+            is_paused: false,
+        };
+        let world = self.does(LessonAction::StartLesson { code: code(), lesson });
+        pupils.iter().fold(world, |world, &name| {
+            world.does(LessonAction::JoinLesson {
+                code: code(),
+                namespace: name.to_owned(),
+                pupil: Pupil {
+                    lesson: code(),
+                    name: name.to_owned(),
+                    colour: 0,
+                },
+                session: None,
+                client: None,
+            })
+        })
     }
 
     pub(crate) fn down(self, number: u128) -> Self {

@@ -25,7 +25,7 @@ use std::{
 
 use api::{
     FunctionName, Generation, Memory, Message, Platform, ReplicaId, Timestamp, ToMessage, images::HeldImage,
-    message, namespaces::Egress, source::Runtime, sync::DesiredReplica,
+    message, namespaces::Egress, sandboxes::Pool, source::Runtime, sync::DesiredReplica,
 };
 use futures_util::stream::BoxStream;
 
@@ -105,6 +105,15 @@ pub trait Engine: Send + Sync + 'static {
     /// Measures the replicas identified by [`Seen::run`], omitting any that cannot be measured. Reads kernel files, so
     /// it must run on a thread that may block.
     fn measure(&self, runs: &BTreeMap<ReplicaId, String>) -> BTreeMap<ReplicaId, Measured>;
+}
+
+/// Tells an engine how to keep starts quick.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StartPolicy {
+    /// The replicas that calls are waiting for, which start first.
+    pub urgent: BTreeSet<ReplicaId>,
+    /// The sandboxes to keep ready.
+    pub pools: Vec<Pool>,
 }
 
 /// Identifies the replica that sent a request.

@@ -45,8 +45,9 @@ const ANSWER_LIMIT: Duration = Duration::from_millis(2500);
 /// The initial and maximum delay before trying the next controller. The delay doubles each time.
 const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 
-/// The minimum age at which a request is replaced, so that responses arrive even during constant changes.
-const SHORTEST: Duration = Duration::from_millis(30);
+/// The first change replaces a request at once. Each further replacement without a response waits longer by the first
+/// duration, up to the second, so that responses arrive even during constant changes.
+const REPLACE_AFTER: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(30));
 
 /// The maximum size of a response, far above the routes and orders for a thousand nodes.
 const ANSWER_BYTES: usize = 32 << 20;
@@ -74,6 +75,8 @@ pub(crate) struct Sync {
     /// Whether the last attempts failed. An outage is logged only once, to limit writes to the SD card.
     cut_off: bool,
     pause: Duration,
+    /// The minimum age at which the open request is replaced.
+    replace_after: Duration,
 }
 
 /// The outcome of one exchange.
@@ -131,6 +134,7 @@ impl Sync {
             next_controller: 0,
             cut_off: false,
             pause: RETRY.0,
+            replace_after: Duration::ZERO,
         }
     }
 
@@ -150,8 +154,10 @@ impl Sync {
                 exchange = self.exchange() => exchange,
             };
             match exchange {
-                Exchange::News => {}
-                Exchange::Heard => self.pause = RETRY.0,
+                Exchange::News => {
+                    self.replace_after = (self.replace_after + REPLACE_AFTER.0).min(REPLACE_AFTER.1)
+                }
+                Exchange::Heard => (self.pause, self.replace_after) = (RETRY.0, Duration::ZERO),
                 Exchange::Last => return stop.cancelled().await,
                 Exchange::Again => {
                     tokio::select! {
@@ -178,7 +184,9 @@ impl Sync {
                 Ok(()) = self.inputs.triggered.changed() => {}
                 () = self.gateway.woken() => {}
             }
-            sleep_until(began + SHORTEST).await;
+            if began.elapsed() < self.replace_after {
+                sleep_until(began + self.replace_after).await;
+            }
         };
         let mut leadership = self.members.leadership();
         let another_leads = async {
@@ -340,6 +348,7 @@ impl Sync {
             update: update.report,
             update_on_stick: programs.first().map(ToString::to_string),
             systems_on_stick: systems.iter().map(ToString::to_string).collect(),
+            urgent: Some(self.outputs.orders.urgent()),
             totals: match self.informed == Some(to.id) {
                 true => Totals::default(),
                 false => self.counts.known(),
@@ -404,6 +413,7 @@ impl Sync {
         });
         // The holders must be known before the replicas that need their images start.
         publish(&self.outputs.holders, orders.holders);
+        self.outputs.orders.advise(orders.urgent, orders.pools);
         let Some(desired) = orders.desired else {
             return true;
         };

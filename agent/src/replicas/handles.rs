@@ -10,6 +10,7 @@ use std::{
 
 use api::{
     FunctionName, Generation, Memory, ReplicaId,
+    sandboxes::Pool,
     sync::{DesiredReplica, ReplicaReport},
 };
 use tokio::{
@@ -17,7 +18,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{OlderGeneration, Replicas, plan::Now};
+use super::{LAST_GENERATION, OlderGeneration, Replicas, plan::Now};
 use crate::{
     engine::EngineFacts,
     files::{
@@ -135,13 +136,21 @@ impl OrderSink {
         Ok(())
     }
 
+    /// Accepts the leader's advice on which replicas to start first, and which sandboxes to keep.
+    pub(crate) fn advise(&self, urgent: BTreeSet<ReplicaId>, pools: Vec<Pool>) {
+        if self.replicas.lock().advise(urgent, pools) {
+            self.replicas.wake_reconciler();
+        }
+    }
+
+    /// Returns the urgent replicas from the last advice.
+    pub(crate) fn urgent(&self) -> BTreeSet<ReplicaId> {
+        self.replicas.lock().advice.urgent.clone()
+    }
+
     /// Stops all replicas and rejects any later orders.
     pub(crate) fn stop_all(&self) {
-        let last = Generation {
-            epoch: u64::MAX,
-            number: u64::MAX,
-        };
-        self.submit(last, BTreeMap::new())
+        self.submit(LAST_GENERATION, BTreeMap::new())
             .expect("no generation is newer");
     }
 }

@@ -23,6 +23,7 @@ mod reasons;
 pub(crate) mod reconciler;
 pub(crate) mod renewal;
 pub(crate) mod sleep;
+mod starts;
 #[cfg(test)]
 mod tests;
 pub(crate) mod usage;
@@ -42,10 +43,16 @@ use api::{
 
 use crate::{
     bounded,
-    engine::{Seen, State, egress},
+    engine::{Seen, StartPolicy, State, egress},
     replicas::plan::{Actual, Busy, DesiredSet, Now, Step, drained_at, plan},
 };
 use history::History;
+
+/// The generation of the orders with which a node leaves its bramble.
+const LAST_GENERATION: Generation = Generation {
+    epoch: u64::MAX,
+    number: u64::MAX,
+};
 
 /// The orders are older than those that this agent already has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -78,6 +85,9 @@ pub struct Replicas {
     floor: Generation,
     known: BTreeMap<ReplicaId, Known>,
     looked: bool,
+    /// The leader's latest advice, before it is adapted to this node.
+    advice: StartPolicy,
+    is_short_of_memory: bool,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -129,6 +129,8 @@ impl Leader {
             egress: None,
         };
         self.answer.send_replace(SyncAnswer::Orders(Orders {
+            urgent: Default::default(),
+            pools: Vec::new(),
             generation,
             desired: Some(
                 replicas

@@ -25,6 +25,7 @@ use api::{
     node::Shortage,
     openfaas::FunctionDeployment,
     power::PowerAction,
+    sandboxes::{Pool, SandboxKind},
     secrets::{KeyAnswer, KeyRequest, OpenSecret, SecretBytes, SecretsAnswer, SecretsRequest},
     sensors::{Card, CardKind, Link, Sensors, Severity, Warning},
     source::{Runtime, Source, SourceAnswer, SourceRequest},
@@ -219,6 +220,7 @@ fn a_sync_request_is_written_as_it_always_was() {
         update: None,
         update_on_stick: None,
         systems_on_stick: Vec::new(),
+        urgent: None,
         totals: Totals::default(),
     };
     matches_golden("sync-request", &request);
@@ -236,6 +238,11 @@ fn a_sync_request_is_written_as_it_always_was() {
         ..request.clone()
     };
     matches_golden("sync-request-update", &with_update);
+    let with_urgent = SyncRequest {
+        urgent: Some([ReplicaId(7)].into()),
+        ..request.clone()
+    };
+    matches_golden("sync-request-urgent", &with_urgent);
     let with_stick = SyncRequest {
         update_on_stick: Some("0.6.0".to_owned()),
         ..request.clone()
@@ -285,6 +292,8 @@ fn a_sync_request_is_written_as_it_always_was() {
 fn a_sync_answer_is_written_as_it_always_was() {
     let node = NodeId::from_number(1);
     let orders = Orders {
+        urgent: BTreeSet::new(),
+        pools: Vec::new(),
         generation: Generation { epoch: 1, number: 43 },
         desired: Some(BTreeMap::from([(
             ReplicaId(3),
@@ -392,6 +401,15 @@ fn a_sync_answer_is_written_as_it_always_was() {
         }
     }
     matches_golden("sync-answer-orders-gateway", &SyncAnswer::Orders(with_gateway));
+    let with_starts = Orders {
+        urgent: [ReplicaId(7)].into(),
+        pools: vec![Pool {
+            kind: SandboxKind::for_lessons(),
+            size: 8,
+        }],
+        ..orders.clone()
+    };
+    matches_golden("sync-answer-orders-starts", &SyncAnswer::Orders(with_starts));
     let with_power = Orders {
         power: Some(PowerAction::Reboot),
         ..orders.clone()

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
-    FunctionName, NodeId, NodeVitals, ReplicaId,
+    FunctionName, NodeId, NodeVitals, ReplicaId, Revision,
     light::Light,
-    sync::{CodeError, FunctionCounters, Orders, ReplicaReport, SyncRequest},
+    sandboxes::Pool,
+    sync::{CodeError, FunctionCounters, Orders, Phase, ReplicaReport, SyncRequest},
 };
 
 use crate::{
@@ -32,6 +33,7 @@ use crate::{
         autoscale::{Autoscaler, Load},
         occupancy::{OccupancyRecord, occupancy},
         plan::{Rebalancer, plan},
+        sandboxes::pools,
         schedule::{Draft, Reason},
         sleep::{Calls, Idle},
     },
@@ -64,6 +66,10 @@ pub struct LeaderMemory {
     pub decisions: BTreeMap<(FunctionName, &'static str), u64>,
     autoscaler: Autoscaler,
     idle: Idle,
+    /// The sandboxes that nodes should keep, and the revision for which they were chosen.
+    pools: (Revision, Vec<Pool>),
+    /// The starting replicas that calls are waiting for, by node.
+    urgent: BTreeMap<NodeId, BTreeSet<ReplicaId>>,
     rebalancer: Rebalancer,
     departures: Departures,
     /// When each portal session was last used.
@@ -99,6 +105,8 @@ impl LeaderMemory {
             decisions: BTreeMap::new(),
             autoscaler: Autoscaler::default(),
             idle: Idle::default(),
+            pools: (state.revision(), pools(state)),
+            urgent: BTreeMap::new(),
             rebalancer: Rebalancer::default(),
             departures: Departures::default(),
             sessions: Uses::new(now),
@@ -170,13 +178,30 @@ impl LeaderMemory {
         let plan = plan(state, &observed);
         let liveness = &self.liveness;
         actions.extend(self.departures.decide(state, &plan, liveness, leader, now));
-        if self.autoscaler.is_due(state, now) {
+        self.urgent = urgent(state, &observed.waiting);
+        let is_due = self.autoscaler.is_due(state, now);
+        if is_due {
             let loads = self.loads(state);
             let draft = Draft::from_reports(state, &self.reports);
             actions.extend(self.autoscaler.decide(draft, &loads, now));
+            if self.pools.0 != state.revision() {
+                self.pools = (state.revision(), pools(state));
+            }
+        }
+        if is_due
+            || observed
+                .waiting
+                .keys()
+                .any(|name| plan.refusals.contains_key(name))
+        {
             let mut reasons = plan.refusals.values().flat_map(BTreeMap::values);
             let is_crowded = reasons.any(Reason::is_temporary);
-            actions.extend(self.idle.decide(state, &self.calls(state), is_crowded, now));
+            let asleep = self.idle.decide(state, &self.calls(state), is_crowded, now);
+            // If any functions go to sleep anyway, the next pass shows whether that was enough.
+            if asleep.is_empty() {
+                actions.extend(self.idle.make_room(state, &plan, &observed.waiting, now));
+            }
+            actions.extend(asleep);
         }
         if actions.is_empty() && plan.actions.is_empty() {
             let unavailable = &self.reports.short_of_memory() | &self.reports.failed_cards();
@@ -203,9 +228,11 @@ impl LeaderMemory {
     }
 
     /// Adds what only the leader knows to the orders for the node `to`: invocation totals, image holders, the status
-    /// light signal, and a power order that can no longer be committed.
+    /// light signal, urgent replicas, sandboxes, and a power order that can no longer be committed.
     pub fn complete(&mut self, orders: &mut Orders, state: &State, to: NodeId, now: lights::Now) {
         orders.totals = self.totals.news(state);
+        orders.urgent = self.urgent.get(&to).cloned().unwrap_or_default();
+        orders.pools.clone_from(&self.pools.1);
         images::add_image_holders(orders, state, &self.reports, to);
         lights::add_light(orders, state, self, to, now);
         if self.standstill && orders.power.is_none() {
@@ -278,9 +305,15 @@ impl LeaderMemory {
         }
     }
 
-    /// Whether idle functions are about to sleep and free their memory.
-    pub fn has_idle(&self, now: Moment) -> bool {
-        self.idle.makes_room(now)
+    /// Whether calls are waiting for any replica to start.
+    pub fn has_urgent(&self) -> bool {
+        !self.urgent.is_empty()
+    }
+
+    /// Whether `node` has an urgent replica that it did not know about when it sent `request`.
+    pub fn has_urgent_news(&self, node: NodeId, request: &SyncRequest) -> bool {
+        let both = self.urgent.get(&node).zip(request.urgent.as_ref());
+        both.is_some_and(|(urgent, known)| !urgent.is_subset(known))
     }
 
     /// Returns the current load of every active function, based on the reports of nodes that are up.
@@ -373,6 +406,20 @@ impl LeaderMemory {
         }
         by_code
     }
+}
+
+/// Returns the starting replicas of the functions with `waiting` calls. One per function and node is enough.
+fn urgent(state: &State, waiting: &BTreeMap<FunctionName, u32>) -> BTreeMap<NodeId, BTreeSet<ReplicaId>> {
+    let mut urgent: BTreeMap<NodeId, BTreeSet<ReplicaId>> = BTreeMap::new();
+    for name in waiting.keys() {
+        let mut nodes = BTreeSet::new();
+        for (id, replica) in state.replicas_of(name) {
+            if replica.phase == Phase::Starting && nodes.insert(replica.node) {
+                urgent.entry(replica.node).or_default().insert(id);
+            }
+        }
+    }
+    urgent
 }
 
 /// Adds preconditions to a scaling action, because a user may have just set a different number of replicas.

@@ -145,7 +145,7 @@ pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplic
     its.filter_map(|(id, replica)| {
         let function = state.function(&replica.function)?;
         let mut spec = function.spec_of(replica.version)?.as_ref().clone();
-        if state.sleep_after_s().is_some() {
+        if state.idle_limit(&spec).is_some() {
             spec.let_sleep();
         }
         spec.raise_memory_limit();
@@ -194,6 +194,8 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
         light: Light::default(),
         holdings: None,
         holders: BTreeMap::new(),
+        urgent: BTreeSet::new(),
+        pools: Vec::new(),
         totals: Totals::default(),
         first_visit_code: state.first_visit_code().map(str::to_owned),
         modified_by_user: state.is_modified_by_user(),

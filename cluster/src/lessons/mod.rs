@@ -62,6 +62,13 @@ impl State {
         owned.filter(move |(_, pupil)| pupil.lesson == code)
     }
 
+    /// Whether the namespace `name` belongs to a pupil.
+    pub(crate) fn is_in_lesson(&self, name: &str) -> bool {
+        self.namespaces
+            .get(name)
+            .is_some_and(|namespace| namespace.pupil.is_some())
+    }
+
     /// The lesson that the namespace `name` belongs to, while it is paused.
     pub fn paused_lesson(&self, name: &str) -> Option<&Lesson> {
         let pupil = self.namespaces.get(name)?.pupil.as_ref()?;

@@ -109,7 +109,7 @@ fn functions_of_a_paused_lesson_have_no_replicas_and_do_not_wake() {
     );
     assert_eq!(world.plan().actions, []);
     let (memory, time) = (LeaderMemory::new(&world.state, moment(0)), Timestamp::default());
-    let problem = views::problem(&world.state, &memory, &name("dice.zoe"), moment(0), time);
+    let problem = views::problem(&world.state, &memory, &name("dice.zoe"), time);
     assert_eq!(
         problem.unwrap(),
         "It has no replicas: the lesson Class 4b is paused."

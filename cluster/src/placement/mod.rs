@@ -11,6 +11,7 @@ pub mod plan;
 mod preconditions;
 mod replica;
 pub mod routes;
+pub mod sandboxes;
 pub mod schedule;
 pub mod sleep;
 

@@ -18,6 +18,7 @@ pub use rebalance::Rebalancer;
 
 use crate::{
     NodeAction, PlacementAction,
+    functions::Function,
     nodes::NodePhase,
     placement::{
         Replica, capacity,
@@ -49,7 +50,7 @@ pub struct Observed {
 /// The next actions, and what cannot be done.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
-    /// The actions to propose, in order. They are independent, so refusing one does not affect the others.
+    /// The actions to propose, in order. Each has its own preconditions, so any of them may be refused.
     pub actions: Vec<Action>,
     /// Functions with a replica that could not be placed, and the reason for every node.
     pub refusals: BTreeMap<FunctionName, BTreeMap<NodeId, Reason>>,
@@ -61,6 +62,13 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
     if state.leader() != Some(observed.leader) && state.node(observed.leader).is_some() {
         plan.actions
             .push(Action::Node(NodeAction::Lead { id: observed.leader }));
+    }
+    // A function is woken and placed in the same plan, which saves its caller a commit.
+    let woken = woken(state, observed);
+    for (name, function) in &woken {
+        let reason = message!("scaling.woken", "a call is waiting for a replica");
+        plan.actions
+            .push(PlacementAction::scale(name.clone(), function.wanted, reason).into());
     }
     let evicted = evicted(state);
     let mut draft = Draft::new(state)
@@ -75,14 +83,16 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
             .or_default()
             .push((*id, replica));
     }
-    for (name, function) in state.functions() {
-        let waiting = observed.waiting.get(name).copied().unwrap_or(0);
-        if function.wanted == 0 && waiting > 0 && state.start_blocker(function).is_none() {
-            let reason = message!("scaling.woken", "a call is waiting for a replica");
-            let wake = PlacementAction::scale(name.clone(), function.replicas_when_woken(), reason);
-            plan.actions.push(wake.into());
-            continue;
-        }
+    // Functions with waiting calls have the first claim on free capacity.
+    let called = observed
+        .waiting
+        .keys()
+        .filter_map(|name| Some((name, woken.get(name).or(state.function(name))?)));
+    let others = state
+        .functions()
+        .iter()
+        .filter(|(name, _)| !observed.waiting.contains_key(name));
+    for (name, function) in called.chain(others.map(|(name, function)| (name, function.as_ref()))) {
         let its = replicas.remove(name).unwrap_or_default();
         let is_moving = observed.moving.as_ref() == Some(name);
         let done = rollout::Rollout::new(name, function, &its, &evicted, &mut draft).next_step(is_moving);
@@ -92,6 +102,19 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         }
     }
     plan
+}
+
+/// Returns the functions to wake for waiting calls, as they will be afterwards.
+fn woken(state: &State, observed: &Observed) -> BTreeMap<FunctionName, Function> {
+    let called = observed.waiting.keys().filter_map(|name| state.function(name));
+    called
+        .filter(|function| function.wanted == 0 && state.start_blocker(function).is_none())
+        .map(|function| {
+            let mut woken = function.clone();
+            woken.wanted = function.replicas_when_woken();
+            (function.spec.name.clone(), woken)
+        })
+        .collect()
 }
 
 /// Returns the replicas to evict, newest first, because their node has become too small for their requests. This

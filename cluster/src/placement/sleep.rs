@@ -1,14 +1,19 @@
-//! Scales idle functions to zero, if their labels or the bramble's setting allow it (docs/reference/openfaas.md,
-//! "Sleep"). The next call wakes them.
+//! Scales idle functions to zero, if their labels, their lesson or the bramble's setting allow it
+//! (docs/reference/openfaas.md, "Sleep"). The next call wakes them.
 //!
-//! The agent separately freezes replicas after a shorter idle time.
+//! `eviction` does so early when memory is needed. The agent separately freezes replicas after a shorter idle time.
+
+mod eviction;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use api::{FunctionName, message, sync::Phase};
+use api::{FunctionName, FunctionSpec, message, spec::IDLE_LIMIT, sync::Phase};
+
+pub(crate) use eviction::can_make_room;
 
 use crate::{
     PlacementAction,
+    functions::Mobility,
     state::{State, action::Action},
     time::Moment,
 };
@@ -37,12 +42,32 @@ struct Quiet {
     wanted: u32,
 }
 
-impl Idle {
-    /// Whether a function would go to sleep at the next check if others needed its memory.
-    pub fn makes_room(&self, now: Moment) -> bool {
-        self.0.values().any(|quiet| now.since(quiet.since) >= IDLE)
+impl State {
+    /// Returns the idle time after which a function with `spec` goes to sleep, or `None` if it keeps running.
+    pub fn idle_limit(&self, spec: &FunctionSpec) -> Option<Duration> {
+        let sleeps_by_default = match Mobility::of(spec) {
+            Mobility::Free => self.is_in_lesson(spec.name.namespace()),
+            // It may be blinking a light or watching a button between calls.
+            Mobility::DeviceBound => false,
+        };
+        let setting = self
+            .sleep_after_s()
+            .map(|seconds| Duration::from_secs(seconds.into()));
+        spec.idle_limit(setting.or(sleeps_by_default.then_some(IDLE_LIMIT)))
     }
+}
 
+/// Returns the action that puts a function to sleep before its time.
+fn evict(name: &FunctionName, idle: Duration) -> Action {
+    let reason = message!(
+        "scaling.idle-and-crowded",
+        "it has not been called for {seconds} s, and other functions need its memory",
+        seconds = idle.as_secs()
+    );
+    PlacementAction::scale(name.clone(), 0, reason).into()
+}
+
+impl Idle {
     /// Returns the actions that put idle functions to sleep. `is_crowded` is whether other functions lack room.
     pub fn decide(
         &mut self,
@@ -55,7 +80,7 @@ impl Idle {
         let mut actions = Vec::new();
         for (name, function) in state.functions() {
             let limit = state.idle_limit(&function.spec);
-            let limit = limit.filter(|_| state.wanted(function) > 0);
+            let limit = limit.filter(|_| function.wanted > 0);
             let Some(limit) = limit else {
                 self.0.remove(name);
                 continue;
@@ -81,17 +106,12 @@ impl Idle {
             let since = if is_used { now } else { quiet.since };
             *quiet = Quiet { since, ..seen };
             let idle = now.since(since);
-            if idle >= limit || is_crowded && idle >= IDLE.min(limit) {
+            if idle >= limit {
                 let seconds = idle.as_secs();
-                let reason = match idle >= limit {
-                    true => message!("scaling.idle", "it has not been called for {seconds} s", seconds),
-                    false => message!(
-                        "scaling.idle-and-crowded",
-                        "it has not been called for {seconds} s, and other functions need its memory",
-                        seconds
-                    ),
-                };
-                actions.push(Action::Placement(PlacementAction::scale(name.clone(), 0, reason)));
+                let reason = message!("scaling.idle", "it has not been called for {seconds} s", seconds);
+                actions.push(PlacementAction::scale(name.clone(), 0, reason).into());
+            } else if is_crowded && idle >= IDLE {
+                actions.push(evict(name, idle));
             }
         }
         actions

@@ -8,10 +8,8 @@ pub mod https;
 mod saved;
 pub mod sticks;
 
-use std::time::Duration;
-
 pub use action::SettingsAction;
-use api::{FunctionSpec, gateway::GatewaySettings, light::LightSettings, settings::DEFAULT_NAME};
+use api::{gateway::GatewaySettings, light::LightSettings, settings::DEFAULT_NAME};
 use https::Https;
 pub use saved::SavedSetting;
 use serde::{Deserialize, Serialize};
@@ -109,12 +107,6 @@ impl State {
     /// keep running.
     pub fn sleep_after_s(&self) -> Option<u32> {
         self.settings.sleep_after_s
-    }
-
-    /// Returns the idle time after which a function with `spec` goes to sleep, or `None` if it keeps running.
-    pub fn idle_limit(&self, spec: &FunctionSpec) -> Option<Duration> {
-        let unlabelled = self.settings.sleep_after_s.map(u64::from);
-        spec.idle_limit(unlabelled.map(Duration::from_secs))
     }
 
     /// The gateway settings.

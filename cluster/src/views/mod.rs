@@ -21,9 +21,9 @@ use crate::{
     placement::{
         Replica, capacity,
         schedule::{Draft, PlacementRequest, Reason},
+        sleep::can_make_room,
     },
     state::{State, activity::Event},
-    time::Moment,
 };
 
 pub use about::about;
@@ -190,13 +190,11 @@ const LASTING_FAILURE: Duration = Duration::from_secs(15);
 /// How long an update may take to stop replicas that are in its way.
 const UPDATES: Duration = Duration::from_secs(2);
 
-/// Returns a message if no replica of the function `name` is likely to serve soon. `now` is the leader's monotonic
-/// time, and `wall` its clock.
+/// Returns a message if no replica of the function `name` is likely to serve soon. `wall` is the leader's clock.
 pub fn problem(
     state: &State,
     memory: &LeaderMemory,
     name: &FunctionName,
-    now: Moment,
     wall: Timestamp,
 ) -> Option<Message> {
     let function = state.function(name)?;
@@ -217,9 +215,10 @@ pub fn problem(
         let refused = unplaceable(state, memory, name, function);
         let mut all = state.replicas().values();
         let gets_room = all.any(|replica| replica.is_draining() && is_up(replica.node))
-            || wall.since(function.updated) < UPDATES
-            || memory.has_idle(now);
-        let is_soon = gets_room && refused.values().any(Reason::is_temporary);
+            || wall.since(function.updated) < UPDATES;
+        let is_soon = refused.iter().any(|(node, reason)| {
+            reason.is_temporary() && (gets_room || can_make_room(state, *node, &function.spec))
+        });
         if is_looked_up || refused.is_empty() || is_soon {
             return None;
         }

@@ -291,7 +291,7 @@ fn why_explains_automatic_scaling_until_a_user_scales_the_function() {
 /// Returns the problem reported to a waiting call of `env`, a minute after the last change.
 fn problem_of_env(world: &World) -> Option<String> {
     let wall = Timestamp::from_millis(10_000_000);
-    problem(&world.state, &heard(world), &name("env"), moment(1), wall).map(String::from)
+    problem(&world.state, &heard(world), &name("env"), wall).map(String::from)
 }
 
 #[test]

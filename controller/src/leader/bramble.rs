@@ -36,6 +36,8 @@ pub(crate) struct Bramble {
     pub(crate) closing: CancellationToken,
     /// Wakes the reconciler when an invocation is waiting for a replica.
     pub(super) wake: Arc<Notify>,
+    /// Wakes the held sync requests while calls are waiting for replicas to start.
+    pub(super) urgent: watch::Sender<()>,
     pub(super) claims: PendingClaims,
     state: watch::Receiver<Arc<State>>,
     leadership: watch::Receiver<Leadership>,
@@ -52,6 +54,7 @@ impl Bramble {
             standstill: StandstillMonitor::new(clock.now()),
             closing: CancellationToken::new(),
             wake: Arc::default(),
+            urgent: watch::Sender::default(),
             claims: PendingClaims::default(),
             state,
             leadership: raft.leadership(),

@@ -5,6 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::{StreamExt, stream};
 use raft::Leadership;
 use tokio::{
     sync::watch,
@@ -21,6 +22,9 @@ const TICK: Duration = Duration::from_millis(250);
 /// The maximum number of consecutive plans without a pause. Each should bring the state closer to the desired one, but
 /// a planner that never converges must not fill the log.
 const MAX_PLANS_AT_ONCE: u32 = 16;
+
+/// The number of actions that are proposed together, so that they share a write to the cards.
+const PROPOSALS_AT_ONCE: usize = 64;
 
 /// Runs until `stop`, then checkpoints the last counts.
 pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
@@ -71,7 +75,11 @@ async fn pass(bramble: &Bramble, state: &mut watch::Receiver<Arc<cluster::State>
         let state = state.borrow_and_update().clone();
         bramble.memory().pass(&state, bramble.id, bramble.clock.now())
     };
-    for action in actions {
-        bramble.propose_and_log(action).await;
+    if bramble.memory().has_urgent() {
+        bramble.urgent.send_replace(());
     }
+    let proposals = stream::iter(actions);
+    proposals
+        .for_each_concurrent(PROPOSALS_AT_ONCE, |action| bramble.propose_and_log(action))
+        .await;
 }

@@ -39,6 +39,7 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
         }
         bramble.propose_and_log(action).await;
     }
+    let mut urgent = bramble.urgent.subscribe();
     loop {
         let seen = state.borrow_and_update().clone();
         if seen.is_removed(from) {
@@ -48,7 +49,17 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
             add_leaders_knowledge(bramble, &mut orders, &seen, from);
             return SyncAnswer::Orders(orders);
         }
-        match timeout_at(deadline, state.changed()).await {
+        drop(seen);
+        if bramble.memory().has_urgent_news(from, &request) {
+            break;
+        }
+        let changed = async {
+            tokio::select! {
+                changed = state.changed() => changed,
+                changed = urgent.changed() => changed,
+            }
+        };
+        match timeout_at(deadline, changed).await {
             Ok(Ok(())) => {}
             // Nothing has changed, or this controller is stopping. Respond with the current orders.
             Ok(Err(_)) | Err(_) => break,

@@ -67,10 +67,10 @@ async fn problem(bramble: Bramble, request: NodeRequest) -> Response {
     if !bramble.is_followed() {
         return StatusCode::NOT_FOUND.into_response();
     }
-    let (now, wall) = (bramble.clock.now(), bramble.clock.wall());
+    let wall = bramble.clock.wall();
     let function = request.rest.parse().ok();
     let (state, memory) = (bramble.state(), bramble.memory());
-    let problem = function.and_then(|name| cluster::views::problem(&state, &memory, &name, now, wall));
+    let problem = function.and_then(|name| cluster::views::problem(&state, &memory, &name, wall));
     problem.map_or_else(
         || StatusCode::NO_CONTENT.into_response(),
         |problem| PlainText(problem).into_response(),

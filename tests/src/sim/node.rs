@@ -196,6 +196,7 @@ impl Node {
             update: None,
             update_on_stick: None,
             systems_on_stick: Vec::new(),
+            urgent: None,
             totals: agent.told.clone(),
         };
         Some((agent.requests, Box::new(request)))

@@ -162,7 +162,7 @@ fn a_sleeping_function_is_not_woken_beyond_the_quota_and_callers_see_why() {
     let memory = LeaderMemory::new(&world.state, moment(0));
     let problem = |function| {
         let time = Timestamp::default();
-        views::problem(&world.state, &memory, &name(function), moment(0), time)
+        views::problem(&world.state, &memory, &name(function), time)
     };
     let reason = problem("one.shop").unwrap();
     assert!(

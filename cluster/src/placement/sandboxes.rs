@@ -1,0 +1,93 @@
+//! Chooses the sandboxes that nodes keep ready. Each agent reduces their number to fit its free memory.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use api::sandboxes::{Pool, SandboxKind};
+
+use crate::state::State;
+
+/// The sizes of a node's pools, from the most widely used kind downwards.
+const SIZES: [u8; 4] = [3, 1, 1, 1];
+
+/// The sizes while a lesson is open. With four nodes, thirty pupils can each start a function at once.
+const LESSON_SIZES: [u8; 4] = [8, 2, 1, 1];
+
+/// Returns the pools for the source code functions and lessons in `state`.
+///
+/// Kinds are ranked by the number of namespaces that use them, so that one user cannot displace everyone else's.
+pub fn pools(state: &State) -> Vec<Pool> {
+    let mut uses: BTreeMap<SandboxKind, (BTreeSet<&str>, usize)> = BTreeMap::new();
+    let mut active = BTreeSet::new();
+    for (name, function) in state.functions() {
+        if let Some(kind) = SandboxKind::of(&function.spec, state.egress(&function.spec)) {
+            let (namespaces, functions) = uses.entry(kind).or_default();
+            namespaces.insert(name.namespace());
+            *functions += 1;
+            active.insert(name.namespace());
+        }
+    }
+    for code in state.lessons().keys() {
+        // Pupils who have not written anything yet will probably start with Python.
+        let pupils = state.pupils(code).map(|(namespace, _)| namespace);
+        let (namespaces, _) = uses.entry(SandboxKind::for_lessons()).or_default();
+        namespaces.extend(pupils.filter(|namespace| !active.contains(namespace)));
+    }
+    let mut ranked: Vec<_> = uses.into_iter().collect();
+    ranked.sort_by_key(|(_, (namespaces, functions))| Reverse((namespaces.len(), *functions)));
+    let sizes = if state.lessons().is_empty() {
+        SIZES
+    } else {
+        LESSON_SIZES
+    };
+    ranked
+        .into_iter()
+        .zip(sizes)
+        .map(|((kind, _), size)| Pool { kind, size })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use api::source::Runtime::{self, JavaScript, Python};
+
+    use super::*;
+    use crate::testing::{World, bramble};
+
+    fn sizes(world: &World) -> Vec<(Runtime, u8)> {
+        pools(&world.state)
+            .iter()
+            .map(|pool| (pool.kind.runtime, pool.size))
+            .collect()
+    }
+
+    #[test]
+    fn only_source_code_without_devices_gets_a_pool() {
+        let world = bramble().current_node(1).deployed("env");
+        let world = world.deployed(r#"javascript,"annotations":{"bramble.devices":"gpio"}"#);
+        assert_eq!(sizes(&world), []);
+        assert_eq!(sizes(&world.deployed("python")), [(Python, 3)]);
+    }
+
+    #[test]
+    fn a_lesson_has_a_pool_that_suits_its_first_function() {
+        let world = bramble().current_node(1).lesson(&["zoe"]);
+        assert_eq!(sizes(&world), [(Python, 8)]);
+        assert_eq!(pools(&world.state), pools(&world.deployed("python.zoe").state));
+    }
+
+    #[test]
+    fn the_largest_pool_follows_the_majority_of_pupils() {
+        let mut world = bramble().current_node(1).lesson(&["ada", "ben", "zoe"]);
+        for number in 0..5 {
+            world = world.deployed(&format!(r#"f{number}.zoe,"image":"bramble/javascript""#));
+        }
+        assert_eq!(sizes(&world), [(Python, 8), (JavaScript, 2)]);
+        assert_eq!(
+            sizes(&world.deployed("javascript.ada")),
+            [(JavaScript, 8), (Python, 2)]
+        );
+    }
+}
