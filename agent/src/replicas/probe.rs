@@ -21,8 +21,8 @@ const USER_AGENT: &str = "kube-probe/bramble";
 /// The maximum number of response bytes that are read.
 const ANSWER_BYTES: usize = 64 * 1024;
 
-/// The initial delay between probes of a replica that has not responded yet, and the factor by which it grows.
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
+/// The shortest delay between probes of a replica that is starting.
+const FIRST_PAUSE: Duration = Duration::from_millis(1);
 
 /// The result of a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,9 +121,10 @@ pub async fn judge(
     }
 }
 
-/// How long to wait before probing a replica again that is not ready after `times` probes.
-pub fn pause_before_ready(times: u32, probe: &Probe) -> Duration {
-    let growing = FIRST_PAUSE.saturating_mul(1 << (times / 8).min(10));
+/// Returns the delay before the next probe of a replica that is not ready after `waited`. Programs do not announce that
+/// they are ready, so the delay is a small fraction of their start time.
+pub fn pause_before_ready(waited: Duration, probe: &Probe) -> Duration {
+    let growing = (waited / 16).max(FIRST_PAUSE);
     growing.min(Duration::from_millis(probe.period_ms))
 }
 
@@ -198,9 +199,7 @@ mod tests {
     #[test]
     fn probes_start_fast_and_slow_down_to_the_configured_period() {
         let probe = Probe::default();
-        assert_eq!(pause_before_ready(0, &probe), Duration::from_millis(20));
-        let first_second: Duration = (0..24).map(|n| pause_before_ready(n, &probe)).sum();
-        assert!(first_second > Duration::from_secs(1));
-        assert_eq!(pause_before_ready(1000, &probe), Duration::from_secs(2));
+        let pause = |waited| pause_before_ready(Duration::from_millis(waited), &probe).as_millis();
+        assert_eq!([0, 160, 1600, 600_000].map(pause), [1, 10, 100, 2000]);
     }
 }

@@ -3,7 +3,10 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use api::{ReplicaId, spec::Probe};
-use tokio::{sync::mpsc, time::sleep};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep},
+};
 
 use crate::{
     engine::Engine,
@@ -14,7 +17,11 @@ use crate::{
     },
 };
 
-/// Probes until the task is aborted. Reports every failure, but only as many successes as readiness requires, so a
+/// For this long, a replica is expected not to be ready. Its failures are not reported, and the slow check for a lock
+/// file is skipped.
+const WARM_UP: Duration = Duration::from_millis(500);
+
+/// Probes until the task is aborted. Reports later failures, but only as many successes as readiness requires, so a
 /// healthy replica costs only one small request per period.
 pub(crate) async fn run<E: Engine>(
     engine: Arc<E>,
@@ -28,17 +35,24 @@ pub(crate) async fn run<E: Engine>(
     let one = |question: Question, probe: Probe| {
         let (engine, events, run) = (engine.clone(), events.clone(), run.clone());
         async move {
-            sleep(Duration::from_millis(probe.initial_delay_ms)).await;
+            if probe.initial_delay_ms > 0 {
+                sleep(Duration::from_millis(probe.initial_delay_ms)).await;
+            }
             let (mut successes, mut was_ever_well) = (0_u32, false);
-            let mut asked = 0;
+            let began = Instant::now();
             loop {
-                let answer = judge(ask(address, &probe).await, &probe, engine.has_lock_file(replica)).await;
+                let answer = ask(address, &probe).await;
+                let is_warm = was_ever_well || successes > 0 || began.elapsed() >= WARM_UP;
+                let answer = judge(answer, &probe, async {
+                    is_warm && engine.has_lock_file(replica).await
+                })
+                .await;
                 successes = if answer.is_ok() {
                     successes.saturating_add(1)
                 } else {
                     0
                 };
-                if successes <= probe.successes.max(1) {
+                if successes <= probe.successes.max(1) && (is_warm || answer.is_ok()) {
                     let event = TaskEvent::Answered {
                         replica,
                         run: run.clone(),
@@ -49,11 +63,10 @@ pub(crate) async fn run<E: Engine>(
                         return;
                     }
                 }
-                asked += 1;
                 was_ever_well |= successes >= probe.successes.max(1);
                 let waits_for_first = !was_ever_well && question != Question::Alive;
                 sleep(if waits_for_first {
-                    pause_before_ready(asked, &probe)
+                    pause_before_ready(began.elapsed(), &probe)
                 } else {
                     Duration::from_millis(probe.period_ms)
                 })
