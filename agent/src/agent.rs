@@ -20,6 +20,7 @@ use crate::{
     },
     files::{
         packages::{self, Installer},
+        sandboxes_beside,
         secrets::{self, Secrets},
         sources::{self, SourceCode},
     },
@@ -310,6 +311,7 @@ impl Agent {
                     builtin_dir: config.builtin_dir.clone(),
                     secrets_dir: secrets::home(config.node),
                     sources_dir: sources::home(config.node),
+                    sandboxes_dir: sandboxes_beside(&sources::home(config.node)),
                     packages_dir: packages::home(&config.state_dir),
                     root: config.root.clone(),
                     mock_pins: config.virtual_board.is_some(),
@@ -412,7 +414,7 @@ impl Agent {
             stop.clone(),
         );
         let reconciler = Reconciler::new(
-            engine,
+            engine.clone(),
             self.replicas.clone(),
             self.reconciler_outputs,
             self.list_requests,
@@ -446,6 +448,7 @@ impl Agent {
             reconciler.run(stop.clone()),
             sync.run(self.heartbeat, stop.clone()),
             OptionFuture::from(cleaner),
+            Box::pin(engine.keep_sandboxes(stop.clone())),
             sleeper,
             stop.run_until_cancelled(Box::pin(renewer)),
             meter,

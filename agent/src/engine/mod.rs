@@ -28,6 +28,7 @@ use api::{
     message, namespaces::Egress, sandboxes::Pool, source::Runtime, sync::DesiredReplica,
 };
 use futures_util::stream::BoxStream;
+use tokio_util::sync::CancellationToken;
 
 use crate::images::builtin::BuiltinError;
 pub use docker::{LeftoversError, remove_leftovers};
@@ -53,6 +54,14 @@ pub trait Engine: Send + Sync + 'static {
     /// # Errors
     /// Fails with a message for users.
     fn run(&self, step: &Step, progress: &Progress) -> impl Future<Output = Result<(), EngineError>> + Send;
+
+    /// Sets the policy for starts. Processes start quickly, so only Docker needs one.
+    fn set_start_policy(&self, _policy: StartPolicy) {}
+
+    /// Keeps the policy's sandboxes ready until `stop` is cancelled.
+    fn keep_sandboxes(&self, _stop: CancellationToken) -> impl Future<Output = ()> + Send {
+        async {}
+    }
 
     /// Returns whether `replica` has an older runtime than a new replica would get. If so, the new runtime is ready when
     /// this returns, and [`Step::Start`] recreates the replica once it is unloaded. Only containers can be outdated,
@@ -156,9 +165,15 @@ const PACKAGES: &str = "/home/app/packages";
 /// Returns `home` if a replica of `desired` should mount the node's Python wheels. Every Python function does, so that
 /// adding a package needs no new replica.
 fn packages_for<'a>(desired: &DesiredReplica, home: &'a Path) -> Option<&'a Path> {
-    let is_python = Runtime::of_image(&desired.spec.image) == Some(Runtime::Python);
+    desired.source?;
+    packages_for_image(&desired.spec.image, home)
+}
+
+/// Returns `home` if source code that runs on `image` should mount the node's Python wheels.
+fn packages_for_image<'a>(image: &str, home: &'a Path) -> Option<&'a Path> {
+    let is_python = Runtime::of_image(image) == Some(Runtime::Python);
     // A card that is full or read-only must not stop functions without packages.
-    (desired.source.is_some() && is_python && create_packages_dir(home).is_ok()).then_some(home)
+    (is_python && create_packages_dir(home).is_ok()).then_some(home)
 }
 
 /// Creates the directory of the wheels if necessary. Replicas can enter it, but not list it.
@@ -168,6 +183,13 @@ pub(crate) fn create_packages_dir(home: &Path) -> io::Result<()> {
     }
     fs::create_dir_all(home)?;
     fs::set_permissions(home, Permissions::from_mode(0o711))
+}
+
+/// Creates a folder that every user may read.
+pub(crate) fn open_folder(folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    // The permissions are set explicitly, because the appliance's umask denies other users all access.
+    fs::set_permissions(folder, Permissions::from_mode(0o755))
 }
 
 /// The capabilities of an engine on this node.

@@ -16,10 +16,8 @@ pub mod sources;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt,
-    fs::{self, Permissions},
-    io,
-    os::unix::fs::{DirBuilderExt, PermissionsExt},
+    fmt, fs, io,
+    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -42,7 +40,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use transport::{Body, Client, Peer};
 
-use crate::engine::EngineError;
+use crate::engine::{EngineError, docker::write_through, open_folder};
 use packages::Installer;
 
 /// The time limit for the leader's response.
@@ -58,6 +56,11 @@ pub(crate) fn in_memory(node: NodeId) -> PathBuf {
     let base = in_memory.into_iter().find(usable);
     let base = base.map_or_else(std::env::temp_dir, Path::to_path_buf);
     base.join(format!("bramble-{node}"))
+}
+
+/// Returns the directory of the sandboxes that mirror the files in `home`.
+pub(crate) fn sandboxes_beside(home: &Path) -> PathBuf {
+    home.with_file_name("sandboxes")
 }
 
 /// A kind of file that functions receive.
@@ -203,9 +206,10 @@ impl<K: Kind> FunctionFiles<K> {
         installed.map_err(EngineError::Refused)?;
         let versions = K::versions(&answer);
         let directory = self.0.home.join(function.to_string());
+        let sandboxes = sandboxes_beside(&self.0.home);
         let written = tokio::task::spawn_blocking(move || {
             open_directory(&directory)?;
-            K::write(&directory, &answer)
+            write_through(&sandboxes, &directory, || K::write(&directory, &answer))
         });
         let written = written.await.unwrap_or_else(|error| Err(io::Error::other(error)));
         written.map_err(|source| EngineError::Failed {
@@ -284,13 +288,6 @@ fn open_directory(directory: &Path) -> io::Result<()> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(home)?;
     }
     open_folder(directory)
-}
-
-/// Creates a folder that every user may read.
-pub(crate) fn open_folder(folder: &Path) -> io::Result<()> {
-    fs::create_dir_all(folder)?;
-    // The permissions are set explicitly, because the appliance's umask denies other users all access.
-    fs::set_permissions(folder, Permissions::from_mode(0o755))
 }
 
 /// Removes all directories in `home` except the `wanted` and `leaving` ones. Returns whether only wanted ones remain.

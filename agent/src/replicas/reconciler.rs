@@ -247,6 +247,9 @@ impl<E: Engine> Reconciler<E> {
             replicas.in_flight(&counts);
         }
         let steps = replicas.steps(now);
+        if let Some(policy) = replicas.start_policy() {
+            self.engine.set_start_policy(policy);
+        }
         let running = replicas.running();
         let probed: BTreeMap<ReplicaId, Probed> = running
             .into_iter()
@@ -348,7 +351,9 @@ impl<E: Engine> Reconciler<E> {
                 replicas.ended(&step, result, now);
                 drop(replicas);
                 self.tasks.remove(&step.replica());
-                self.look_at_images = true;
+                // Listing the images would delay the first call. The engine reports when it has created a runtime's image.
+                self.look_at_images |=
+                    !matches!(&step, Step::Start { desired, .. } if desired.source.is_some());
                 true
             }
             TaskEvent::Answered {

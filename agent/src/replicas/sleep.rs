@@ -140,7 +140,10 @@ pub(crate) async fn run<E: Engine>(
                 frozen.0.insert(replica, one);
             }
         }
-        if is_short {
+        if shared.lock().set_short_of_memory(is_short) {
+            // Unused sandboxes are given up a round before any replica.
+            shared.wake_reconciler();
+        } else if is_short {
             // Stops one replica per round, because that may already free enough memory.
             let mut idle = uses.idle(IDLE, now).into_iter();
             if let Some(stop) = idle.find_map(|replica| frozen.0.get_mut(&replica)?.stop.take()) {

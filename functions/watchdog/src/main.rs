@@ -40,6 +40,7 @@ mod log_sink;
 mod metrics;
 mod mode;
 mod request;
+mod sandbox;
 mod server;
 mod service;
 mod upload;
@@ -80,6 +81,13 @@ fn main() -> ExitCode {
             } else {
                 ExitCode::FAILURE
             };
+        }
+        Some("sandbox") => {
+            let Err(why) = sandbox::wait(arguments.next().unwrap_or_default().as_ref()) else {
+                return ExitCode::SUCCESS;
+            };
+            eprintln!("fwatchdog: this sandbox did not receive its function: {why}");
+            return ExitCode::FAILURE;
         }
         Some("version" | "v") => {
             println!("fwatchdog {}", env!("CARGO_PKG_VERSION"));

@@ -51,7 +51,19 @@ impl Callers {
         let has_group = |(_, id): &(_, String)| usage::has_group(&self.cgroups, id);
         let mut known = self.known.lock().expect("the lock is not poisoned");
         known.finds_groups |= containers.values().any(has_group);
-        known.containers = containers;
+        // A sandbox may have been assigned since the listing began.
+        let assigned = known
+            .containers
+            .drain()
+            .filter(|(address, container)| !containers.contains_key(address) && has_group(container));
+        let assigned: Vec<_> = assigned.collect();
+        known.containers = containers.into_iter().chain(assigned).collect();
+    }
+
+    /// Adds a container that no listing has shown yet.
+    pub(super) fn add(&self, address: IpAddr, function: FunctionName, id: String) {
+        let mut known = self.known.lock().expect("the lock is not poisoned");
+        known.containers.insert(address, (function, id));
     }
 
     /// The function whose container has this address.

@@ -30,19 +30,33 @@ impl DockerEngine {
         let mut wanted = vec![format!("{}={}", labels::NODE, self.config.node)];
         if let Some(replica) = replica {
             wanted.push(format!("{}={}", labels::BRAMBLE, self.config.bramble));
-            wanted.push(format!("{}={replica}", labels::REPLICA));
+            // Docker does not know the replica of a sandbox.
+            if !self.sandboxes.is_assigned(replica) {
+                wanted.push(format!("{}={replica}", labels::REPLICA));
+            }
         }
         let filters = HashMap::from([("label".to_owned(), wanted)]);
         let options = ListContainersOptionsBuilder::default()
             .all(true)
             .filters(&filters)
             .build();
-        docker.list_containers(Some(options)).await.map_err(|error| {
+        let mut containers = docker.list_containers(Some(options)).await.map_err(|error| {
             self.failed(
                 message!("engine.list-containers", "failed to list the containers"),
                 error,
             )
-        })
+        })?;
+        self.sandboxes.add_labels(&mut containers);
+        if let Some(replica) = replica.map(|replica| replica.to_string()) {
+            containers.retain(|container| {
+                container
+                    .labels
+                    .as_ref()
+                    .and_then(|labels| labels.get(labels::REPLICA))
+                    == Some(&replica)
+            });
+        }
+        Ok(containers)
     }
 
     /// Removes containers that carry this node's label but are not replicas of this bramble. They remain after a node
@@ -50,7 +64,9 @@ impl DockerEngine {
     pub(super) async fn remove_foreign_containers(&self, docker: &Docker) -> Result<(), EngineError> {
         for container in self.containers(docker, None).await? {
             let labels = container.labels.unwrap_or_default();
-            if Labels::read(&labels, &self.config.bramble).is_none() {
+            let is_sandbox = labels.contains_key(labels::SANDBOX)
+                && labels.get(labels::BRAMBLE) == Some(&self.config.bramble);
+            if !is_sandbox && Labels::read(&labels, &self.config.bramble).is_none() {
                 let id = container.id.unwrap_or_default();
                 warn!(
                     id,
@@ -176,7 +192,7 @@ impl DockerEngine {
         Ok(Some((labels.replica, seen)))
     }
 
-    fn address(&self, container: &ContainerSummary, egress: &Egress) -> Option<SocketAddr> {
+    pub(super) fn address(&self, container: &ContainerSummary, egress: &Egress) -> Option<SocketAddr> {
         let networks = container.network_settings.as_ref()?.networks.as_ref()?;
         let address = networks
             .get(&network::name(self.config.node, egress))?

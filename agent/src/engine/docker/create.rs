@@ -3,7 +3,7 @@
 use std::{collections::HashMap, net::IpAddr, path::Path};
 
 use api::{
-    Memory, NodeId, ReplicaId,
+    Cpu, Memory, NodeId, ReplicaId,
     namespaces::Egress,
     shares::LOG_SHARE_LABEL,
     spec::{DEFAULT_MEMORY_REQUEST, FunctionSpec},
@@ -57,24 +57,59 @@ pub(super) fn body(
     spec: &FunctionSpec,
     can: &Capabilities,
 ) -> ContainerCreateBody {
-    let mut host = host_config(network, gateway, spec, can);
-    if labels.egress == Egress::default() {
-        // Docker may forward DNS queries to the node's name servers from outside the firewall rules. This address is
-        // the container's own, where no name server exists.
-        host.dns = Some(vec!["127.0.0.1".to_owned()]);
+    let mut body = confined(
+        network,
+        gateway,
+        &labels.egress,
+        spec.memory_limit(),
+        spec.cpu_limit(),
+        can,
+    );
+    let host = body.host_config.get_or_insert_default();
+    host.readonly_rootfs = Some(spec.read_only_root);
+    host.tmpfs = spec.read_only_root.then(|| tmp(IN_MEMORY));
+    ContainerCreateBody {
+        hostname: Some(crate::engine::hostname(labels.replica, spec.name.name())),
+        image: Some(spec.image.clone()),
+        user: spec.user().map(|user| user.to_string()),
+        env: Some(env(spec)),
+        labels: Some(self::labels(node, bramble, labels, spec)),
+        ..body
     }
+}
+
+/// Returns all labels of a replica.
+pub(super) fn labels(
+    node: NodeId,
+    bramble: &str,
+    labels: &Labels,
+    spec: &FunctionSpec,
+) -> HashMap<String, String> {
     let mut written = labels.write(node, bramble);
     written.extend(
         spec.labels
             .get(LOG_SHARE_LABEL)
             .map(|share| (LOG_SHARE_LABEL.to_owned(), share.clone())),
     );
+    written
+}
+
+/// Returns the network, limits and restrictions that replicas and sandboxes have in common.
+pub(super) fn confined(
+    network: &str,
+    gateway: Option<IpAddr>,
+    egress: &Egress,
+    memory_limit: Option<Memory>,
+    cpu_limit: Option<Cpu>,
+    can: &Capabilities,
+) -> ContainerCreateBody {
+    let mut host = host_config(network, gateway, memory_limit, cpu_limit, can);
+    if *egress == Egress::default() {
+        // Docker may forward DNS queries to the node's name servers from outside the firewall rules. This address is
+        // the container's own, where no name server exists.
+        host.dns = Some(vec!["127.0.0.1".to_owned()]);
+    }
     ContainerCreateBody {
-        hostname: Some(crate::engine::hostname(labels.replica, spec.name.name())),
-        image: Some(spec.image.clone()),
-        user: spec.user().map(|user| user.to_string()),
-        env: Some(env(spec)),
-        labels: Some(written),
         // The agent probes replicas itself. The templates' health check would start a process every three seconds.
         healthcheck: Some(HealthConfig {
             test: Some(vec!["NONE".to_owned()]),
@@ -142,7 +177,7 @@ pub(super) fn allow(body: &mut ContainerCreateBody, user: &str) {
 }
 
 /// Returns the environment variables that a replica of `spec` gets in addition to its image's.
-fn env(spec: &FunctionSpec) -> Vec<String> {
+pub(super) fn env(spec: &FunctionSpec) -> Vec<String> {
     let own = [
         ("OPENFAAS_NAME", Some(spec.name.name())),
         ("OPENFAAS_NAMESPACE", Some(spec.name.namespace())),
@@ -169,20 +204,20 @@ fn env(spec: &FunctionSpec) -> Vec<String> {
 fn host_config(
     network: &str,
     gateway: Option<IpAddr>,
-    spec: &FunctionSpec,
+    memory_limit: Option<Memory>,
+    cpu_limit: Option<Cpu>,
     can: &Capabilities,
 ) -> HostConfig {
     // A single replica must never exhaust the node's memory, whatever its function requests.
-    let memory = spec.memory_limit().into_iter().chain(can.memory).min();
+    let memory = memory_limit.into_iter().chain(can.memory).min();
     // A replica with a limit gets no extra swap, which would wear the card and hide that the limit is too low. A
     // typical replica without a limit may be swapped out entirely while it is idle.
-    let swap = match spec.memory_limit() {
+    let swap = match memory_limit {
         Some(_) => Memory::ZERO,
         None => DEFAULT_MEMORY_REQUEST,
     };
     let bytes = |memory: Memory| i64::try_from(memory.bytes()).unwrap_or(i64::MAX);
-    let nano_cpus = spec
-        .cpu_limit()
+    let nano_cpus = cpu_limit
         .filter(|cpu| can.cpu_quota && cpu.millis() > 0)
         .map(|cpu| {
             // Docker accepts at least a hundredth of a core, and at most the node's cores.
@@ -198,8 +233,6 @@ fn host_config(
         pids_limit: Some(PIDS),
         cap_drop: Some(vec!["ALL".to_owned()]),
         security_opt: Some(vec!["no-new-privileges".to_owned()]),
-        readonly_rootfs: Some(spec.read_only_root),
-        tmpfs: spec.read_only_root.then(|| tmp(IN_MEMORY)),
         restart_policy: Some(RestartPolicy {
             name: Some(RestartPolicyNameEnum::NO),
             maximum_retry_count: None,

@@ -37,7 +37,7 @@ use crate::{
         builtin::{self, Archive, Builtins, Kit, Need, Programs},
     },
 };
-use api::{Platform, ToMessage, message, sync::DesiredReplica};
+use api::{Platform, ToMessage, message, source::Runtime, sync::DesiredReplica};
 use image_store::DockerImageStore;
 use pinned::RequestedImage;
 
@@ -91,6 +91,13 @@ impl Images {
         let mounts = mounts.map(|(host, _)| host.display().to_string());
         let labels = builtins.labels(program.as_deref()).into_values();
         Some(labels.chain(mounts).collect::<Vec<_>>().join(" "))
+    }
+
+    /// Ensures that the image of `runtime` exists and is current.
+    pub(super) async fn ensure_runtime(&self, docker: &Docker, runtime: Runtime) -> Result<(), EngineError> {
+        let name = builtin::name_of(runtime.image()).expect("runtimes are built in");
+        let progress: Progress = Arc::new(|_| {});
+        self.builtin.make(docker, runtime.image(), name, &progress).await
     }
 
     /// Ensures that the image of `desired` is on this node. Returns the name or id under which Docker runs it.

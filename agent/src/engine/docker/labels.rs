@@ -31,6 +31,11 @@ pub const EGRESS: &str = "bramble.egress";
 /// Identifies the runtime image and the mounts of a function with source code; absent before version 0.7.
 pub const RUNTIME: &str = "bramble.runtime";
 
+/// The key of a container that was started as a sandbox. Its replica's labels are in the folder of that name.
+pub const SANDBOX: &str = "bramble.sandbox";
+/// The sandbox's kind, as JSON.
+pub const SANDBOX_KIND: &str = "bramble.sandbox-kind";
+
 /// The content of one container's labels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Labels {

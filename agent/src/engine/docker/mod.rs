@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | `client`, `events` | connection, error messages and change notifications |
 //! | `start`, `containers` | starting, listing, stopping and removing containers |
+//! | `sandboxes`, `turns` | pre-started containers, and the order of starts |
 //! | `create`, `labels`, `devices` | container configuration |
 //! | `images` | finding, pulling, copying and building images |
 //! | `network`, `rules`, `firewall` | open and closed networks |
@@ -32,9 +33,11 @@ mod log_shares;
 mod logs;
 mod network;
 mod rules;
+mod sandboxes;
 pub(crate) mod self_test;
 mod sleep;
 mod start;
+mod turns;
 mod usage;
 
 use std::{
@@ -50,11 +53,12 @@ use api::{
 };
 use bollard::{Docker, errors::Error, query_parameters::ContainerArchiveInfoOptionsBuilder};
 use futures_util::{StreamExt, stream, stream::BoxStream};
-use tokio::sync::{Mutex as AsyncMutex, Notify, Semaphore};
+use tokio::sync::{Mutex as AsyncMutex, Notify};
+use tokio_util::sync::CancellationToken;
 
 use super::{
-    CallerIdentity, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, Step, Written,
-    platforms::node_platforms,
+    CallerIdentity, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, StartPolicy,
+    Step, Written, platforms::node_platforms,
 };
 use crate::images::Sources;
 use callers::Callers;
@@ -69,15 +73,15 @@ pub(crate) use images::build::DockerImageBuilder;
 pub use images::image_store::DockerImageStore;
 use log_shares::LogShares;
 use network::{ClosedInterfaces, Networks};
+use sandboxes::Sandboxes;
+pub(crate) use sandboxes::write_through;
+use turns::Turns;
 
 /// The port that every function listens on (docs/reference/openfaas.md).
 const FUNCTION_PORT: u16 = 8080;
 
 /// The root of the control group hierarchy.
 const CGROUPS: &str = "/sys/fs/cgroup";
-
-/// The maximum number of containers started concurrently. More would only compete for the SD card.
-const STARTS_AT_ONCE: usize = 3;
 
 /// The configuration of the Docker engine.
 #[derive(Clone, Debug)]
@@ -94,6 +98,8 @@ pub struct DockerConfig {
     pub secrets_dir: PathBuf,
     /// The directory for source code, with one subdirectory per function.
     pub sources_dir: PathBuf,
+    /// The directory for sandboxes, on the same file system as those for secrets and source code.
+    pub sandboxes_dir: PathBuf,
     /// The directory of unpacked Python wheels.
     pub packages_dir: PathBuf,
     /// The root of the file system in which devices for containers are found, normally `/`.
@@ -113,7 +119,8 @@ pub struct DockerEngine {
     open: Mutex<Option<Open>>,
     images: Images,
     endings: Endings,
-    starting: Semaphore,
+    turns: Turns,
+    sandboxes: Sandboxes,
     freezer: Freezer,
     /// The containers that this engine froze. Their ids are cached, because a call waits while one is resumed.
     frozen: Mutex<BTreeMap<ReplicaId, String>>,
@@ -148,11 +155,12 @@ impl DockerEngine {
                 config.sources.clone(),
             ),
             networks: AsyncMutex::new(Networks::new(config.node, &config.bramble, closed.clone())),
+            sandboxes: Sandboxes::new(config.sandboxes_dir.clone()),
             closed,
             config,
             open: Mutex::default(),
             endings: Endings::default(),
-            starting: Semaphore::new(STARTS_AT_ONCE),
+            turns: Turns::new(),
             freezer: Freezer::new(Path::new(CGROUPS)),
             frozen: Mutex::default(),
             callers: Callers::new(Path::new(CGROUPS)),
@@ -265,6 +273,7 @@ impl Engine for DockerEngine {
             ));
         }
         self.endings.keep_only(&containers);
+        self.sandboxes.observe(&containers);
         self.log_shares.watch(&open.docker, &containers);
         for container in containers {
             list.extend(self.seen(&open, &container).await?);
@@ -287,6 +296,15 @@ impl Engine for DockerEngine {
             Step::Thaw { replica } => self.thaw(open, *replica).await,
             Step::Unload { replica } => self.unload(&open?, *replica).await,
         }
+    }
+
+    fn set_start_policy(&self, policy: StartPolicy) {
+        self.turns.set_urgent(policy.urgent);
+        self.sandboxes.set_pools(policy.pools);
+    }
+
+    async fn keep_sandboxes(&self, stop: CancellationToken) {
+        self.maintain_pools(stop).await;
     }
 
     async fn prepare_renewal(

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::{
-    DockerEngine, STARTS_AT_ONCE,
+    DockerEngine,
     client::ignore_statuses,
     firewall::Firewall,
     labels,
@@ -47,6 +47,16 @@ pub(super) fn name(node: NodeId, egress: &Egress) -> String {
     format!("{name}-{reach}")
 }
 
+fn not_enforced(egress: &Egress, reason: Message) -> EngineError {
+    EngineError::Refused(message!(
+        "engine.egress-not-enforced",
+        "this node cannot restrict the function's network access ({egress}): {reason}. Alternatively, \
+         an admin can give its namespace access to the LAN",
+        egress,
+        reason
+    ))
+}
+
 impl DockerEngine {
     /// Ensures that the network for this egress exists and that its rules are installed. Returns the address at which
     /// replicas reach the gateway.
@@ -65,12 +75,28 @@ impl DockerEngine {
         let gateway = networks.open(docker).await.map_err(failed)?;
         if !egress.is_all() {
             networks.close(docker, egress).await.map_err(failed)?;
-            networks.enforce().await.map_err(|reason| {
-                EngineError::Refused(message!("engine.egress-not-enforced", "this node cannot restrict the function's network access ({egress}): {reason}. Alternatively, \
-                    an admin can give its namespace access to the LAN", egress, reason))
-            })?;
+            networks
+                .enforce()
+                .await
+                .map_err(|reason| not_enforced(egress, reason))?;
         }
         Ok(gateway)
+    }
+
+    /// Ensures that the rules of an existing network are still installed. Concurrent callers share one check.
+    pub(super) async fn confirm_rules(&self, egress: &Egress) -> Result<(), EngineError> {
+        if egress.is_all() {
+            return Ok(());
+        }
+        let asked_at = Instant::now();
+        let mut networks = self.networks.lock().await;
+        if networks.confirmed_at > Some(asked_at) {
+            return Ok(());
+        }
+        networks
+            .enforce()
+            .await
+            .map_err(|reason| not_enforced(egress, reason))
     }
 
     /// Removes unused networks, and maintains the rules of the others.
@@ -80,8 +106,10 @@ impl DockerEngine {
             return;
         };
         // A container that is being started may not be on its network yet.
-        if self.starting.available_permits() == STARTS_AT_ONCE {
-            let is_used = |egress: &Egress| list.values().any(|seen| seen.egress == *egress);
+        if self.turns.is_idle() {
+            let is_used = |egress: &Egress| {
+                list.values().any(|seen| seen.egress == *egress) || self.sandboxes.need_network(egress)
+            };
             networks.tend(docker, is_used).await;
         }
     }
@@ -119,6 +147,8 @@ pub(super) struct Networks {
     published: ClosedInterfaces,
     firewall: Firewall,
     checked_at: Instant,
+    /// When the last successful check of the rules ended.
+    confirmed_at: Option<Instant>,
     /// The last logged problem with the rules: logged once, since logs are written to the card.
     complaint: Option<Message>,
 }
@@ -133,6 +163,7 @@ impl Networks {
             published,
             firewall: Firewall::of(node),
             checked_at: Instant::now(),
+            confirmed_at: None,
             complaint: None,
         }
     }
@@ -185,7 +216,9 @@ impl Networks {
         if !self.closed.is_empty() {
             surroundings.check(self.closed.keys())?;
         }
-        self.firewall.set(rules(&self.closed, &surroundings)).await
+        self.firewall.set(rules(&self.closed, &surroundings)).await?;
+        self.confirmed_at = Some(Instant::now());
+        Ok(())
     }
 
     /// Removes unused closed networks with their rules, and periodically checks the rules of the others.

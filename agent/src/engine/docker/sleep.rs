@@ -18,7 +18,7 @@ pub(super) fn is_unloaded(container: &ContainerSummary) -> bool {
     name(container).ends_with(ASLEEP)
 }
 
-fn name(container: &ContainerSummary) -> &str {
+pub(super) fn name(container: &ContainerSummary) -> &str {
     let names = container.names.as_deref().unwrap_or_default();
     // Docker prefixes names with a slash.
     names.first().map_or("", |name| name.trim_start_matches('/'))
@@ -113,14 +113,11 @@ impl DockerEngine {
     pub(super) async fn load(
         &self,
         open: &Open,
+        replica: ReplicaId,
         container: &ContainerSummary,
         egress: &Egress,
     ) -> Result<(), EngineError> {
-        let _turn = self
-            .starting
-            .acquire()
-            .await
-            .expect("the semaphore is never closed");
+        let _turn = self.turns.take(replica).await;
         if !egress.is_all() {
             self.ensure_network(&open.docker, egress).await?;
         }

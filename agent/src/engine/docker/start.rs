@@ -1,22 +1,26 @@
-//! Starts a replica, by reusing its container or creating a new one.
+//! Starts a replica, by reusing its container, taking a sandbox or creating a new container.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use api::{Generation, Message, ReplicaId, message, sync::DesiredReplica};
 use bollard::{
     errors::Error,
-    models::ContainerSummary,
+    models::{ContainerCreateBody, ContainerSummary},
     query_parameters::{CreateContainerOptionsBuilder, StartContainerOptions},
 };
+use tokio::time::timeout;
 
 use super::{
     DockerEngine, Open,
     client::{is_gone, start_failed, status},
     create, devices, images,
     labels::{Labels, RUNTIME},
-    network,
+    network, sandboxes,
 };
-use crate::engine::{EngineError, PACKAGES, Progress, State, packages_for};
+use crate::engine::{EngineError, PACKAGES, Progress, State, packages_for, packages_for_image};
+
+/// How long a start waits for a call that would entitle it to a reserved sandbox. Calls often follow a deployment.
+const CALL_EXPECTED: Duration = Duration::from_millis(250);
 
 impl DockerEngine {
     /// Ensures that `replica` runs as `desired`, and replaces any container of it that does not.
@@ -33,11 +37,17 @@ impl DockerEngine {
             let is_there = match seen.filter(|(_, seen)| seen.is(desired)) {
                 Some((_, seen)) => match seen.state {
                     State::Running { .. } => true,
+                    // A sandbox runs only once, and a new one is quicker than a restart.
+                    State::Unloaded
+                        if sandboxes::key(&container).is_some() || self.sandboxes.has_one_for(desired) =>
+                    {
+                        false
+                    }
                     // A container that is outdated or cannot be restarted is recreated.
                     State::Unloaded => {
                         let is_outdated = self.prepare_replacement(open, &container, desired).await;
                         !is_outdated.unwrap_or(false)
-                            && self.load(open, &container, &seen.egress).await.is_ok()
+                            && self.load(open, replica, &container, &seen.egress).await.is_ok()
                     }
                     _ => false,
                 },
@@ -49,18 +59,29 @@ impl DockerEngine {
             self.remove(&open.docker, container.id.as_deref().unwrap_or_default())
                 .await?;
         }
+        let labels = Labels::new(replica, desired, generation);
+        if self.start_in_sandbox(open, &labels, desired).await? {
+            return Ok(());
+        }
+        if self.sandboxes.has_one_for(desired)
+            && timeout(CALL_EXPECTED, self.turns.until_urgent(replica))
+                .await
+                .is_ok()
+            && self.start_in_sandbox(open, &labels, desired).await?
+        {
+            return Ok(());
+        }
         let spec = &desired.spec;
         let image = self
             .images
             .ensure(&open.docker, desired, &open.platforms, progress)
             .await?;
         progress(Message::default());
-        let _turn = self
-            .starting
-            .acquire()
-            .await
-            .expect("the semaphore is never closed");
-        let labels = Labels::new(replica, desired, generation);
+        let _turn = self.turns.take(replica).await;
+        // It may have become urgent while it was queued.
+        if self.start_in_sandbox(open, &labels, desired).await? {
+            return Ok(());
+        }
         // Recreates the network if it was removed.
         let gateway = self.ensure_network(&open.docker, &labels.egress).await?;
         let network = network::name(self.config.node, &labels.egress);
@@ -73,11 +94,9 @@ impl DockerEngine {
             spec,
             &open.can,
         );
-        let found = images::inspect(&open.docker, &image).await?;
-        let image_config = found.and_then(|found| found.config).unwrap_or_default();
-        create::allow(&mut body, image_config.user.as_deref().unwrap_or_default());
-        body.image = Some(image.clone());
-        if let Some(runtime) = self.runtime(desired).await {
+        if desired.source.is_some()
+            && let Some(runtime) = self.runtime(&spec.image).await
+        {
             body.labels
                 .get_or_insert_default()
                 .insert(RUNTIME.to_owned(), runtime);
@@ -95,14 +114,43 @@ impl DockerEngine {
         }
         let given = devices::find(&self.config.root, &spec.devices(), &desired.devices)?;
         devices::give(&mut body, &given);
+        self.set_image(open, &mut body, &image, !given.is_empty()).await?;
+        let name = create::container_name(replica, spec.name.name(), self.config.node);
+        self.launch(open, &name, body, Some(desired)).await
+    }
+
+    /// Sets a container's image, with the capabilities and the Python kit that the image needs.
+    pub(super) async fn set_image(
+        &self,
+        open: &Open,
+        body: &mut ContainerCreateBody,
+        image: &str,
+        has_devices: bool,
+    ) -> Result<(), EngineError> {
+        let found = images::inspect(&open.docker, image).await?;
+        let image_config = found.and_then(|found| found.config).unwrap_or_default();
+        create::allow(body, image_config.user.as_deref().unwrap_or_default());
+        body.image = Some(image.to_owned());
         if let Some(kit) = self.images.kit_for(&image_config).await {
             // gpiozero needs the board's revision, and Docker hides the device tree.
-            let board = (!given.is_empty()).then(|| hardware::board::read(&self.config.root));
+            let board = has_devices.then(|| hardware::board::read(&self.config.root));
             let revision = board.and_then(|board| Some(board.revision?.code));
-            create::mount_kit(&mut body, &kit, self.config.mock_pins, revision);
+            create::mount_kit(body, &kit, self.config.mock_pins, revision);
         }
-        let name = create::container_name(replica, spec.name.name(), self.config.node);
-        let options = CreateContainerOptionsBuilder::default().name(&name).build();
+        Ok(())
+    }
+
+    /// Creates and starts a container. `desired` is `None` for a sandbox.
+    pub(super) async fn launch(
+        &self,
+        open: &Open,
+        name: &str,
+        body: ContainerCreateBody,
+        desired: Option<&DesiredReplica>,
+    ) -> Result<(), EngineError> {
+        let image = body.image.clone().unwrap_or_default();
+        let options = CreateContainerOptionsBuilder::default().name(name).build();
+        let shown = desired.map_or(&image, |desired| &desired.spec.image);
         let refused = |error: Error| match status(&error) {
             Some(409) => EngineError::Refused(message!(
                 "engine.name-taken",
@@ -110,7 +158,7 @@ impl DockerEngine {
                 name
             )),
             _ if is_gone(&error) => self.failed(Message::default(), error),
-            _ => start_failed(&spec.image, &open.platform, error),
+            _ => start_failed(shown, &open.platform, error),
         };
         let id = open
             .docker
@@ -118,7 +166,9 @@ impl DockerEngine {
             .await
             .map_err(refused)?
             .id;
-        if let Err(error) = self.check_pages(open, desired, &id, &image).await {
+        if let Some(desired) = desired
+            && let Err(error) = self.check_pages(open, desired, &id, &image).await
+        {
             _ = self.remove(&open.docker, &id).await;
             return Err(error);
         }
@@ -135,13 +185,12 @@ impl DockerEngine {
         Ok(())
     }
 
-    /// Returns the [`RUNTIME`] label for a new container of `desired`, if it has source code.
-    async fn runtime(&self, desired: &DesiredReplica) -> Option<String> {
-        desired.source?;
-        let image = self.images.describe(&desired.spec.image).await?;
-        Some(match packages_for(desired, &self.config.packages_dir) {
-            Some(packages) => format!("{image} {}", packages.display()),
-            None => image,
+    /// Returns the [`RUNTIME`] label for a new container that runs source code on `image`.
+    pub(super) async fn runtime(&self, image: &str) -> Option<String> {
+        let described = self.images.describe(image).await?;
+        Some(match packages_for_image(image, &self.config.packages_dir) {
+            Some(packages) => format!("{described} {}", packages.display()),
+            None => described,
         })
     }
 
@@ -153,8 +202,8 @@ impl DockerEngine {
         desired: &DesiredReplica,
     ) -> Result<bool, EngineError> {
         let has = container.labels.as_ref().and_then(|labels| labels.get(RUNTIME));
-        let current = self.runtime(desired).await;
-        if current.is_none() || has == current.as_ref() {
+        let current = self.runtime(&desired.spec.image).await;
+        if desired.source.is_none() || current.is_none() || has == current.as_ref() {
             return Ok(false);
         }
         let progress: Progress = Arc::new(|_| {});

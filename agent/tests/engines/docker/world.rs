@@ -107,6 +107,7 @@ impl World {
             secrets_dir: std::env::temp_dir().join("bramble-test-secrets"),
             sources_dir: std::env::temp_dir().join("bramble-test-sources"),
             packages_dir: std::env::temp_dir().join("bramble-test-packages"),
+            sandboxes_dir: std::env::temp_dir().join("bramble-test-sandboxes"),
             mock_pins: false,
             root: "/".into(),
             image_store: docker::DockerImageStore::new(None),

@@ -2,7 +2,7 @@
 
 import posix
 
-from _bramble import like_flask, template
+from _bramble import like_flask, setting, template
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -163,4 +163,4 @@ class Event:
 class Context:
     """Where the function runs."""
 
-    hostname = posix.uname().nodename
+    hostname = setting("HOSTNAME") or posix.uname().nodename

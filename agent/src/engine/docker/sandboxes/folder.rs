@@ -1,0 +1,182 @@
+//! The in-memory folder through which a running sandbox receives its function.
+//!
+//! ```text
+//! <home>/<key>/source/, secrets/      mounted; hard links to the function's files
+//!              source.origin, …       symbolic links to the directories that they mirror
+//!              control/start          mounted; the pipe on which the watchdog waits
+//!              control/environment    mounted; the function's variables
+//!              labels                 the replica's labels, which Docker cannot add to an existing container
+//! ```
+
+use std::{
+    collections::HashMap,
+    fs::{self, File, Permissions},
+    io::{self, Write as _},
+    os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, symlink},
+    path::{Path, PathBuf},
+};
+
+use api::text::replace;
+use rustix::fs::{CWD, Mode, OFlags};
+
+use crate::engine::open_folder;
+
+pub(super) const SOURCE: &str = "source";
+pub(super) const SECRETS: &str = "secrets";
+pub(super) const CONTROL: &str = "control";
+const PIPE: &str = "control/start";
+
+/// Everything that turns a sandbox into a replica.
+pub(super) struct Assignment {
+    pub(super) labels: HashMap<String, String>,
+    /// The function's directory for [`SOURCE`] and, if it has any, for [`SECRETS`].
+    pub(super) origins: Vec<(&'static str, PathBuf)>,
+    /// Variables as `NAME=value`. The last duplicate wins.
+    pub(super) environment: Vec<String>,
+}
+
+/// Creates the folder of an unused sandbox.
+pub(super) fn create(folder: &Path) -> io::Result<()> {
+    create_private(folder)?;
+    for part in [SOURCE, SECRETS, CONTROL] {
+        open_folder(&folder.join(part))?;
+    }
+    rustix::fs::mkfifoat(CWD, folder.join(PIPE), Mode::empty())?;
+    fs::set_permissions(folder.join(PIPE), Permissions::from_mode(0o644))
+}
+
+/// Opens the sandbox's pipe. Closing it, even in a crash, ends the watchdog's wait, so no sandbox can be used twice.
+///
+/// # Errors
+/// Fails unless the watchdog is waiting.
+pub(super) fn open_pipe(folder: &Path) -> io::Result<File> {
+    let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    Ok(rustix::fs::open(folder.join(PIPE), flags, Mode::empty())?.into())
+}
+
+/// Writes `assignment` to the sandbox `key`. The environment comes last, because the watchdog exits if it is missing.
+pub(super) fn assign(home: &Path, key: &str, assignment: &Assignment) -> io::Result<()> {
+    let (_lock, folder) = (lock(home)?, home.join(key));
+    fs::write(folder.join("labels"), serde_json::to_vec(&assignment.labels)?)?;
+    for (part, origin) in &assignment.origins {
+        symlink(origin, folder.join(part).with_extension("origin"))?;
+        mirror(origin, &folder.join(part), &folder)?;
+    }
+    replace(&folder.join(CONTROL).join("environment"), 0o444, |file| {
+        file.write_all(assignment.environment.join("\0").as_bytes())?;
+        file.set_permissions(Permissions::from_mode(0o444))
+    })
+}
+
+/// Returns the labels of all assigned sandboxes, by key.
+pub(super) fn assigned(home: &Path) -> impl Iterator<Item = (String, HashMap<String, String>)> {
+    keys(home).into_iter().filter_map(|key| {
+        let labels = fs::read(home.join(&key).join("labels")).ok()?;
+        Some((key, serde_json::from_slice(&labels).ok()?))
+    })
+}
+
+/// Removes the folders of sandboxes that no longer exist.
+pub(super) fn retain(home: &Path, exists: impl Fn(&String) -> bool) -> io::Result<()> {
+    for key in keys(home).iter().filter(|key| !exists(key)) {
+        let _lock = lock(home)?;
+        fs::remove_dir_all(home.join(key))?;
+    }
+    Ok(())
+}
+
+/// Calls `write` to change a function's `directory`, then updates the sandboxes in `home` that mirror it.
+pub(crate) fn write_through(
+    home: &Path,
+    directory: &Path,
+    write: impl FnOnce() -> io::Result<()>,
+) -> io::Result<()> {
+    let _lock = lock(home)?;
+    write()?;
+    for folder in keys(home).iter().map(|key| home.join(key)) {
+        for part in [SOURCE, SECRETS].map(|part| folder.join(part)) {
+            if fs::read_link(part.with_extension("origin")).is_ok_and(|origin| origin == directory) {
+                mirror(directory, &part, &folder)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn keys(home: &Path) -> Vec<String> {
+    let entries = fs::read_dir(home).into_iter().flatten().flatten();
+    entries
+        .filter_map(|entry| entry.file_name().into_string().ok())
+        .collect()
+}
+
+fn create_private(folder: &Path) -> io::Result<()> {
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
+}
+
+/// Prevents an assignment from seeing half of an update, until the result is dropped.
+fn lock(home: &Path) -> io::Result<File> {
+    create_private(home)?;
+    let home = File::open(home)?;
+    home.lock()?;
+    Ok(home)
+}
+
+/// Gives `to` the same contents as `from`. Each file is replaced atomically, by way of the folder `scratch`.
+fn mirror(from: &Path, to: &Path, scratch: &Path) -> io::Result<()> {
+    let mut entries = fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()?;
+    // A version of the source code must be complete before the file `current` names it.
+    entries.sort_by_key(|entry| !entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    for entry in entries {
+        let (original, copy) = (entry.metadata()?, to.join(entry.file_name()));
+        if original.is_dir() {
+            open_folder(&copy)?;
+            mirror(&entry.path(), &copy, scratch)?;
+        } else if !fs::metadata(&copy).is_ok_and(|copy| copy.ino() == original.ino()) {
+            let link = scratch.join("link");
+            _ = fs::remove_file(&link);
+            fs::hard_link(entry.path(), &link)?;
+            fs::rename(link, copy)?;
+        }
+    }
+    for entry in fs::read_dir(to)? {
+        let entry = entry?;
+        if !from.join(entry.file_name()).exists() {
+            fs::remove_file(entry.path()).or_else(|_| fs::remove_dir_all(entry.path()))?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changes_reach_only_the_sandboxes_of_their_function() {
+        let root = tempfile::tempdir().unwrap();
+        let [home, dice] = ["sandboxes", "dice"].map(|name| root.path().join(name));
+        let save = |version: &str| {
+            _ = fs::remove_dir_all(&dice);
+            fs::create_dir_all(dice.join(version))?;
+            fs::write(dice.join(version).join("handler.py"), version)?;
+            fs::write(dice.join("current"), version)
+        };
+        save("1").unwrap();
+        create(&home.join("used")).unwrap();
+        create(&home.join("unused")).unwrap();
+        let assignment = Assignment {
+            labels: HashMap::new(),
+            origins: vec![(SOURCE, dice.clone())],
+            environment: Vec::new(),
+        };
+        assign(&home, "used", &assignment).unwrap();
+        let read = |file| fs::read_to_string(home.join("used/source").join(file)).unwrap_or_default();
+        let files = ["current", "1/handler.py", "2/handler.py"];
+        assert_eq!(files.map(read), ["1", "1", ""]);
+        write_through(&home, &dice, || save("2")).unwrap();
+        assert_eq!(files.map(read), ["2", "", "2"]);
+        assert!(keys(&home.join("unused/source")).is_empty() && keys(&home.join("used/secrets")).is_empty());
+        assert!(open_pipe(&home.join("unused")).is_err(), "no watchdog is waiting");
+    }
+}

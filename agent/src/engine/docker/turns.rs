@@ -1,0 +1,102 @@
+//! Limits how many containers start at once, and lets replicas with waiting calls go first.
+
+use std::collections::BTreeSet;
+
+use api::ReplicaId;
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
+
+use crate::publish::publish;
+
+/// The maximum number of containers started concurrently. More would only compete for the SD card.
+const AT_ONCE: usize = 3;
+
+#[derive(Debug)]
+pub(super) struct Turns {
+    all: Semaphore,
+    /// Starts without a caller queue here first, so they always leave a turn for urgent ones.
+    background: Semaphore,
+    urgent: watch::Sender<BTreeSet<ReplicaId>>,
+}
+
+/// The permission to start one container.
+#[derive(Debug)]
+pub(super) struct Turn<'a> {
+    _permits: [Option<SemaphorePermit<'a>>; 2],
+}
+
+impl Turns {
+    pub(super) fn new() -> Self {
+        Self {
+            all: Semaphore::new(AT_ONCE),
+            background: Semaphore::new(AT_ONCE - 1),
+            urgent: watch::Sender::default(),
+        }
+    }
+
+    pub(super) fn set_urgent(&self, replicas: BTreeSet<ReplicaId>) {
+        publish(&self.urgent, replicas);
+    }
+
+    pub(super) fn is_urgent(&self, replica: ReplicaId) -> bool {
+        self.urgent.borrow().contains(&replica)
+    }
+
+    /// Completes once a call is waiting for `replica`.
+    pub(super) async fn until_urgent(&self, replica: ReplicaId) {
+        _ = self
+            .urgent
+            .subscribe()
+            .wait_for(|urgent| urgent.contains(&replica))
+            .await;
+    }
+
+    /// Whether no container is being started.
+    pub(super) fn is_idle(&self) -> bool {
+        self.all.available_permits() == AT_ONCE
+    }
+
+    /// Waits for the turn of `replica`, which skips the queue if it becomes urgent.
+    pub(super) async fn take(&self, replica: ReplicaId) -> Turn<'_> {
+        let background = tokio::select! {
+            biased;
+            () = self.until_urgent(replica) => None,
+            permit = self.background.acquire() => permit.ok(),
+        };
+        Turn {
+            _permits: [background, self.all.acquire().await.ok()],
+        }
+    }
+
+    /// Waits for a turn that is never urgent.
+    pub(super) async fn take_for_sandbox(&self) -> Turn<'_> {
+        Turn {
+            _permits: [
+                self.background.acquire().await.ok(),
+                self.all.acquire().await.ok(),
+            ],
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_queued_start_overtakes_the_others_when_it_is_called() {
+        let turns = Turns::new();
+        let running = (turns.take(ReplicaId(1)).await, turns.take_for_sandbox().await);
+        let (mut early, mut late) = (pin!(turns.take(ReplicaId(2))), pin!(turns.take(ReplicaId(3))));
+        assert!(early.as_mut().now_or_never().is_none());
+        assert!(late.as_mut().now_or_never().is_none());
+        turns.set_urgent([ReplicaId(3)].into());
+        assert!(late.now_or_never().is_some());
+        assert!(early.as_mut().now_or_never().is_none());
+        drop(running);
+        assert!(early.now_or_never().is_some());
+    }
+}
