@@ -39,7 +39,7 @@ impl SandboxKind {
     pub fn for_lessons() -> Self {
         Self {
             runtime: Runtime::Python,
-            egress: Egress::default(),
+            egress: Egress::INTERNET,
             memory: crate::spec::SOURCE_MEMORY_LIMIT
                 .parse()
                 .expect("the limit is valid"),
