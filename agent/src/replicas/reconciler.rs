@@ -283,8 +283,7 @@ impl<E: Engine> Reconciler<E> {
             };
             let result = async {
                 if let Step::Start { desired, .. } = &step {
-                    secrets.ensure(desired).await?;
-                    source_code.ensure(desired, &progress).await?;
+                    tokio::try_join!(secrets.ensure(desired), source_code.ensure(desired, &progress))?;
                 }
                 engine.run(&step, &progress).await
             };
