@@ -86,8 +86,8 @@ check-docs:
 	$(CARGO) build --locked --workspace --bins --example process_engine
 	scripts/check-docs
 
-bench: ## Measure call overhead compared with nginx, memory use, start times and bytes written per commit
-	scripts/bench
+bench: ## Measure call overhead compared with nginx, memory use, start times and bytes written per commit (PART=starts runs one)
+	scripts/bench $(PART)
 
 signing-key: ## Print the path of the key that signs updates, and create one if there is none
 	@scripts/signing-key create

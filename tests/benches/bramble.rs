@@ -1,5 +1,5 @@
 //! Figures of a whole bramble, from the programs as released: the invocation path beside nginx, queued calls beside direct ones,
-//! memory of nodes, the cost of open pages, the time from creating a function to its first answer beside a bare `docker run`, and that of a sleeping one.
+//! memory of nodes, the cost of open pages, and the first call to a frozen replica.
 //!
 //! `make bench` runs it; `cargo bench -p tests --bench bramble waking` one part. Absolute figures depend on the machine; the ratios are of one run on one machine.
 
@@ -21,6 +21,7 @@ use serde_json::json;
 use tests::{
     demo::{Demo, engine},
     following::Following,
+    process_usage::{resident, ticks},
 };
 
 const CONNECTIONS: [u32; 3] = [1, 16, 64];
@@ -46,17 +47,6 @@ struct Run {
     p50: String,
     p99: String,
     cpu_us: f64,
-}
-
-fn ticks(pid: i32) -> u64 {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    let after_name = stat.rsplit(')').next().unwrap_or_default();
-    after_name
-        .split_whitespace()
-        .skip(11)
-        .take(2)
-        .filter_map(|field| field.parse::<u64>().ok())
-        .sum()
 }
 
 fn wrk(url: &str, connections: u32, pids: &[i32]) -> Run {
@@ -157,8 +147,8 @@ fn median(mut runs: Vec<Run>) -> Run {
     runs.swap_remove(runs.len() / 2)
 }
 
-fn invocation_path() {
-    let demo = Demo::builder().nodes(2).start();
+/// Deploys one replica, and returns its address, its URLs on its own node and on the other one, and the nodes' processes.
+fn deploy_echo(demo: &Demo) -> (String, [String; 2], Vec<i32>) {
     // With more replicas, each node would serve some calls itself and hand on others.
     let labels = json!({"com.openfaas.scale.max": "1"});
     demo.deploy(json!({"service": "echo", "image": "bramble/echo:latest", "labels": labels}));
@@ -171,13 +161,28 @@ fn invocation_path() {
         format!("{}/function/echo", address.trim())
     };
     let nodes: Vec<i32> = demo.node_names().iter().map(|name| demo.pid(name)).collect();
+    (upstream, [url(&home), url(&away)], nodes)
+}
+
+/// Also measures the program that `BRAMBLE_RELEASED` names, if it is set.
+fn invocation_path() {
+    let demo = Demo::builder().nodes(2).start();
+    let (upstream, [local, hop], nodes) = deploy_echo(&demo);
     let nginx = Nginx::start(&upstream);
-    let ways = [
+    let mut ways = vec![
         ("the function directly", format!("http://{upstream}/"), Vec::new()),
         ("nginx, 2 workers", nginx.url.clone(), nginx.pids.clone()),
-        ("gateway, local replica", url(&home), nodes.clone()),
-        ("gateway, mutual-TLS hop", url(&away), nodes),
+        ("gateway, local replica", local, nodes.clone()),
+        ("gateway, mutual-TLS hop", hop, nodes),
     ];
+    let released = std::env::var_os("BRAMBLE_RELEASED")
+        .map(|program| Demo::builder().nodes(2).program(program.as_ref()).start());
+    if let Some((_, [local, hop], nodes)) = released.as_ref().map(deploy_echo) {
+        ways.extend([
+            ("released, local replica", local, nodes.clone()),
+            ("released, mutual-TLS hop", hop, nodes),
+        ]);
+    }
     println!(
         "\nInvocation path ({} engine; wrk, 1 thread; median of {ROUNDS} rounds of {SECONDS} s, ways in turn)",
         engine()
@@ -216,17 +221,10 @@ fn invocation_path() {
     assert_eq!(demo.function("echo")["placements"].as_array().unwrap().len(), 1);
     println!("\nMemory after this load");
     print_memory(&demo);
-}
-
-fn resident(pid: i32, key: &str) -> f64 {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix(key)).unwrap();
-    line.trim_start_matches(':')
-        .trim()
-        .trim_end_matches(" kB")
-        .parse::<f64>()
-        .unwrap()
-        / 1024.0
+    if let Some(released) = &released {
+        println!("The released program");
+        print_memory(released);
+    }
 }
 
 fn print_memory(demo: &Demo) {
@@ -278,78 +276,6 @@ fn open_pages() {
             (received() - bytes_before) as f64 / 1000.0 / seconds,
         );
     }
-}
-
-fn first_answer() {
-    let demo = Demo::builder().nodes(1).start();
-    let client = demo.client();
-    // The image is made once per node; what is timed is what every further function costs.
-    demo.deploy(json!({"service": "first", "image": "bramble/echo:latest"}));
-    let mut ours = Vec::new();
-    for round in 0..7 {
-        let name = format!("echo-{round}");
-        let began = Instant::now();
-        let answer = client.post_json(
-            "/system/functions",
-            &json!({"service": name, "image": "bramble/echo:latest"}),
-        );
-        assert_eq!(answer.status, 202);
-        assert_eq!(client.post(&format!("/function/{name}"), "x").status, 200);
-        ours.push(began.elapsed());
-        client.send(
-            "DELETE",
-            "/system/functions",
-            json!({"functionName": name}).to_string(),
-        );
-        thread::sleep(Duration::from_millis(500));
-    }
-    println!(
-        "\nFrom creating a function to its first answer ({} engine, median of {})",
-        engine(),
-        ours.len()
-    );
-    ours.sort();
-    println!(
-        "bramble                {:>6.0} ms",
-        ours[ours.len() / 2].as_secs_f64() * 1000.0
-    );
-    if engine() == "docker" {
-        let bare = bare_docker_run(ours.len());
-        println!("bare docker run        {:>6.0} ms", bare.as_secs_f64() * 1000.0);
-        println!(
-            "bramble / bare         {:>6.2}",
-            ours[ours.len() / 2].as_secs_f64() / bare.as_secs_f64()
-        );
-    }
-}
-
-/// `docker run` of the same image until it answers.
-fn bare_docker_run(rounds: usize) -> Duration {
-    let mut times = Vec::new();
-    for _ in 0..rounds {
-        let began = Instant::now();
-        let run = Command::new("docker")
-            .args(["run", "--detach", "bramble/echo:latest"])
-            .output()
-            .unwrap();
-        let id = String::from_utf8_lossy(&run.stdout).trim().to_owned();
-        let inspect = Command::new("docker")
-            .args(["inspect", "--format", "{{.NetworkSettings.IPAddress}}", &id])
-            .output()
-            .unwrap();
-        let address = format!("http://{}:8080", String::from_utf8_lossy(&inspect.stdout).trim());
-        let client = tests::http_client::Client::new(&address);
-        while client.try_send("GET", "/", "").is_none() {
-            thread::sleep(Duration::from_millis(2));
-        }
-        times.push(began.elapsed());
-        Command::new("docker")
-            .args(["rm", "--force", &id])
-            .output()
-            .unwrap();
-    }
-    times.sort();
-    times[times.len() / 2]
 }
 
 /// The first answer of functions that sleep frozen, beside their second one.
@@ -435,10 +361,9 @@ fn main() {
             "{program} is missing: apt-get install wrk nginx-light"
         );
     }
-    let parts: [(&str, fn()); 6] = [
+    let parts: [(&str, fn()); 5] = [
         ("pages", open_pages),
         ("memory", memory_at_rest),
-        ("first", first_answer),
         ("waking", waking),
         ("queue", queued_calls),
         ("path", invocation_path),

@@ -11,7 +11,6 @@
 
 use std::{
     fs,
-    process::Command,
     thread::sleep,
     time::{Duration, Instant},
 };
@@ -19,6 +18,7 @@ use std::{
 use serde_json::{Value, json};
 use tar::{Builder, Header};
 use tests::{
+    classroom::docker,
     demo::{Demo, engine},
     http_client::Client,
 };
@@ -118,11 +118,6 @@ fn request(dockerfile: &str) -> Vec<u8> {
         archive.append_data(&mut header, name, text.as_bytes()).unwrap();
     }
     archive.into_inner().unwrap()
-}
-
-fn docker(arguments: &[&str]) {
-    let done = Command::new("docker").args(arguments).output().unwrap();
-    assert!(done.status.success(), "{done:?}");
 }
 
 fn builds() {

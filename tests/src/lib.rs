@@ -19,6 +19,7 @@
 //! counter for ports.
 
 pub mod browser;
+pub mod classroom;
 pub mod dashboard;
 pub mod demo;
 pub mod docker;
@@ -32,6 +33,7 @@ pub mod plot;
 pub mod polling;
 pub mod portal;
 pub mod preload;
+pub mod process_usage;
 pub mod reserved;
 pub mod rogue;
 pub mod sim;

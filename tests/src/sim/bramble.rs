@@ -383,7 +383,8 @@ impl Bramble {
             other => return Err(format!("{} received {other:?}", node.facts.name)),
         }
         self.agent_looks(number);
-        Ok(())
+        self.summary.sandboxes = self.summary.sandboxes.max(self.nodes[number].sandboxes);
+        checks::sandboxes_fit(&self.nodes[number])
     }
 
     fn some_node(&mut self) -> NodeNumber {
@@ -443,8 +444,13 @@ impl Bramble {
             1 => r#""kubernetes.io/arch=arm64""#,
             _ => "",
         };
+        let image = if function.is_multiple_of(2) {
+            "python"
+        } else {
+            "env"
+        };
         let text = format!(
-            r#"{{"service":"f{function}","image":"bramble/env:latest",
+            r#"{{"service":"f{function}","image":"bramble/{image}",
                 "labels":{{"com.openfaas.scale.down.window":"6s"{label}}},
                 "annotations":{{"com.openfaas.retry.attempts":"3","com.openfaas.retry.min_wait":"1s",
                     "com.openfaas.retry.max_wait":"2s"}},

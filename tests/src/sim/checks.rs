@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{NodeId, sync::Phase};
+use api::{NodeId, sandboxes::SANDBOX_MEMORY, sync::Phase};
 use cluster::{
     Action, Command, Observed, PlacementAction, QueueAction, State,
     leader::sync::desired,
@@ -75,6 +75,23 @@ fn within_capacity(state: &State, id: NodeId) -> Result<(), String> {
             "{name} has {} for replicas that ask for {}",
             room.memory, asked.memory
         ))
+    }
+}
+
+/// Sandboxes use only the memory that the node's running replicas leave free.
+pub(super) fn sandboxes_fit(node: &Node) -> Result<(), String> {
+    if node.sandboxes == 0 {
+        return Ok(());
+    }
+    let replicas = node.engine.list();
+    let requested: u64 = node.running().iter().map(|id| replicas[id].memory.bytes()).sum();
+    let room = capacity::for_replicas(&node.facts).memory;
+    match requested + node.sandboxes * SANDBOX_MEMORY.bytes() <= room.bytes() {
+        true => Ok(()),
+        false => Err(format!(
+            "{} has no room for its {} sandboxes",
+            node.facts.name, node.sandboxes
+        )),
     }
 }
 

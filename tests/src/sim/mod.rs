@@ -107,6 +107,8 @@ pub struct Summary {
     pub commands: u64,
     /// Plans that came too late and were refused.
     pub stale: u64,
+    /// The most unused sandboxes that one node had.
+    pub sandboxes: u64,
     /// Crashes of the controller.
     pub controller_crashes: u64,
     /// Crashes of agents, and nodes that lost power.

@@ -46,6 +46,8 @@ pub(super) struct Node {
     /// The number of times that the agent's process has started.
     pub(super) boot: u64,
     pub(super) engine: FakeEngine,
+    /// The number of unused sandboxes, which outlive the agent like other containers.
+    pub(super) sandboxes: u64,
     pub(super) agent: Option<Agent>,
     /// The newest orders that any of its agents took over.
     newest: Generation,
@@ -90,6 +92,7 @@ impl Node {
                 .map(|platform| platform.parse().expect("a platform"))
                 .collect(),
             engine: EngineKind::Fake,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
             ..fixtures::facts()
         };
         Self {
@@ -100,6 +103,7 @@ impl Node {
             connected: true,
             boot: 0,
             engine: FakeEngine::new(),
+            sandboxes: 0,
             agent: None,
             newest: Generation::default(),
         }
@@ -126,6 +130,7 @@ impl Node {
     /// The power goes: the agent is gone, and every container has ended.
     pub(super) fn lose_power(&mut self) {
         self.powered = false;
+        self.sandboxes = 0;
         self.agent = None;
         for replica in self.engine.list().into_keys() {
             self.engine.kill(
@@ -151,6 +156,11 @@ impl Node {
                     .replicas
                     .answered(replica, &run, Question::Both, Ok(()), time);
             }
+        }
+        if let Some(policy) = agent.replicas.start_policy() {
+            // The engine removes surplus sandboxes at once, and creates missing ones one by one.
+            let wanted = policy.pools.iter().map(|pool| u64::from(pool.size)).sum();
+            self.sandboxes = (self.sandboxes + 1).min(wanted);
         }
         agent.replicas.steps(time)
     }
@@ -216,6 +226,7 @@ impl Node {
             *most = totals.total().max(*most);
         }
         agent.told = orders.totals;
+        agent.replicas.advise(orders.urgent, orders.pools);
         let name = &self.facts.name;
         if let Some(routes) = orders.routes {
             if agent.routed && routes.revision < agent.routes.revision {

@@ -36,6 +36,7 @@ fn the_bramble_keeps_its_invariants_under_faults_and_settles() {
         all.invocations += summary.invocations;
         all.commands += summary.commands;
         all.stale += summary.stale;
+        all.sandboxes += summary.sandboxes;
         all.scaled += summary.scaled;
         all.queued += summary.queued;
         all.repeated += summary.repeated;
@@ -46,7 +47,7 @@ fn the_bramble_keeps_its_invariants_under_faults_and_settles() {
     if number("BRAMBLE_SIM_SEED").is_none() {
         assert!(all.controller_crashes > 0 && all.node_crashes > 0 && all.lost_messages > 0);
         assert!(
-            all.invocations > 0 && all.stale > 0 && all.scaled > 0,
+            all.invocations > 0 && all.stale > 0 && all.scaled > 0 && all.sandboxes > 0,
             "the interesting things did happen"
         );
         assert!(

@@ -1,4 +1,6 @@
-//! Tests that new replicas wait for the memory of stopping ones.
+//! Tests that new replicas wait for the memory of stopping ones, and that sandboxes give way to both.
+
+use api::sandboxes::{Pool, SandboxKind};
 
 use super::*;
 use crate::replicas::admission::reason;
@@ -85,4 +87,29 @@ fn a_sleeping_replica_keeps_its_memory_reservation() {
     order(&mut world, &[(2, 200), (3, 200)]);
     world.called(true);
     assert_eq!(started(&world.pass()), [2]);
+}
+
+#[test]
+fn sandboxes_give_way_to_replicas_and_to_a_shortage() {
+    let mut world = crowded();
+    let pools = [8, 2].map(|size| Pool {
+        kind: SandboxKind::for_lessons(),
+        size,
+    });
+    world.replicas.advise(BTreeSet::new(), pools.into());
+    let sizes = |world: &World| -> Vec<u8> {
+        world
+            .replicas
+            .start_policy()
+            .unwrap()
+            .pools
+            .iter()
+            .map(|pool| pool.size)
+            .collect()
+    };
+    assert_eq!(sizes(&world), [8, 2]);
+    order(&mut world, &[(2, 200)]);
+    assert_eq!(sizes(&world), [3, 0], "the stopping replica still has its memory");
+    world.replicas.set_short_of_memory(true);
+    assert_eq!(sizes(&world), [0, 0]);
 }

@@ -1,0 +1,97 @@
+//! Lessons, Python functions and sandboxes in a [`Demo`] that runs on Docker.
+
+use std::{process::Command, thread, time::Duration};
+
+use serde_json::{Value, json};
+
+use crate::{
+    demo::{Client, Demo, PATIENCE},
+    polling::Deadline,
+};
+
+/// Runs the `docker` command, and returns its output.
+pub fn docker(arguments: &[&str]) -> String {
+    let output = Command::new("docker")
+        .args(arguments)
+        .output()
+        .expect("docker is installed");
+    assert!(output.status.success(), "docker {arguments:?}: {output:?}");
+    String::from_utf8_lossy(&output.stdout).trim().to_owned()
+}
+
+/// Returns the deployment of a Python function.
+pub fn python(name: &str, namespace: &str, code: &str) -> Value {
+    json!({"service": name, "namespace": namespace, "source": {"runtime": "python", "files": {"handler.py": code}}})
+}
+
+/// Sends a request that must succeed.
+pub fn change(client: &Client, method: &str, path: &str, body: &Value) {
+    let answer = client.send(method, path, body.to_string());
+    assert!(answer.status.is_success(), "{method} {path}: {}", answer.text());
+}
+
+/// Runs `work` for all `pupils` at once.
+pub fn all_at_once(pupils: &[String], work: impl Fn(&str) + Sync) {
+    thread::scope(|scope| {
+        for pupil in pupils {
+            scope.spawn(|| work(pupil));
+        }
+    });
+}
+
+impl Demo {
+    /// Opens a lesson that `pupils` join. Returns its path in the API, and their namespaces.
+    pub fn open_lesson(&self, pupils: usize) -> (String, Vec<String>) {
+        let text = |value: &Value| value.as_str().expect("the request succeeded").to_owned();
+        let code = text(&self.client().post_json("/api/v1/lessons", &json!({})).json()["code"]);
+        let join = |number| {
+            let request = json!({"code": code, "name": format!("Pupil {number}")});
+            text(
+                &Client::new(&self.portal)
+                    .post_json("/api/v1/join", &request)
+                    .json()["namespace"],
+            )
+        };
+        (
+            format!("/api/v1/lessons/{code}"),
+            (1..=pupils).map(join).collect(),
+        )
+    }
+
+    /// Returns the ids of each node's running containers whose names start with `bramble-PREFIX`.
+    pub fn containers(&self, prefix: &str) -> Vec<Vec<String>> {
+        let of_node = |node: &Value| {
+            let label = format!(
+                "--filter=label=bramble.node={}",
+                node["id"].as_str().expect("nodes have ids")
+            );
+            let ids = docker(&[
+                "ps",
+                "--quiet",
+                "--no-trunc",
+                &label,
+                &format!("--filter=name=bramble-{prefix}"),
+            ]);
+            ids.lines().map(str::to_owned).collect()
+        };
+        self.nodes().iter().map(of_node).collect()
+    }
+
+    /// Waits until every node has exactly `count` unused sandboxes, and returns their ids.
+    pub fn wait_for_sandboxes(&self, count: usize) -> Vec<String> {
+        // The runtime's image comes first, and the sandboxes start one at a time.
+        let deadline = Deadline::after(5 * PATIENCE);
+        loop {
+            // Listing them competes with starting them.
+            thread::sleep(Duration::from_secs(1));
+            let nodes = self.containers("sandbox-");
+            if nodes.iter().all(|ids| ids.len() == count) {
+                return nodes.concat();
+            }
+            assert!(
+                !deadline.has_passed(),
+                "expected {count} sandboxes on each node: {nodes:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! Reads a process's CPU time and memory, for benchmarks.
+
+use std::fs;
+
+/// Returns the CPU time that `pid` has used, in hundredths of a second.
+pub fn ticks(pid: i32) -> u64 {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
+    fields
+        .skip(11)
+        .take(2)
+        .filter_map(|field| field.parse::<u64>().ok())
+        .sum()
+}
+
+/// Returns a field of the process's status, such as `RssAnon`, in MiB.
+pub fn resident(pid: i32, key: &str) -> f64 {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the process is running");
+    let kib = status.lines().find_map(|line| {
+        line.strip_prefix(key)?
+            .split_whitespace()
+            .nth(1)?
+            .parse::<f64>()
+            .ok()
+    });
+    kib.expect("the status has this field") / 1024.0
+}

@@ -1,0 +1,217 @@
+//! Pre-started sandboxes, and a whole class, on real containers.
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+use tests::{
+    classroom::{change, docker, python},
+    demo::Demo,
+};
+
+/// Records its surroundings while it is being loaded, which is the first moment at which any of its code runs.
+const INSPECTOR: &str = r#"
+import bramble, os, socket
+
+def secret():
+    return open("/var/openfaas/secrets/word").read()
+
+limits = "/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"
+at_start = {
+    "secret": secret(),
+    "variable": os.environ["GREETING"],
+    "limit": int(open(next(filter(os.path.exists, limits))).read()) >> 20,
+    "node": os.strerror(socket.socket().connect_ex(("gateway", 9))),
+    "starts": bramble.kv.add("starts"),
+    "used": os.path.exists("/tmp/used"),
+}
+open("/tmp/used", "w").close()
+
+def handle(event, context):
+    return {"body": {"at_start": at_start, "secret": secret(), "name": context.hostname}}
+"#;
+
+#[test]
+fn a_sandbox_serves_one_replica_with_its_settings_and_survives_the_agent() {
+    let demo = Demo::builder().nodes(1).engine("docker").start();
+    let client = demo.client();
+    let (lesson, _) = demo.open_lesson(1);
+    let pool = demo.wait_for_sandboxes(8);
+    let set_secret = |method, value| {
+        change(
+            &client,
+            method,
+            "/system/secrets",
+            &json!({"name": "word", "namespace": "pupil-1", "value": value}),
+        )
+    };
+    set_secret("POST", "otter");
+    let mut function = python("inspect", "pupil-1", INSPECTOR);
+    function["secrets"] = json!(["word"]);
+    function["envVars"] = json!({"GREETING": "a=b\nGrüße"});
+    change(&client, "POST", "/system/functions", &function);
+    let call = || client.get("/function/inspect.pupil-1");
+    let mut expected = json!({"secret": "otter", "variable": "a=b\nGrüße", "limit": 128, "node": "No route to host", "starts": 1, "used": false});
+    assert_eq!(call().json()["at_start"], expected);
+    assert_eq!(call().json()["name"], "inspect-r1");
+    let container = |name: &str| demo.wait(name, || demo.containers(name).concat().pop());
+    let first = container("inspect-r1");
+    assert!(pool.contains(&first));
+    let pool = demo.wait_for_sandboxes(8);
+    assert_eq!(
+        docker(&[
+            "exec",
+            &pool[0],
+            "python3",
+            "-c",
+            "import os; print(os.listdir('/var/openfaas/secrets'))"
+        ]),
+        "[]"
+    );
+
+    // A new agent adopts the replica and the pool, and keeps updating the replica's files.
+    let node = demo.leader();
+    let agent = demo.pid(&node);
+    kill_process(Pid::from_raw(agent).unwrap(), Signal::KILL).unwrap();
+    demo.wait("the node to restart", || {
+        let answer = client.try_send("GET", "/function/inspect.pupil-1", "")?;
+        (demo.pid(&node) != agent && answer.status == 200).then_some(())
+    });
+    set_secret("PUT", "badger");
+    demo.wait("the new secret", || {
+        (call().json()["secret"] == "badger").then_some(())
+    });
+    assert_eq!(call().json()["at_start"], expected);
+    assert_eq!(demo.wait_for_sandboxes(8), pool);
+
+    let pause = |paused| {
+        change(
+            &client,
+            "PUT",
+            &format!("{lesson}/pause"),
+            &json!({"paused": paused}),
+        )
+    };
+    pause(true);
+    demo.wait("the replica to stop", || {
+        (!demo.containers("").concat().contains(&first)).then_some(())
+    });
+    pause(false);
+    (expected["secret"], expected["starts"]) = ("badger".into(), 2.into());
+    assert_eq!(call().json()["at_start"], expected);
+    assert!(pool.contains(&container("inspect-r2")));
+
+    // Other limits need another container.
+    function["service"] = "small".into();
+    function["limits"] = json!({"memory": "48Mi"});
+    change(&client, "POST", "/system/functions", &function);
+    assert_eq!(
+        client.get("/function/small.pupil-1").json()["at_start"]["limit"],
+        48
+    );
+
+    let code = json!({"files": {"handler.py": "print('saved')"}});
+    change(&client, "PUT", "/api/v1/functions/pupil-1/inspect/source", &code);
+    demo.wait("the new code", || (call().text() == "saved\n").then_some(()));
+
+    change(&client, "DELETE", &format!("{lesson}?work=remove"), &json!({}));
+    demo.wait("all containers to be removed", || {
+        demo.containers("").concat().is_empty().then_some(())
+    });
+}
+
+#[test]
+fn stopped_sandboxes_are_replaced_and_do_not_fail_a_call() {
+    let demo = Demo::builder().nodes(1).engine("docker").start();
+    demo.deploy(python("first", "openfaas-fn", "print(1)"));
+    let pool = demo.wait_for_sandboxes(3);
+    // Without a time limit, this returns only if the sandboxes obey SIGTERM.
+    docker(&["stop", "-t=-1", &pool[0], &pool[1], &pool[2]]);
+    demo.deploy(python("second", "openfaas-fn", "print(2)"));
+    assert_eq!(demo.client().get("/function/second").text(), "2\n");
+    assert!(demo.wait_for_sandboxes(3).iter().all(|id| !pool.contains(id)));
+}
+
+mod long {
+    use std::{
+        fs, thread,
+        time::{Duration, Instant},
+    };
+
+    use api::{Memory, node::memory_for_replicas};
+    use tests::classroom::all_at_once;
+
+    use super::*;
+
+    /// Returns a container's memory in MiB, plus an allowance for Docker's share outside its control group.
+    fn memory(id: &String) -> u64 {
+        let files = [
+            format!("system.slice/docker-{id}.scope/memory.current"),
+            format!("docker/{id}/memory.current"),
+            format!("memory/docker/{id}/memory.usage_in_bytes"),
+        ];
+        let text = files
+            .iter()
+            .find_map(|file| fs::read_to_string(format!("/sys/fs/cgroup/{file}")).ok());
+        text.map_or(0, |text| {
+            text.trim().parse::<u64>().unwrap().div_ceil(1 << 20) + 6
+        })
+    }
+
+    #[test]
+    fn thirty_pupils_call_ten_functions_each_on_four_small_nodes() {
+        let demo = Demo::builder().controllers(3).engine("docker").start();
+        let client = demo.client().patient(Duration::from_secs(90));
+        let (lesson, pupils) = demo.open_lesson(30);
+        let call = |pupil: &str, number| {
+            assert_eq!(
+                client.get(&format!("/function/f{number}.{pupil}")).text(),
+                format!("{pupil} {number}\n")
+            );
+        };
+        let work = || {
+            all_at_once(&pupils, |pupil| {
+                for number in 0..10 {
+                    change(
+                        &client,
+                        "POST",
+                        "/system/functions",
+                        &python(
+                            &format!("f{number}"),
+                            pupil,
+                            &format!("print('{pupil} {number}')"),
+                        ),
+                    );
+                }
+            });
+            let began = Instant::now();
+            all_at_once(&pupils, |pupil| {
+                (0..10).rev().for_each(|number| call(pupil, number))
+            });
+            println!("300 functions responded in {:.0?}", began.elapsed());
+            for paused in [true, false] {
+                change(
+                    &client,
+                    "PUT",
+                    &format!("{lesson}/pause"),
+                    &json!({"paused": paused}),
+                );
+            }
+            let began = Instant::now();
+            call(&pupils[0], 9);
+            println!("the first call after a pause took {:.1?}", began.elapsed());
+        };
+        let mut peak = 0;
+        thread::scope(|scope| {
+            let class = scope.spawn(work);
+            while !class.is_finished() {
+                peak = demo
+                    .containers("")
+                    .iter()
+                    .map(|ids| ids.iter().map(memory).sum())
+                    .fold(peak, u64::max);
+                thread::sleep(Duration::from_secs(2));
+            }
+        });
+        println!("the fullest node's containers used {peak} MiB");
+        assert!((1..=memory_for_replicas(Memory::from_mib(1024)).bytes() >> 20).contains(&peak));
+    }
+}
