@@ -30,10 +30,17 @@ impl Replicas {
             .iter()
             .filter(|(replica, _)| !wanted.replicas.contains_key(replica));
         let leaving = leaving.filter_map(|(_, known)| Some(known.actual.seen.as_ref()?.memory));
-        let requests = wanted
-            .replicas
-            .values()
-            .map(|desired| desired.spec.memory_request());
+        let requests = wanted.replicas.iter().map(|(replica, desired)| {
+            let has_container = self
+                .known
+                .get(replica)
+                .is_some_and(|known| known.actual.seen.is_some());
+            match desired.source.is_some() && !has_container {
+                // Its request covers the sandbox that it is about to take.
+                true => desired.spec.memory_request().saturating_sub(SANDBOX_MEMORY),
+                false => desired.spec.memory_request(),
+            }
+        });
         let free = requests.chain(leaving).fold(self.room, Memory::saturating_sub);
         let fitting = u8::try_from(free.bytes() / SANDBOX_MEMORY.bytes()).unwrap_or(u8::MAX);
         let mut left = if self.is_short_of_memory || wanted.generation == LAST_GENERATION {

@@ -1,7 +1,7 @@
 //! Keeps the wanted number of unused sandboxes running.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     hash::{BuildHasher, RandomState},
     io,
     time::Duration,
@@ -37,28 +37,38 @@ const HEAD_START: Duration = Duration::from_millis(300);
 /// The initial and maximum delay after a failure. Every attempt writes to the card, so the delay doubles each time.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(1800));
 
+/// The delay after Docker has failed to list or remove containers.
+const RECONNECT: Duration = Duration::from_secs(5);
+
 /// The time limit for removing unwanted sandboxes when the agent stops.
 const CLEANUP_LIMIT: Duration = Duration::from_secs(5);
 
 /// The path at which a sandbox sees [`folder::CONTROL`].
 const CONTROL: &str = "/run/sandbox";
 
-/// Delays the creation of sandboxes after failures.
-struct Backoff {
-    pause: Duration,
-    until: Instant,
-}
+/// For each kind that has failed, the time of its next attempt and the delay before it.
+#[derive(Default)]
+struct Backoff(BTreeMap<SandboxKind, (Instant, Duration)>);
 
 impl Backoff {
-    fn fail(&mut self, now: Instant) {
-        if now > self.until + RETRY.1 {
-            self.pause = RETRY.0;
-        }
-        if now >= self.until {
-            self.until = now + self.pause;
-            self.pause = (self.pause * 2).min(RETRY.1);
-        }
+    /// Records a failure, and returns whether it is the first in a series.
+    fn fail(&mut self, kind: &SandboxKind, now: Instant) -> bool {
+        self.0.retain(|_, (until, _)| now < *until + RETRY.1);
+        let pause = match self.0.get(kind) {
+            Some((until, _)) if now < *until => return false,
+            Some((_, pause)) => (*pause * 2).min(RETRY.1),
+            None => RETRY.0,
+        };
+        self.0.insert(kind.clone(), (now + pause, pause)).is_none()
     }
+
+    fn remaining(&self, kind: &SandboxKind, now: Instant) -> Duration {
+        self.0.get(kind).map_or(Duration::ZERO, |(until, _)| *until - now)
+    }
+}
+
+fn kind_of(container: &ContainerSummary) -> Option<SandboxKind> {
+    serde_json::from_str(container.labels.as_ref()?.get(labels::SANDBOX_KIND)?).ok()
 }
 
 fn folder_failed(source: io::Error) -> EngineError {
@@ -71,19 +81,13 @@ fn folder_failed(source: io::Error) -> EngineError {
 impl DockerEngine {
     /// Maintains the pools until `stop` is cancelled. The next agent adopts the sandboxes that are still wanted.
     pub(in crate::engine::docker) async fn maintain_pools(&self, stop: CancellationToken) {
-        let mut backoff = Backoff {
-            pause: RETRY.0,
-            until: Instant::now(),
-        };
+        let mut backoff = Backoff::default();
         stop.run_until_cancelled(async {
             let mut next = Duration::MAX;
             loop {
                 _ = timeout(next, self.sandboxes.changed.notified()).await;
-                next = self.tend_pools(&mut backoff).await.unwrap_or_else(|error| {
-                    warn!(error = %error.message(), "failed to prepare a sandbox");
-                    backoff.fail(Instant::now());
-                    backoff.pause
-                });
+                // The reconciler reports when Docker is unavailable.
+                next = self.tend_pools(&mut backoff).await.unwrap_or(RECONNECT);
             }
         })
         .await;
@@ -102,16 +106,17 @@ impl DockerEngine {
         if self.sandboxes.lock().pools.is_none() {
             return Ok(Duration::MAX);
         }
-        let Ok(open) = self.opened() else {
-            return Ok(5 * RETRY.0);
-        };
+        let open = self.opened()?;
         if self.is_starting() {
             sleep(HEAD_START).await;
         }
         let containers = self.containers(&open.docker, None).await?;
+        let listed_at = Instant::now();
         for container in self.take_stock(&containers).await? {
-            if container.state == Some(Shown::EXITED) {
-                backoff.fail(Instant::now());
+            if container.state == Some(Shown::EXITED)
+                && let Some(kind) = kind_of(container)
+            {
+                backoff.fail(&kind, listed_at);
             }
             self.remove(&open.docker, container.id.as_deref().unwrap_or_default())
                 .await?;
@@ -126,18 +131,19 @@ impl DockerEngine {
             let missing = kinds.filter(|kind| inventory.available(kind) < inventory.wanted(kind));
             missing.cloned().collect::<Vec<_>>()
         };
-        if Instant::now() < backoff.until {
-            return Ok(backoff.until - Instant::now());
+        let delays = missing
+            .iter()
+            .map(|kind| (backoff.remaining(kind, Instant::now()), kind));
+        let Some((delay, kind)) = delays.min_by_key(|(delay, _)| *delay) else {
+            return Ok(Duration::MAX);
+        };
+        if delay.is_zero()
+            && let Err(error) = self.create_sandbox(&open, kind).await
+            && backoff.fail(kind, Instant::now())
+        {
+            warn!(error = %error.message(), "failed to prepare a sandbox");
         }
-        // A kind that this node cannot run must not block the others.
-        let mut result = Ok(Duration::MAX);
-        for kind in missing {
-            match self.create_sandbox(&open, &kind).await {
-                Ok(()) => return Ok(Duration::ZERO),
-                Err(error) => result = Err(error),
-            }
-        }
-        result
+        Ok(delay)
     }
 
     fn is_starting(&self) -> bool {
@@ -187,7 +193,7 @@ impl DockerEngine {
     /// Describes a sandbox that is running, has the current runtime, and has never been renamed for a replica.
     async fn usable(&self, container: &ContainerSummary) -> Option<Unused> {
         let (key, labels) = (key(container)?, container.labels.as_ref()?);
-        let kind: SandboxKind = serde_json::from_str(labels.get(labels::SANDBOX_KIND)?).ok()?;
+        let kind = kind_of(container)?;
         let is_usable = container.state == Some(Shown::RUNNING)
             && name(container) == self.sandbox_name(key)
             && self.sandboxes.home.join(key).exists()
@@ -257,5 +263,26 @@ impl DockerEngine {
         }
         self.set_image(open, &mut body, image, false).await?;
         self.launch(open, &self.sandbox_name(&key), body, None).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_delay_only_their_own_kind_and_count_once_per_attempt() {
+        let (mut backoff, now) = (Backoff::default(), Instant::now());
+        let python = SandboxKind::for_lessons();
+        let shell = SandboxKind {
+            runtime: api::source::Runtime::Shell,
+            ..python.clone()
+        };
+        assert_eq!(
+            [now, now, now + RETRY.0].map(|at| backoff.fail(&shell, at)),
+            [true, false, false]
+        );
+        assert_eq!(backoff.remaining(&shell, now + RETRY.0), 2 * RETRY.0);
+        assert_eq!(backoff.remaining(&python, now), Duration::ZERO);
     }
 }
