@@ -37,6 +37,10 @@ fn taken(spec: &FunctionSpec, replicas: u32) -> Taken {
     [1, replicas, memory, replicas * u64::from(cpu.millis())]
 }
 
+fn plus(sum: Taken, more: Taken) -> Taken {
+    std::array::from_fn(|kind| sum[kind].saturating_add(more[kind]))
+}
+
 fn cpu(millis: u64) -> Cpu {
     Cpu::from_millis(u32::try_from(millis).unwrap_or(u32::MAX))
 }
@@ -77,8 +81,7 @@ impl State {
         let its = self.functions.iter();
         let its = its.filter(|(name, _)| name.namespace() == namespace);
         its.fold([0; 4], |sum, (_, function)| {
-            let more = taken(&function.spec, function.wanted);
-            std::array::from_fn(|kind| sum[kind].saturating_add(more[kind]))
+            plus(sum, taken(&function.spec, function.wanted))
         })
     }
 
@@ -149,7 +152,8 @@ impl State {
         })
     }
 
-    /// Returns the maximum number of replicas that the namespace's quota allows for this function.
+    /// Returns the maximum number of replicas that the namespace's quota allows for this function. It leaves room
+    /// to wake a pupil's sleeping functions.
     pub(crate) fn most_replicas(&self, spec: &FunctionSpec, wanted: u32) -> u32 {
         let name = spec.name.namespace();
         let quota = self.namespaces.get(name).map(|namespace| namespace.quota);
@@ -157,7 +161,12 @@ impl State {
             return u32::MAX;
         };
         let (own, each) = (taken(spec, wanted), taken(spec, 1));
-        let all = self.taken(name);
+        let asleep = self.functions.iter().filter(|(other, function)| {
+            function.wanted == 0 && other.namespace() == name && self.is_in_lesson(name)
+        });
+        let all = asleep.fold(self.taken(name), |sum, (_, function)| {
+            plus(sum, taken(&function.spec, function.replicas_when_woken()))
+        });
         let most = limits_of(&quota).into_iter().enumerate().skip(1);
         let most = most.filter_map(|(kind, limit)| {
             let others = all[kind].saturating_sub(own[kind]);

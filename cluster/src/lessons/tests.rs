@@ -178,3 +178,13 @@ fn changing_a_namespace_keeps_its_creation_time_and_owner() {
     assert_eq!((after.created, &after.pupil), (before.created, &before.pupil));
     assert_eq!(after.quota, Quota::default());
 }
+
+#[test]
+fn autoscaling_leaves_enough_quota_to_wake_a_pupils_other_functions() {
+    let world = lesson()
+        .deployed("dice.zoe")
+        .deployed("quiz.zoe")
+        .scaled("quiz.zoe", 0);
+    let dice = world.state.function(&name("dice.zoe")).unwrap();
+    assert_eq!(world.state.most_replicas(&dice.spec, 1), 3);
+}

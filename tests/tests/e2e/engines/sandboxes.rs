@@ -187,14 +187,19 @@ mod long {
                 (0..10).rev().for_each(|number| call(pupil, number))
             });
             println!("300 functions responded in {:.0?}", began.elapsed());
-            for paused in [true, false] {
+            let pause = |paused| {
                 change(
                     &client,
                     "PUT",
                     &format!("{lesson}/pause"),
                     &json!({"paused": paused}),
-                );
-            }
+                )
+            };
+            pause(true);
+            demo.wait("calls to be refused", || {
+                (client.get("/function/f0.pupil-9").status == 503).then_some(())
+            });
+            pause(false);
             let began = Instant::now();
             call(&pupils[0], 9);
             println!("the first call after a pause took {:.1?}", began.elapsed());
