@@ -25,7 +25,7 @@ replica_memory() {
 set -e
 id=$(docker ps --quiet --no-trunc --filter "name=bramble-$1-r" | head -1)
 group=/sys/fs/cgroup/system.slice/docker-$id.scope
-for process in $(cat "$group/cgroup.procs"); do cat "/proc/$process/smaps_rollup"; done |
+for process in $(find "$group" -name cgroup.procs -exec cat {} +); do cat "/proc/$process/smaps_rollup"; done |
   awk -v name="$1" '/^Pss:/ {p += $2} /^Anonymous:/ {a += $2} /^Swap:/ {s += $2}
     END {printf "%s: proportional set size %.1f MiB, anonymous %.1f MiB, swapped %.1f MiB\n", name, p / 1024, a / 1024, s / 1024}'
 SH

@@ -6,13 +6,15 @@
 build_plain_debian() {
   local folder=$1 root=$1/root cache=${CACHE:-$here/../target/image-cache} layer
   extract_packages "$root" initramfs-tools zstd
+  # The system layer has a link in its place.
+  rm -rf "$root/var/lib/dpkg"
   for layer in system kernel-main; do
     tar -xf "$(find "$cache" -name "$layer-arm64-*.tar" -printf '%T@ %p\n' | sort -n | tail -1 | cut -d ' ' -f 2-)" -C "$root"
   done
   echo MODULES=list >"$root/etc/initramfs-tools/conf.d/modules"
   printf '%s\n' ext4 virtio_mmio virtio_blk >"$root/etc/initramfs-tools/modules"
   echo "/dev/vda / ext4 defaults 0 1" >"$root/etc/fstab"
-  QEMU_CPU=$cpu "$here/dist-emulate" chroot "$root" mkinitramfs -o /initrd "$(cat "$root/usr/lib/kernels/main/version")" 2>/dev/null
+  QEMU_CPU=$cpu "$here/dist-emulate" chroot "$root" mkinitramfs -o /initrd "$(cat "$root/usr/lib/kernels/main/version")"
   mv "$root/initrd" "$folder/initrd"
   mv "$root/usr/lib/kernels/main/vmlinuz" "$folder/kernel"
   echo "root=/dev/vda rw net.ifnames=0 quiet" >"$folder/cmdline"
