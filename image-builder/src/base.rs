@@ -65,6 +65,7 @@ const PACKAGES: &[&str] = &[
     // functions
     "docker.io",
     "docker-cli",
+    "crun",
     "iptables",
     // With this package, Debian compiles the whole standard library, which a read-only card could not do later.
     "python3",
