@@ -23,7 +23,7 @@ use rustls::server::Acceptor;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::Semaphore,
-    time::{Instant, MissedTickBehavior, interval_at, sleep, timeout},
+    time::{sleep, timeout},
 };
 use tokio_rustls::{LazyConfigAcceptor, StartHandshake, server::TlsStream};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -406,8 +406,8 @@ where
 
 /// Returns once the peer is no longer admitted, after a delay that lets a removed node receive [`REMOVED`].
 async fn until_not_admitted(peer: NodeId, admitted: &Admitted) {
-    let mut check = interval_at(Instant::now() + ADMISSION_CHECK, ADMISSION_CHECK);
-    check.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    sleep(ADMISSION_CHECK).await;
+    let mut check = tick::every(ADMISSION_CHECK);
     loop {
         check.tick().await;
         if admitted(peer) != PeerStatus::Member {

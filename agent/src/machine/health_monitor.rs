@@ -17,10 +17,7 @@ use hardware::{
     sensors::{Clock, LinkKind, Power, StorageKind},
 };
 use serde::{Deserialize, Serialize};
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -208,7 +205,7 @@ async fn watch_forever(mut health_monitor: HealthMonitor, output: &watch::Sender
         if let Some(measured) = measuring.take_if(|measuring| measuring.is_finished()) {
             health_monitor.card_speed = measured.await.ok().flatten();
         }
-        sleep(GLANCE).await;
+        tick::next(GLANCE).await;
     }
 }
 

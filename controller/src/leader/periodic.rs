@@ -9,7 +9,7 @@ use super::Bramble;
 
 /// Work that is repeated while this controller is the leader and has a majority.
 pub(crate) trait LeaderTask {
-    /// The usual pause between passes.
+    /// The usual interval between passes.
     const INTERVAL: Duration;
 
     /// Runs one pass. Returns the pause before the next one if it differs from [`Self::INTERVAL`].
@@ -28,13 +28,16 @@ pub(crate) async fn run_while_leading<T: LeaderTask>(
     stop: &CancellationToken,
     mut task: T,
 ) {
-    let mut pause = T::INTERVAL;
-    while stop.run_until_cancelled(sleep(pause)).await.is_some() {
-        pause = T::INTERVAL;
+    let mut pause = None;
+    loop {
+        let due = pause.take().map_or_else(|| tick::next(T::INTERVAL), sleep);
+        if stop.run_until_cancelled(due).await.is_none() {
+            return;
+        }
         if !bramble.is_leader() {
             task.reset();
         } else if bramble.is_followed() {
-            pause = task.pass().await.unwrap_or(T::INTERVAL);
+            pause = task.pass().await;
         }
     }
 }

@@ -13,7 +13,6 @@ use cluster::{
     nodes::standstill::{Standstill, StandstillWatch, UNHEARD, missed},
 };
 use futures_util::future::join_all;
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use transport::{Client, Peer};
 
@@ -26,7 +25,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// shorter than it takes to detect a standstill.
 const ASK_AFTER: Duration = Duration::from_secs(2);
 
-/// The pause between a response and the next probe. Together with the probe's time limit, it is less than [`UNHEARD`].
+/// The longest pause between a response and the next probe. Together with the probe's time limit, it is less than [`UNHEARD`].
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
 /// Returns whether this controller knows of a working leader.
@@ -68,7 +67,11 @@ fn check(bramble: &Bramble, watch: &mut StandstillWatch) -> Option<Noticed> {
 /// Checks for a standstill until `stop` is cancelled.
 pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
     let mut watch = StandstillWatch::new(bramble.clock.now());
-    while stop.run_until_cancelled(sleep(CHECK_INTERVAL)).await.is_some() {
+    while stop
+        .run_until_cancelled(tick::next(CHECK_INTERVAL))
+        .await
+        .is_some()
+    {
         let noticed = check(bramble, &mut watch);
         bramble.memory().standstill = noticed.is_some();
         bramble.standstill.publish(noticed);
@@ -78,7 +81,7 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
 /// Probes all other nodes while this controller hears no leader, until `stop` is cancelled. A leader without a majority
 /// probes too, because an agent may spend seconds on the lost controllers before it finds this one.
 pub(crate) async fn probe_nodes(bramble: &Bramble, bulk: &Client, stop: &CancellationToken) {
-    while stop.run_until_cancelled(sleep(ASK_EVERY)).await.is_some() {
+    while stop.run_until_cancelled(tick::next(ASK_EVERY)).await.is_some() {
         let now = bramble.clock.now();
         let has_leader = match bramble.is_leader() {
             true => bramble.raft.has_majority(),

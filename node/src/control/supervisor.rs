@@ -247,7 +247,7 @@ impl ControllerSupervisor {
                 () = &mut standing => break Ending::Misleads,
                 recovery = controller.asked_to_recover() => break Ending::Recovers(recovery),
                 Ok(()) = leadership.changed() => {}
-                () = sleep(LOOK) => {}
+                () = tick::next(LOOK) => {}
             }
             let leader = leadership.borrow_and_update().leader;
             self.members.set_leader(leader);

@@ -189,8 +189,7 @@ impl Presence {
         looking.announce(&self.announcement());
         let mut bramble_name = looking.bramble_name(&self.name, self.http_port);
         let mut one_name = OneName::new(self.bramble);
-        let mut look = interval(LOOK);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut look = tick::every(LOOK);
         let mut meet = interval(MEET_EVERY);
         meet.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut meeting = meetings::MeetingChecks::new();

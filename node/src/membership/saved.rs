@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use agent::{Members, SavedMembers};
 use api::Generation;
-use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use transport::Client;
@@ -33,8 +32,7 @@ pub(crate) async fn run(
     if let Some(before) = members.before() {
         clients.iter().for_each(|client| client.block(&before.removed));
     }
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut look = tick::every(LOOK);
     let (mut kept, mut seen) = (members.before().cloned(), Generation::default());
     loop {
         tokio::select! {

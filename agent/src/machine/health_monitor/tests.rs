@@ -142,7 +142,7 @@ async fn a_two_second_voltage_dip_is_always_detected() {
     // The dip starts right after a full check, when the next one is furthest away.
     vitals.changed().await.unwrap();
     machine.write(CHIP, "1\n");
-    sleep(Duration::from_secs(2)).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
     machine.write(CHIP, "0\n");
     let told = tokio::time::timeout(
         Duration::from_secs(60),

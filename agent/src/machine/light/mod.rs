@@ -128,7 +128,7 @@ impl NodeLight {
                 () = dark.cancelled() => break,
                 // The sender lives as long as `self`.
                 _ = changes.changed() => {}
-                () = sleep(CONFIRM) => {}
+                () = tick::next(CONFIRM) => {}
             }
         }
         // The player's thread may be slow or stuck, and must not prevent the node from stopping.

@@ -14,10 +14,7 @@ use cluster::{
     Action, FunctionAction, State,
     functions::images::{Meaning, from_registries, learned, meaning},
 };
-use tokio::{
-    task::JoinSet,
-    time::{Instant, MissedTickBehavior, interval},
-};
+use tokio::{task::JoinSet, time::Instant};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
@@ -108,8 +105,7 @@ pub(crate) async fn run(bramble: &Bramble, vault: &Vault, stop: &CancellationTok
         learned_at: None,
     };
     let mut state = bramble.raft.watch();
-    let mut tick = interval(TICK);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut tick = tick::every(TICK);
     loop {
         tokio::select! {
             () = stop.cancelled() => return,

@@ -1,0 +1,61 @@
+//! Periodic timers that fire together.
+//!
+//! Waking a thread costs more than most periodic checks do. These timers count their periods from one origin for the
+//! whole process, so loops whose periods are multiples of each other share their wake-ups.
+//!
+//! The next tick may be due at once. Use an ordinary sleep for a pause that needs a minimum length.
+
+use std::{sync::LazyLock, time::Duration};
+
+use tokio::time::{Instant, Interval, MissedTickBehavior, Sleep, interval_at, sleep_until};
+
+static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+/// Waits for the next tick, which is at most `period` away.
+pub fn next(period: Duration) -> Sleep {
+    sleep_until(round_down(Instant::now(), period) + period)
+}
+
+/// Returns a timer that fires immediately, and then at every tick. Several missed ticks fire only once.
+pub fn every(period: Duration) -> Interval {
+    let mut ticks = interval_at(round_down(Instant::now(), period), period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    ticks
+}
+
+/// Returns the last tick that is not after `time`.
+pub fn round_down(time: Instant, period: Duration) -> Instant {
+    let nanos = |duration: Duration| duration.as_nanos().cast_signed();
+    // One of the two differences saturates at zero.
+    let offset = nanos(time - *ORIGIN) - nanos(*ORIGIN - time);
+    let excess = offset.rem_euclid(nanos(period).max(1));
+    time - u64::try_from(excess).map_or(Duration::ZERO, Duration::from_nanos)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    const PERIOD: Duration = Duration::from_millis(250);
+
+    #[test]
+    fn times_are_rounded_down_on_both_sides_of_the_origin() {
+        for tick in [*ORIGIN - PERIOD * 2, *ORIGIN, *ORIGIN + PERIOD * 3] {
+            assert_eq!(round_down(tick, PERIOD), tick);
+            assert_eq!(round_down(tick + PERIOD * 2 / 3, PERIOD), tick);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn timers_that_start_at_different_times_fire_together() {
+        next(PERIOD).await;
+        let first = next(PERIOD);
+        advance(PERIOD / 3).await;
+        assert_eq!(next(PERIOD).deadline(), first.deadline());
+        let mut ticks = every(PERIOD);
+        ticks.tick().await;
+        assert_eq!(ticks.tick().await, first.deadline());
+    }
+}
