@@ -3,12 +3,15 @@
 //! A silent leader may just be busy, but a port that refuses connections is conclusive. A follower that misses a heartbeat
 //! therefore calls the leader. If the connection is refused, it drops the leader's lease and stands for election. The election
 //! starts with the usual pre-vote, so one mistaken follower cannot depose a leader.
+//!
+//! It also stands in for openraft's timer, which fires five times per heartbeat. That timer runs only while an election may be
+//! needed, and the leader's heartbeats are triggered from here.
 
 use std::sync::Arc;
 
 use api::NodeId;
 use openraft::{
-    Instant as _, Raft, alias::VoteOf, async_runtime::WatchReceiver, error::Fatal,
+    Instant as _, Raft, ServerState, alias::VoteOf, async_runtime::WatchReceiver, error::Fatal,
     raft::TransferLeaderRequest,
 };
 use tokio::time::sleep;
@@ -43,6 +46,12 @@ impl<M: Machine> Lookout<M> {
             election_max,
             ..
         } = self.timings;
+        if self.raft.metrics().borrow_watched().state == ServerState::Leader {
+            self.raft.runtime_config().tick(false);
+            self.raft.trigger().heartbeat().await?;
+            tick::next(heartbeat).await;
+            return Ok(());
+        }
         let missed = self.timings.missed();
         let state = self
             .raft
@@ -53,9 +62,12 @@ impl<M: Machine> Lookout<M> {
         let silence = heard
             .map(|heard| heard.elapsed())
             .filter(|silence| *silence < election_max * 2);
+        let follows = vote.committed && leader != self.id;
+        let is_led = follows && silence.is_some_and(|silence| silence < missed);
+        self.raft.runtime_config().tick(!is_led);
         let pause = match silence {
             Some(silence) if silence < missed => missed - silence,
-            Some(_) if vote.committed && leader != self.id => {
+            Some(_) if follows => {
                 if let Some(place) = self.place(leader)
                     && Peer::new(Arc::clone(&self.peers), leader)
                         .refuses(election_max)
