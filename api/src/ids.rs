@@ -3,7 +3,7 @@
 //! A [`NodeId`] derives from the node's key, never from its address or hostname. All ids have a stable order and text
 //! form, because they break ties in decisions.
 
-use std::{fmt, str::FromStr};
+use std::{fmt, str::FromStr, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -156,11 +156,14 @@ pub fn is_dns_label(text: &str) -> bool {
         && !text.ends_with('-')
 }
 
-/// A function's full name: its name within a namespace. Prints as `name.namespace`.
+/// A function's full name: its name within a namespace. Prints as `name.namespace`. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct FunctionName {
-    namespace: String,
-    name: String,
+pub struct FunctionName(Arc<NameParts>);
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct NameParts {
+    namespace: Box<str>,
+    name: Box<str>,
 }
 
 /// The default namespace, if a client names none (as in OpenFaaS).
@@ -182,26 +185,26 @@ impl FunctionName {
                 return Err(IdError::Name(part.to_owned()));
             }
         }
-        Ok(Self {
-            namespace: namespace.to_owned(),
-            name: name.to_owned(),
-        })
+        Ok(Self(Arc::new(NameParts {
+            namespace: namespace.into(),
+            name: name.into(),
+        })))
     }
 
     /// The name within its namespace.
     pub fn name(&self) -> &str {
-        &self.name
+        &self.0.name
     }
 
     /// The namespace.
     pub fn namespace(&self) -> &str {
-        &self.namespace
+        &self.0.namespace
     }
 }
 
 impl fmt::Display for FunctionName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.name, self.namespace)
+        write!(f, "{}.{}", self.name(), self.namespace())
     }
 }
 
