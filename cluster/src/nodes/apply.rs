@@ -204,16 +204,18 @@ impl Change<'_> {
         Ok(())
     }
 
-    fn forget_phases(&mut self, id: NodeId) {
-        self.state
-            .replicas
-            .retain(|_, replica| replica.node != id || !replica.is_draining());
-        for replica in self
-            .state
-            .replicas
-            .values_mut()
-            .filter(|replica| replica.node == id)
-        {
+    fn forget_phases(&mut self, node: NodeId) {
+        let its: Vec<_> = self.state.replicas_on(node).map(|(id, _)| id).collect();
+        for id in its {
+            let Some(replica) = self
+                .state
+                .replicas
+                .get_mut(&id)
+                .filter(|replica| !replica.is_draining())
+            else {
+                self.state.replicas.remove(&id);
+                continue;
+            };
             let replica = Arc::make_mut(replica);
             if replica.phase != Phase::Starting {
                 replica.phase = Phase::Starting;

@@ -91,10 +91,10 @@ impl Change<'_> {
     /// Draining replicas are included, because they hold their memory until their node reports them gone.
     fn has_room(&self, relies_on: &Preconditions, place: &[Placement]) -> Result<(), Stale> {
         let mut asked: BTreeMap<NodeId, (Memory, Cpu)> = BTreeMap::new();
-        let here = |node: &NodeId| place.iter().any(|placement| placement.node == *node);
-        let there = self.state.replicas.values().filter(|replica| here(&replica.node));
+        let nodes: BTreeSet<NodeId> = place.iter().map(|placement| placement.node).collect();
+        let there = nodes.into_iter().flat_map(|node| self.state.replicas_on(node));
         let requests = there
-            .map(|r| (r.node, r.memory, r.cpu))
+            .map(|(_, r)| (r.node, r.memory, r.cpu))
             .chain(place.iter().map(|p| (p.node, p.memory, p.cpu)));
         for (node, memory, cpu) in requests {
             let sum = asked.entry(node).or_default();

@@ -114,14 +114,12 @@ impl State {
         &'a self,
         function: &'a FunctionName,
     ) -> impl Iterator<Item = (ReplicaId, &'a Replica)> {
-        let replicas = self.replicas.iter().map(|(id, replica)| (*id, replica.as_ref()));
-        replicas.filter(move |(_, replica)| replica.function == *function)
+        self.replicas.of(function.clone())
     }
 
     /// The replicas on `node`, including draining ones.
     pub fn replicas_on(&self, node: NodeId) -> impl Iterator<Item = (ReplicaId, &Replica)> {
-        let replicas = self.replicas.iter().map(|(id, replica)| (*id, replica.as_ref()));
-        replicas.filter(move |(_, replica)| replica.node == node)
+        self.replicas.on(node)
     }
 
     /// Whether `replica` can take invocations: ready, on a node that is up.

@@ -20,7 +20,7 @@ use std::{
 };
 
 use api::{
-    FunctionName, NodeId, ReplicaId, Revision, SessionId, Timestamp, images::ImageFacts, join::BrambleId,
+    FunctionName, NodeId, Revision, SessionId, Timestamp, images::ImageFacts, join::BrambleId,
     totals::FunctionTotals, versioned::Versioned,
 };
 use serde::{Deserialize, Serialize};
@@ -35,7 +35,7 @@ use crate::{
     lessons::Lesson,
     nodes::{Authority, Node},
     packages::Packages,
-    placement::Replica,
+    placement::index::ReplicaIndex,
     queue::{Queue, topics},
     settings::Settings,
     state::activity::Event,
@@ -56,7 +56,7 @@ pub struct State {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) controllers_wanted: Option<u8>,
     pub(crate) functions: BTreeMap<FunctionName, Arc<Function>>,
-    pub(crate) replicas: BTreeMap<ReplicaId, Arc<Replica>>,
+    pub(crate) replicas: ReplicaIndex,
     pub(crate) next_replica: u64,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) pushed: BTreeMap<String, Arc<ImageFacts>>,

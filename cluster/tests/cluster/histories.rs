@@ -334,6 +334,7 @@ impl History {
         self.check_versions(&before);
         self.check_quotas(&before);
         self.check_ids(&before);
+        self.check_indexes(&before);
         outcome
     }
 

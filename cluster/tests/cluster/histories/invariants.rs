@@ -78,6 +78,35 @@ impl History {
         }
     }
 
+    /// Checks that looking up replicas by node or function gives the same result as a scan.
+    pub(super) fn check_indexes(&self, before: &State) {
+        let state = &self.state;
+        let all = || {
+            state
+                .replicas()
+                .iter()
+                .map(|(id, replica)| (*id, replica.as_ref()))
+        };
+        let replicas = || before.replicas().values().chain(state.replicas().values());
+        for node in replicas().map(|replica| replica.node).collect::<BTreeSet<_>>() {
+            assert!(
+                state
+                    .replicas_on(node)
+                    .eq(all().filter(|(_, replica)| replica.node == node))
+            );
+        }
+        for name in replicas()
+            .map(|replica| &replica.function)
+            .collect::<BTreeSet<_>>()
+        {
+            assert!(
+                state
+                    .replicas_of(name)
+                    .eq(all().filter(|(_, replica)| replica.function == *name))
+            );
+        }
+    }
+
     pub(super) fn check_ids(&mut self, before: &State) {
         for id in self.state.replicas().keys() {
             if before.replica(*id).is_none() {
