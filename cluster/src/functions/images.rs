@@ -261,7 +261,9 @@ pub fn add_image_holders(orders: &mut Orders, state: &State, reports: &Reports, 
         let Some((platform, _)) = facts.variant_for(&its.facts.platforms) else {
             continue;
         };
-        if orders.holders.contains_key(&facts.digest) {
+        let mut held = reports.held(node).unwrap_or_default().iter();
+        let has_it = held.any(|image| image.platform == *platform && facts.is(image));
+        if has_it || orders.holders.contains_key(&facts.digest) {
             continue;
         }
         let holders = holders(state, reports, facts, platform);

@@ -1,12 +1,9 @@
 //! Chooses the signal for each node's status light. The agent adds conditions that only it can detect.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::time::Duration;
 
 use api::{
-    FunctionName, NodeId, Timestamp,
+    NodeId, Timestamp,
     light::{Glow, Light, LightSignal, REPLICA_PIXELS, ReplicaLight},
     sync::{Orders, Phase},
 };
@@ -116,32 +113,14 @@ fn identifies(state: &State, node: NodeId, wall: Timestamp) -> bool {
 
 /// Invocations per second of these replicas: each ready replica of a function is assumed to take an equal share.
 fn calls_per_second(state: &State, memory: &LeaderMemory, its: &[&Replica]) -> f64 {
-    let functions: BTreeSet<&FunctionName> = its.iter().map(|replica| &replica.function).collect();
-    let busy: BTreeMap<&FunctionName, f64> = functions
-        .into_iter()
-        .map(|function| (function, memory.rates.rate(function)))
-        .filter(|(_, rate)| *rate > 0.0)
-        .collect();
-    if busy.is_empty() {
-        return 0.0;
-    }
-    let mut serving: BTreeMap<&FunctionName, u32> = BTreeMap::new();
-    for replica in state
-        .replicas()
-        .values()
-        .filter(|replica| state.is_serving(replica))
-    {
-        if busy.contains_key(&replica.function) {
-            *serving.entry(&replica.function).or_default() += 1;
-        }
-    }
-    its.iter()
-        .filter(|replica| state.is_serving(replica))
-        .filter_map(|replica| {
-            let all = serving.get(&replica.function)?;
-            Some(busy.get(&replica.function)? / f64::from(*all))
+    let share = |replica: &&Replica| {
+        let rate = memory.rates.rate(&replica.function);
+        (rate > 0.0 && state.is_serving(replica)).then(|| {
+            let all = state.replicas_of(&replica.function);
+            rate / all.filter(|(_, other)| state.is_serving(other)).count() as f64
         })
-        .sum()
+    };
+    its.iter().filter_map(share).fold(0.0, |sum, share| sum + share)
 }
 
 #[cfg(test)]

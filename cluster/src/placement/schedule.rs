@@ -1,6 +1,6 @@
 //! Chooses the node for one more replica.
 //!
-//! It filters the nodes, ranks the rest, and returns the reason for each rejection so that users can see why a replica
+//! It picks the best suitable node, and returns the reason for each rejection so that users can see why a replica
 //! does not fit. The result is only a proposal, which `apply` refuses if the state has changed.
 
 mod reason;
@@ -191,13 +191,16 @@ impl<'a> Draft<'a> {
         counts: &BTreeMap<NodeId, u32>,
     ) -> Result<NodeId, BTreeMap<NodeId, Reason>> {
         let count = |id: &NodeId| counts.get(id).copied().unwrap_or(0);
-        let able = self
-            .state
-            .nodes()
-            .iter()
-            .filter(|(id, node)| self.refusal(**id, node, request).is_none());
-        let best = able.min_by_key(|(id, _)| (count(id), Reverse(self.free_memory(**id)), **id));
-        best.map(|(id, _)| *id).ok_or_else(|| self.refusals(request))
+        let mut best = None;
+        for (id, node) in self.state.nodes() {
+            let free = capacity::for_replicas(&node.facts).minus(self.requested(*id));
+            let rank = (count(id), Reverse(free.memory), *id);
+            // Ranking a node is much cheaper than checking it.
+            if best.is_none_or(|best| rank < best) && self.refusal(*id, node, request).is_none() {
+                best = Some(rank);
+            }
+        }
+        best.map(|(.., id)| id).ok_or_else(|| self.refusals(request))
     }
 
     /// Returns the reason for each node that cannot take one more replica.

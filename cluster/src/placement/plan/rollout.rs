@@ -137,6 +137,9 @@ impl<'a, 'd> Rollout<'a, 'd> {
         };
         let missing = self.wanted().saturating_sub(self.fresh.len());
         let allowed = (self.wanted() + surge).saturating_sub(self.fresh.len() + self.old.len());
+        if missing == 0 {
+            return;
+        }
         let spec = &self.function.spec;
         let mut counts: BTreeMap<NodeId, u32> = BTreeMap::new();
         for (_, replica) in self.fresh.iter().chain(&self.old) {
@@ -359,6 +362,9 @@ pub(super) fn assign(
 /// Chooses the `number` most dispensable replicas: those that do not serve, then from the node that has the most of
 /// them, then from the one with the least free memory, the newest first.
 pub(super) fn choose(replicas: &Replicas<'_>, number: usize, draft: &Draft<'_>) -> Vec<ReplicaId> {
+    if number == 0 {
+        return Vec::new();
+    }
     let mut left = replicas.clone();
     let mut nodes: BTreeMap<NodeId, (u32, Memory)> = BTreeMap::new();
     for (_, replica) in &left {
