@@ -1,6 +1,7 @@
 //! Measures the leader's time and memory with 1000 nodes and 30,000 replicas, a third of which are lost at once.
 //!
-//! It covers only the leader's decisions (reports, plans and the state), not Raft, TLS or sending routes.
+//! It covers only the leader's decisions (reports, orders, plans and the state) and the JSON of reports and orders, not
+//! Raft, TLS or sending routes. Every function is being called through the first node.
 
 #![expect(
     clippy::disallowed_methods,
@@ -10,6 +11,7 @@
 )]
 
 use std::{
+    hint::black_box,
     net::{Ipv4Addr, SocketAddr},
     sync::Arc,
     time::{Duration, Instant},
@@ -17,12 +19,12 @@ use std::{
 
 use api::{
     FunctionSpec, Memory, NodeFacts, NodeId, Timestamp,
-    sync::{Phase, ReplicaReport, SyncRequest},
-    versioned::encode,
+    sync::{FunctionCounters, Phase, ReplicaReport, SyncAnswer, SyncRequest},
+    versioned::{decode, encode},
 };
 use cluster::{
     Action, Command, FunctionAction, LeaderMemory, Moment, NodeAction, State,
-    leader::sync,
+    leader::{lights, sync},
     placement::{capacity, routes::routes},
     state::command::Expect,
 };
@@ -45,7 +47,7 @@ fn id(node: u32) -> NodeId {
 }
 
 /// Returns the report of a node whose assigned replicas are all ready.
-fn report(state: &State, node: u32) -> SyncRequest {
+fn report(state: &State, node: u32, now: Duration) -> SyncRequest {
     let replicas = sync::desired(state, id(node)).into_iter().map(|(id, desired)| {
         let report = ReplicaReport {
             function: desired.spec.name,
@@ -65,7 +67,21 @@ fn report(state: &State, node: u32) -> SyncRequest {
         memory: Memory::from_mib(2048),
         ..fixtures::facts()
     };
+    let called = state.functions().keys().filter(|_| node == 0);
+    let counters = called.map(|name| FunctionCounters {
+        function: name.clone(),
+        created: None,
+        started: now.as_secs(),
+        finished: [(200, now.as_secs())].into(),
+        durations: Vec::new(),
+        in_flight: 0,
+        waiting: 0,
+        replicas: Default::default(),
+        error: None,
+    });
     SyncRequest {
+        routes: Some(state.routes_revision()),
+        counters: counters.collect(),
         generation: state.generation(id(node)),
         replicas: Some(replicas.collect()),
         ..fixtures::report(facts)
@@ -82,11 +98,23 @@ impl Leader {
         self.busy += began.elapsed();
     }
 
-    /// Simulates one second: `nodes` nodes report once, and the leader plans four times.
+    /// Simulates one second: `nodes` nodes report once and get their orders, and the leader plans four times.
     fn second(&mut self, nodes: u32) {
         for node in 0..nodes {
-            let report = report(&self.state, node);
-            self.decide(|state, memory, now| sync::receive(state, memory, id(node), &report, now).unwrap());
+            let report = encode(&report(&self.state, node, self.now));
+            self.decide(|state, memory, now| {
+                let report = decode(&report).unwrap();
+                let actions = sync::receive(state, memory, id(node), &report, now).unwrap();
+                if let Some(mut orders) = sync::orders_now(state, id(node), &report) {
+                    let now = lights::Now {
+                        wall: Timestamp::default(),
+                        minute_of_day: 0,
+                    };
+                    memory.complete(&mut orders, state, id(node), now);
+                    black_box(encode(&SyncAnswer::Orders(orders)));
+                }
+                actions
+            });
         }
         for _ in 0..4 {
             self.now += Duration::from_millis(250);
