@@ -2,12 +2,12 @@
 //!
 //! ```text
 //! agent ── report + phases + counters + last generation and route revision seen ──► leader
-//! agent ◄── desired set (whole), routes (whole), light ───────────────────────────── leader
+//! agent ◄── desired set (whole), routes (whole or changes), light ────────────────── leader
 //! ```
 //!
 //! It combines heartbeat, report and orders. The leader responds immediately if something has changed for this node,
 //! and otherwise after [`MAX_WAIT`]. Parts that the node already has (by generation or route revision) are omitted. The
-//! others are always sent in full, never as a diff.
+//! desired set is always sent in full. If only the routes to some functions have changed, only those are sent.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -110,6 +110,9 @@ pub struct SyncRequest {
     pub generation: Option<Generation>,
     /// The last route revision that this agent applied; `None` since its start.
     pub routes: Option<Generation>,
+    /// Whether this agent can apply [`RouteChanges`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accepts_route_changes: bool,
     /// All replicas on this node. `None` until the agent has listed them (its engine is not reachable): then missing
     /// replicas mean nothing.
     pub replicas: Option<BTreeMap<ReplicaId, ReplicaReport>>,
@@ -301,8 +304,11 @@ pub struct Orders {
     pub generation: Generation,
     /// The complete desired set; `None` if the agent has this generation already.
     pub desired: Option<BTreeMap<ReplicaId, DesiredReplica>>,
-    /// All routes; `None` if the agent has this revision already.
+    /// All routes; `None` if the agent has this revision already, or gets `route_changes` instead.
     pub routes: Option<Routes>,
+    /// The changes since the routes that the agent has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub route_changes: Option<RouteChanges>,
     /// The state of its light.
     pub light: Light,
     /// Version of this node's image list that the leader has; if it differs, the node sends the whole list.
@@ -391,6 +397,30 @@ pub struct Routes {
     pub https: Option<u64>,
     /// All functions, including those without a ready replica.
     pub functions: BTreeMap<FunctionName, FunctionRoute>,
+}
+
+impl Routes {
+    /// Applies `changes`, which must be based on these routes.
+    pub fn apply(&mut self, changes: RouteChanges) {
+        self.revision = changes.revision;
+        for (function, route) in changes.functions {
+            match route {
+                Some(route) => self.functions.insert(function, route),
+                None => self.functions.remove(&function),
+            };
+        }
+    }
+}
+
+/// The difference between two versions of the routes that differ only in their functions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RouteChanges {
+    /// The version that the changes are based on.
+    pub since: Generation,
+    /// The version that they lead to.
+    pub revision: Generation,
+    /// The new route to each affected function, or `None` if it was removed.
+    pub functions: BTreeMap<FunctionName, Option<FunctionRoute>>,
 }
 
 /// The version of the latest routes, for a gateway that may have missed them.

@@ -9,7 +9,7 @@ use std::{
 
 use api::{
     NodeId, ReplicaId,
-    sync::{FunctionCounters, Routes},
+    sync::{FunctionCounters, RouteChanges, Routes},
 };
 use arc_swap::ArcSwap;
 use http::HeaderValue;
@@ -133,17 +133,23 @@ impl Gateway {
         });
     }
 
+    /// Updates the routes. Returns `false` and keeps them as they are if `changes` are based on another revision.
+    pub fn change_routes(&self, changes: RouteChanges) -> bool {
+        self.change(|maker| maker.change_routes(changes))
+    }
+
     /// Sets the HTTP addresses of local replicas. An unloaded replica has `None`, and calls to it wait for an address.
     pub fn set_local(&self, addresses: &BTreeMap<ReplicaId, Option<SocketAddr>>) {
         self.change(|maker| maker.set_local(addresses));
     }
 
-    fn change(&self, change: impl FnOnce(&mut Maker)) {
+    fn change<T>(&self, change: impl FnOnce(&mut Maker) -> T) -> T {
         let mut maker = self.maker();
-        change(&mut maker);
-        self.0.table.store(Arc::new(maker.table(self.0.config.node)));
+        let result = change(&mut maker);
+        self.0.table.store(maker.table(self.0.config.node));
         drop(maker);
         self.0.changed.send_replace(());
+        result
     }
 
     pub(crate) fn maker(&self) -> MutexGuard<'_, Maker> {

@@ -1,7 +1,7 @@
 //! The route table, which maps functions to their ready replicas and is replaced atomically.
 //!
 //! It is built from the leader's routes and the local replica addresses, both of which the agent provides. Counts
-//! belong to functions and replicas, and carry over from one table to the next.
+//! belong to functions and replicas, and carry over from one table to the next. So do the entries that have not changed.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -10,7 +10,11 @@ use std::{
     time::Duration,
 };
 
-use api::{FunctionName, NodeId, ReplicaId, Timestamp, ids::DEFAULT_NAMESPACE, sync::Routes};
+use api::{
+    FunctionName, NodeId, ReplicaId, Timestamp,
+    ids::DEFAULT_NAMESPACE,
+    sync::{FunctionRoute, RouteChanges, Routes},
+};
 use transport::Peer;
 
 use crate::{
@@ -72,7 +76,7 @@ pub(crate) enum ReplicaLocation {
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     /// By `name.namespace`, and by `name` alone for the default namespace, so that a lookup allocates nothing.
-    by_name: HashMap<Box<str>, Arc<Entry>>,
+    by_name: HashMap<Arc<str>, Arc<Entry>>,
     /// This node's own replicas, including those that the leader does not route to.
     here: HashMap<ReplicaId, Target>,
     pub(crate) routes: Arc<Routes>,
@@ -105,6 +109,10 @@ pub(crate) struct Maker {
     loads: HashMap<ReplicaId, Arc<ReplicaLoad>>,
     /// The replicas of each function that may still have calls of this gateway.
     called: BTreeMap<FunctionName, BTreeSet<ReplicaId>>,
+    /// The last table.
+    last: Arc<Table>,
+    /// The functions whose entries in it are out of date.
+    stale: BTreeSet<FunctionName>,
 }
 
 impl Maker {
@@ -112,14 +120,34 @@ impl Maker {
     pub(crate) fn set_routes(&mut self, routes: Routes) -> bool {
         let newer = routes.revision >= self.routes.revision;
         if newer {
+            let names = self.routes.functions.keys().chain(routes.functions.keys());
+            self.stale.extend(names.cloned());
             self.routes = Arc::new(routes);
         }
         newer
     }
 
+    /// Applies `changes`; returns `false` if they are not based on the present routes.
+    pub(crate) fn change_routes(&mut self, changes: RouteChanges) -> bool {
+        let fits = changes.since == self.routes.revision;
+        if fits {
+            self.stale.extend(changes.functions.keys().cloned());
+            Arc::make_mut(&mut self.routes).apply(changes);
+        }
+        fits
+    }
+
     /// Sets the addresses of local replicas, with `None` for stopped ones. Connections to unchanged addresses are
     /// retained.
     pub(crate) fn set_local(&mut self, addresses: &BTreeMap<ReplicaId, Option<SocketAddr>>) {
+        let known = |id| Some(self.here.get(id)?.as_ref().map(|local| local.address));
+        let ids = self.here.keys().chain(addresses.keys());
+        let changed: BTreeSet<_> = ids
+            .filter(|id| known(*id) != addresses.get(id).copied())
+            .collect();
+        let routes = self.routes.functions.iter();
+        let affected = routes.filter(|(_, route)| route.ready.keys().any(|id| changed.contains(id)));
+        self.stale.extend(affected.map(|(function, _)| function.clone()));
         let kept = |id: &ReplicaId, address: SocketAddr| {
             let known = self.here.get(id)?.as_ref();
             known.filter(|local| local.address == address).cloned()
@@ -134,11 +162,12 @@ impl Maker {
     }
 
     /// The present table, as seen from `node`.
-    pub(crate) fn table(&mut self, node: NodeId) -> Table {
+    pub(crate) fn table(&mut self, node: NodeId) -> Arc<Table> {
         let routes = self.routes.clone();
         let mut table = Table {
             routes: routes.clone(),
-            ..Table::default()
+            by_name: self.last.by_name.clone(),
+            here: HashMap::new(),
         };
         for (replica, local) in &self.here {
             let target = Target {
@@ -148,64 +177,84 @@ impl Maker {
             };
             table.here.insert(*replica, target);
         }
-        for (function, route) in &routes.functions {
-            let targets = route.ready.iter().filter_map(|(replica, at)| {
-                if *at == node {
-                    return table.here.get(replica).cloned();
-                }
-                let peer = Peer {
-                    id: *at,
-                    address: *routes.nodes.get(at)?,
-                };
-                let remote = self
-                    .remotes
-                    .entry(peer)
-                    .or_insert_with(|| Arc::new(Remote::new(peer)));
-                Some(Target {
-                    replica: *replica,
-                    load: self.loads.entry(*replica).or_default().clone(),
-                    place: ReplicaLocation::There(remote.clone()),
-                })
-            });
-            let targets: Vec<Target> = targets.collect();
-            let own = |replica: &ReplicaId| self.loads.get(replica).map_or(0, |load| load.own() as usize);
-            let called = self.called.entry(function.clone()).or_default();
-            called.retain(|replica| own(replica) > 0);
-            // Their calls take no turn from those that go to the others.
-            let leaving = called
-                .iter()
-                .filter(|replica| !route.ready.contains_key(*replica));
-            let leaving = leaving.map(own).sum();
-            called.extend(targets.iter().map(|target| target.replica));
-            let (created, counts) = self.counts.entry(function.clone()).or_default();
-            if let Some(now) = route.created
-                && created.replace(now).is_some_and(|before| before != now)
-            {
-                // Another function with the same name.
-                *counts = Arc::default();
+        for function in std::mem::take(&mut self.stale) {
+            let full = function.to_string();
+            let short = (function.namespace() == DEFAULT_NAMESPACE).then(|| function.name());
+            let names = short.into_iter().chain([full.as_str()]);
+            if let Some(route) = routes.functions.get(&function) {
+                let entry = self.entry(&table, node, &function, route);
+                table
+                    .by_name
+                    .extend(names.map(|name| (name.into(), entry.clone())));
+            } else {
+                names.for_each(|name| _ = table.by_name.remove(name));
+                self.counts.remove(&function);
+                self.called.remove(&function);
             }
-            let own_limit = route.limit_s.map(|limit| Duration::from_secs(limit.into()));
-            let entry = Arc::new(Entry {
-                function: function.clone(),
-                is_public: route.public,
-                timeout: routes.gateway.upstream_timeout(),
-                own_limit: own_limit.map_or(Duration::ZERO, |limit| limit + LAST_WORDS),
-                counts: counts.clone(),
-                is_limited: limit(&targets, &route.limits, &counts.line, leaving),
-                targets,
-            });
-            if function.namespace() == DEFAULT_NAMESPACE {
-                table.by_name.insert(function.name().into(), entry.clone());
-            }
-            table.by_name.insert(function.to_string().into(), entry);
         }
-        self.counts
-            .retain(|function, _| routes.functions.contains_key(function));
-        self.called
-            .retain(|function, _| routes.functions.contains_key(function));
         self.remotes.retain(|_, remote| Arc::strong_count(remote) > 1);
         self.loads.retain(|_, load| Arc::strong_count(load) > 1);
-        table
+        self.last = Arc::new(table);
+        self.last.clone()
+    }
+
+    /// Builds the entry of `function` for `table`, as seen from `node`.
+    fn entry(
+        &mut self,
+        table: &Table,
+        node: NodeId,
+        function: &FunctionName,
+        route: &FunctionRoute,
+    ) -> Arc<Entry> {
+        let targets = route.ready.iter().filter_map(|(replica, at)| {
+            if *at == node {
+                return table.here.get(replica).cloned();
+            }
+            let peer = Peer {
+                id: *at,
+                address: *table.routes.nodes.get(at)?,
+            };
+            let remote = self
+                .remotes
+                .entry(peer)
+                .or_insert_with(|| Arc::new(Remote::new(peer)));
+            Some(Target {
+                replica: *replica,
+                load: self.loads.entry(*replica).or_default().clone(),
+                place: ReplicaLocation::There(remote.clone()),
+            })
+        });
+        let targets: Vec<Target> = targets.collect();
+        let own = |replica: &ReplicaId| self.loads.get(replica).map_or(0, |load| load.own() as usize);
+        let called = self.called.entry(function.clone()).or_default();
+        called.retain(|replica| own(replica) > 0);
+        // Their calls take no turn from those that go to the others.
+        let leaving = called
+            .iter()
+            .filter(|replica| !route.ready.contains_key(*replica));
+        let leaving = leaving.map(own).sum();
+        if leaving > 0 {
+            // The next table takes back their turns.
+            self.stale.insert(function.clone());
+        }
+        called.extend(targets.iter().map(|target| target.replica));
+        let (created, counts) = self.counts.entry(function.clone()).or_default();
+        if let Some(now) = route.created
+            && created.replace(now).is_some_and(|before| before != now)
+        {
+            // Another function with the same name.
+            *counts = Arc::default();
+        }
+        let own_limit = route.limit_s.map(|limit| Duration::from_secs(limit.into()));
+        Arc::new(Entry {
+            function: function.clone(),
+            is_public: route.public,
+            timeout: table.routes.gateway.upstream_timeout(),
+            own_limit: own_limit.map_or(Duration::ZERO, |limit| limit + LAST_WORDS),
+            counts: counts.clone(),
+            is_limited: limit(&targets, &route.limits, &counts.line, leaving),
+            targets,
+        })
     }
 
     /// The counts of every function that was called here, and when it was first deployed.
@@ -245,7 +294,7 @@ fn limit(targets: &[Target], limits: &BTreeMap<ReplicaId, u32>, line: &Line, lea
 
 #[cfg(test)]
 mod tests {
-    use api::{Generation, sync::FunctionRoute};
+    use api::Generation;
 
     use super::*;
     use crate::counters::Call;
@@ -376,5 +425,63 @@ mod tests {
         });
         maker.table(HERE);
         assert_eq!(started(&maker), [0u64; 0]);
+    }
+
+    #[test]
+    fn a_table_that_follows_changes_equals_one_that_is_built_from_scratch() {
+        let names = ["env", "env.other", "cows.openfaas-fn"];
+        let describe = |table: Arc<Table>| {
+            names.map(|name| {
+                let place = |target: &Target| match &target.place {
+                    ReplicaLocation::Here(local) => Some(local.as_ref().map(|local| local.address)),
+                    ReplicaLocation::There(_) => None,
+                };
+                let targets = table.find(name)?.targets.iter();
+                Some(
+                    targets
+                        .map(|target| (target.replica, place(target)))
+                        .collect::<Vec<_>>(),
+                )
+            })
+        };
+        let mut random = fastrand::Rng::with_seed(1);
+        let (mut maker, mut all, mut local) = (Maker::default(), routes(0, &[]), BTreeMap::new());
+        maker.set_routes(all.clone());
+        for number in 1..2000 {
+            let replica = ReplicaId(random.u64(..4));
+            if random.bool() {
+                let address = random.bool().then(|| ([127, 0, 0, 1], random.u16(1..3)).into());
+                match random.bool() {
+                    true => local.insert(replica, address),
+                    false => local.remove(&replica),
+                };
+                maker.set_local(&local);
+            } else {
+                let route = FunctionRoute {
+                    ready: [(replica, [HERE, THERE][random.usize(..2)])].into(),
+                    ..FunctionRoute::default()
+                };
+                let name = names[random.usize(..3)].parse().unwrap();
+                let changes = RouteChanges {
+                    since: all.revision,
+                    revision: Generation { epoch: 1, number },
+                    functions: [(name, random.bool().then_some(route))].into(),
+                };
+                all.apply(changes.clone());
+                assert!(match random.bool() {
+                    true => maker.change_routes(changes.clone()),
+                    false => maker.set_routes(all.clone()),
+                });
+                assert!(!maker.change_routes(changes), "they are based on older routes");
+            }
+            let mut fresh = Maker::default();
+            fresh.set_routes(all.clone());
+            fresh.set_local(&local);
+            assert_eq!(
+                describe(maker.table(HERE)),
+                describe(fresh.table(HERE)),
+                "step {number}"
+            );
+        }
     }
 }

@@ -341,6 +341,7 @@ impl Sync {
             vitals,
             generation: self.outputs.orders.generation(),
             routes: self.routes,
+            accepts_route_changes: true,
             replicas: report.replicas,
             counters: self.gateway.counters(),
             holdings: self.holdings(report.images),
@@ -389,6 +390,10 @@ impl Sync {
         if let Some(routes) = orders.routes {
             self.routes = Some(routes.revision);
             self.gateway.set_routes(routes);
+        } else if let Some(changes) = orders.route_changes {
+            let revision = changes.revision;
+            // If they do not fit, the next request asks for all routes.
+            self.routes = self.gateway.change_routes(changes).then_some(revision);
         }
         if orders.first_visit_code != self.shown_code {
             if let Some(code) = &orders.first_visit_code {

@@ -145,6 +145,7 @@ impl Leader {
                 leader: Some(self.id),
                 ..Routes::default()
             }),
+            route_changes: None,
             light: Light::default(),
             holdings: None,
             holders: BTreeMap::new(),

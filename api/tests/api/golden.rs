@@ -31,7 +31,7 @@ use api::{
     source::{Runtime, Source, SourceAnswer, SourceRequest},
     sync::{
         DesiredReplica, FunctionCounters, FunctionRoute, LatestRoutes, Orders, Phase, RejectedPeer,
-        ReplicaReport, ReplicaUsage, Routes, SyncAnswer, SyncRequest, Wanted,
+        ReplicaReport, ReplicaUsage, RouteChanges, Routes, SyncAnswer, SyncRequest, Wanted,
     },
     totals::{FunctionTotals, Totals},
     updates::{SystemFacts, UpdateOrder, UpdateReport},
@@ -182,6 +182,7 @@ fn a_sync_request_is_written_as_it_always_was() {
         },
         generation: Some(Generation { epoch: 1, number: 42 }),
         routes: Some(Generation { epoch: 1, number: 40 }),
+        accepts_route_changes: false,
         replicas: Some(BTreeMap::from([(
             ReplicaId(3),
             ReplicaReport {
@@ -341,6 +342,7 @@ fn a_sync_answer_is_written_as_it_always_was() {
         first_visit_code: None,
         modified_by_user: false,
         dissolved: None,
+        route_changes: None,
         power: None,
         name: Some("window".to_owned()),
         update: None,
@@ -410,6 +412,20 @@ fn a_sync_answer_is_written_as_it_always_was() {
         ..orders.clone()
     };
     matches_golden("sync-answer-orders-starts", &SyncAnswer::Orders(with_starts));
+    let with_changes = Orders {
+        desired: None,
+        routes: None,
+        route_changes: Some(RouteChanges {
+            since: Generation { epoch: 1, number: 7 },
+            revision: Generation { epoch: 1, number: 9 },
+            functions: BTreeMap::from([
+                (name(), Some(FunctionRoute::default())),
+                ("cows".parse().unwrap(), None),
+            ]),
+        }),
+        ..orders.clone()
+    };
+    matches_golden("sync-answer-orders-changes", &SyncAnswer::Orders(with_changes));
     let with_power = Orders {
         power: Some(PowerAction::Reboot),
         ..orders.clone()

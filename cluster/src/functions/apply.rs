@@ -89,7 +89,9 @@ impl Change<'_> {
         // public port, so their result is the same.
         let has_port = self.state.settings.gateway.public_port.is_some();
         if before.is_none_or(|before| has_port && before.spec.is_public() != is_public) {
-            self.routes_changed();
+            self.route_changed(&name);
+        } else {
+            self.state.route_journal.record(self.revision, &name);
         }
         self.record(Some(name), None, text);
         Ok(())
@@ -120,7 +122,7 @@ impl Change<'_> {
         for id in its {
             self.drain(id);
         }
-        self.routes_changed();
+        self.route_changed(name);
     }
 
     pub(crate) fn scale_function(

@@ -22,7 +22,10 @@ use crate::{
     functions::secrets::versions,
     leader::memory::LeaderMemory,
     nodes::{Node, NodePhase},
-    placement::{PhaseChange, Replica, routes::routes},
+    placement::{
+        PhaseChange, Replica,
+        routes::{route_changes, routes},
+    },
     state::{State, action::Action},
     time::Moment,
     updates,
@@ -175,6 +178,7 @@ pub fn answer(state: &State, from: NodeId, request: &SyncRequest) -> Option<Orde
     let orders = orders_now(state, from, request)?;
     let news = orders.desired.is_some()
         || orders.routes.is_some()
+        || orders.route_changes.is_some()
         || orders.dissolved.is_some()
         || orders.power.is_some();
     news.then_some(orders)
@@ -187,10 +191,15 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
     let generation = state.generation(from)?;
     let news = request.generation.is_none_or(|seen| seen < generation);
     let rerouted = request.routes.is_none_or(|seen| seen < state.routes_revision());
+    let known = request
+        .routes
+        .filter(|_| rerouted && request.accepts_route_changes);
+    let route_changes = known.and_then(|known| route_changes(state, known));
     Some(Orders {
         generation,
         desired: news.then(|| desired(state, from)),
-        routes: rerouted.then(|| routes(state)),
+        routes: (rerouted && route_changes.is_none()).then(|| routes(state)),
+        route_changes,
         light: Light::default(),
         holdings: None,
         holders: BTreeMap::new(),

@@ -124,6 +124,7 @@ impl Change<'_> {
         let before = std::mem::replace(&mut node.facts.name, name.clone());
         node.given_name = Some(name.clone());
         if before != name {
+            self.state.route_journal.restart(self.revision);
             let text = message!("nodes.renamed", "{before} was renamed to {name}.", before, name);
             self.record(None, Some(id), text);
         }
@@ -159,9 +160,12 @@ impl Change<'_> {
             node.epoch = self.revision;
         }
         let moved = node.facts.address != facts.address;
+        let renamed = node.facts.name != facts.name;
         node.facts = facts;
         if moved {
             self.routes_changed();
+        } else if renamed {
+            self.state.route_journal.restart(self.revision);
         }
     }
 

@@ -165,7 +165,7 @@ impl Change<'_> {
         replica.since = self.at;
         self.desired_changed(node);
         if serving {
-            self.routes_changed();
+            self.route_changed(&name);
         }
         self.forget_old_versions(&name);
     }
@@ -179,7 +179,7 @@ impl Change<'_> {
             self.desired_changed(replica.node);
         }
         if replica.phase == Phase::Ready {
-            self.routes_changed();
+            self.route_changed(&replica.function);
         }
         self.forget_old_versions(&replica.function);
     }
@@ -227,7 +227,7 @@ impl Change<'_> {
         replica.since = self.at;
         let (function, reason) = (replica.function.clone(), replica.reason());
         if before == Phase::Ready || change.phase == Phase::Ready {
-            self.routes_changed();
+            self.route_changed(&function);
         }
         let node_name = self.state.node_name(node);
         let text = match change.phase {

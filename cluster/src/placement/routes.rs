@@ -1,47 +1,26 @@
 //! Derives the gateways' routes from the state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeSet, VecDeque};
 
 use api::{
     FunctionName, Generation, NodeId,
-    sync::{FunctionRoute, Routes},
+    sync::{FunctionRoute, RouteChanges, Routes},
 };
 
-use crate::{nodes::NodePhase, state::State};
+use crate::{
+    functions::Function,
+    nodes::NodePhase,
+    state::{State, apply::Change},
+};
+
+/// The number of changes in the journal. A node that has missed more receives all routes.
+const JOURNAL_LENGTH: usize = 256;
 
 /// The routes for `state`. Draining replicas get no new invocations; during an update, ready replicas of both
 /// versions serve.
 pub fn routes(state: &State) -> Routes {
     let nodes = state.nodes();
-    let mut functions: BTreeMap<FunctionName, FunctionRoute> = state
-        .functions()
-        .iter()
-        .map(|(name, function)| {
-            let route = FunctionRoute {
-                created: Some(function.created),
-                public: function.spec.is_public(),
-                ..FunctionRoute::default()
-            };
-            (name.clone(), route)
-        })
-        .collect();
-    for (id, replica) in state.replicas() {
-        if state.is_serving(replica)
-            && let Some(route) = functions.get_mut(&replica.function)
-        {
-            route.ready.insert(*id, replica.node);
-            // Use the replica's own version, so that limits change only when the ready replicas do.
-            let spec = state
-                .function(&replica.function)
-                .and_then(|function| function.spec_of(replica.version));
-            if let Some(limit) = spec.and_then(|spec| spec.max_inflight()) {
-                route.limits.insert(*id, limit);
-            }
-            let limit = spec.and_then(|spec| spec.exec_timeout());
-            let limit = limit.map(|limit| u32::try_from(limit.as_secs()).unwrap_or(u32::MAX));
-            route.limit_s = route.limit_s.max(limit);
-        }
-    }
+    let functions = state.functions().iter();
     let up = |id: &NodeId| nodes.get(id).is_some_and(|node| node.phase == NodePhase::Up);
     let controllers = || nodes.iter().filter(|(_, node)| node.controller);
     Routes {
@@ -56,7 +35,100 @@ pub fn routes(state: &State) -> Routes {
             .collect(),
         gateway: state.gateway().clone(),
         https: (!state.settings.https.is_unused()).then_some(state.settings.https.revision),
-        functions,
+        functions: functions
+            .map(|(name, function)| (name.clone(), route(state, name, function)))
+            .collect(),
+    }
+}
+
+/// Returns the changes that bring the routes of revision `since` up to date, or `None` if all routes must be sent.
+pub fn route_changes(state: &State, since: Generation) -> Option<RouteChanges> {
+    let journal = &state.route_journal;
+    if since.epoch != state.epoch || since.number < journal.complete_after? {
+        return None;
+    }
+    let later = journal
+        .changes
+        .iter()
+        .filter(|(revision, _)| *revision > since.number);
+    let names: BTreeSet<&FunctionName> = later.map(|(_, name)| name).collect();
+    let current = |name| Some(route(state, name, state.function(name)?));
+    Some(RouteChanges {
+        since,
+        revision: state.routes_revision(),
+        functions: names
+            .into_iter()
+            .map(|name| (name.clone(), current(name)))
+            .collect(),
+    })
+}
+
+fn route(state: &State, name: &FunctionName, function: &Function) -> FunctionRoute {
+    let mut route = FunctionRoute {
+        created: Some(function.created),
+        public: function.spec.is_public(),
+        ..FunctionRoute::default()
+    };
+    for (id, replica) in state
+        .replicas_of(name)
+        .filter(|(_, replica)| state.is_serving(replica))
+    {
+        route.ready.insert(id, replica.node);
+        // Use the replica's own version, so that limits change only when the ready replicas do.
+        let spec = function.spec_of(replica.version);
+        if let Some(limit) = spec.and_then(|spec| spec.max_inflight()) {
+            route.limits.insert(id, limit);
+        }
+        let limit = spec.and_then(|spec| spec.exec_timeout());
+        let limit = limit.map(|limit| u32::try_from(limit.as_secs()).unwrap_or(u32::MAX));
+        route.limit_s = route.limit_s.max(limit);
+    }
+    route
+}
+
+/// Lists the functions whose routes changed recently. It is not stored, and does not affect the result of any command.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RouteJournal {
+    /// The revision after which every change is listed. `None` until the first change after reading a snapshot.
+    complete_after: Option<u64>,
+    changes: VecDeque<(u64, FunctionName)>,
+}
+
+impl RouteJournal {
+    /// Records that the route to `function` changed at `revision`.
+    pub(crate) fn record(&mut self, revision: u64, function: &FunctionName) {
+        self.complete_after.get_or_insert(revision);
+        if self.changes.len() == JOURNAL_LENGTH {
+            self.complete_after = self.changes.pop_front().map(|(dropped, _)| dropped);
+        }
+        self.changes.push_back((revision, function.clone()));
+    }
+
+    /// Records a change at `revision` that is not limited to one function.
+    pub(crate) fn restart(&mut self, revision: u64) {
+        self.complete_after = Some(revision);
+        self.changes.clear();
+    }
+}
+
+/// Controllers with the same state may have different journals.
+impl PartialEq for RouteJournal {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Change<'_> {
+    /// Marks the routes as changed, so that gateways fetch all of them again.
+    pub(crate) fn routes_changed(&mut self) {
+        self.state.routes_revision = self.revision;
+        self.state.route_journal.restart(self.revision);
+    }
+
+    /// Marks only the route to `function` as changed.
+    pub(crate) fn route_changed(&mut self, function: &FunctionName) {
+        self.state.routes_revision = self.revision;
+        self.state.route_journal.record(self.revision, function);
     }
 }
 
@@ -73,12 +145,16 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use api::{ReplicaId, gateway::GatewaySettings};
+    use api::{
+        ReplicaId,
+        gateway::GatewaySettings,
+        versioned::{decode, encode},
+    };
 
     use super::*;
     use crate::{
-        SettingsAction,
-        testing::{bramble, name},
+        NodeAction, SettingsAction,
+        testing::{bramble, name, pi},
     };
 
     #[test]
@@ -128,5 +204,54 @@ mod tests {
         assert_eq!(open.gateway, settings);
         let closed = routes(&world.deployed("hook").state);
         assert!(closed.revision > open.revision && !closed.functions[&name("hook")].public);
+    }
+
+    #[test]
+    fn changes_are_available_as_far_back_as_the_journal_reaches() {
+        let mut world = bramble().nodes(1).deployed("env");
+        let since = world.state.routes_revision();
+        for count in 1..=JOURNAL_LENGTH {
+            world = world.deployed(&format!("f{count}"));
+        }
+        assert_eq!(
+            route_changes(&world.state, since).unwrap().functions.len(),
+            JOURNAL_LENGTH
+        );
+        assert_eq!(route_changes(&world.deployed("last").state, since), None);
+    }
+
+    #[test]
+    fn changes_do_not_span_a_snapshot_or_an_epoch() {
+        let world = bramble().nodes(1);
+        let since = world.state.routes_revision();
+        let mut world = world.deployed("env");
+        assert!(route_changes(&world.state, since).is_some());
+        assert_eq!(
+            route_changes(&world.state, Generation { epoch: 0, ..since }),
+            None
+        );
+        world.state = decode(&encode(&world.state)).unwrap();
+        assert_eq!(route_changes(&world.state, since), None);
+        assert_eq!(route_changes(&world.deployed("cows").state, since), None);
+    }
+
+    #[test]
+    fn changes_without_a_new_revision_are_sent_with_the_next_one() {
+        let world = bramble().nodes(1).deployed("hook");
+        let since = world.state.routes_revision();
+        let world = world
+            .deployed(r#"hook,"labels":{"bramble.public":"true"}"#)
+            .deployed("env");
+        assert!(
+            route_changes(&world.state, since)
+                .unwrap()
+                .functions
+                .contains_key(&name("hook"))
+        );
+        let world = world.does(NodeAction::NameNode {
+            id: pi(1),
+            name: "window".to_owned(),
+        });
+        assert_eq!(route_changes(&world.deployed("cows").state, since), None);
     }
 }

@@ -75,9 +75,4 @@ impl Change<'_> {
             _ => action.apply(self),
         }
     }
-
-    /// Marks the routes as changed, so that gateways fetch them again.
-    pub(crate) fn routes_changed(&mut self) {
-        self.state.routes_revision = self.revision;
-    }
 }

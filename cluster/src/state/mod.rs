@@ -35,7 +35,7 @@ use crate::{
     lessons::Lesson,
     nodes::{Authority, Node},
     packages::Packages,
-    placement::index::ReplicaIndex,
+    placement::{index::ReplicaIndex, routes::RouteJournal},
     queue::{Queue, topics},
     settings::Settings,
     state::activity::Event,
@@ -100,6 +100,8 @@ pub struct State {
     pub(crate) settings: Settings,
     pub(crate) activity: VecDeque<Arc<Event>>,
     pub(crate) routes_revision: u64,
+    #[serde(skip)]
+    pub(crate) route_journal: RouteJournal,
 }
 
 impl Versioned for State {

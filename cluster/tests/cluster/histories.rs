@@ -16,7 +16,7 @@ use api::{
     openfaas::FunctionDeployment,
     power::PowerAction,
     source::{Runtime, Source},
-    sync::Phase,
+    sync::{Phase, Routes},
     versioned::{decode, encode},
 };
 use cluster::{
@@ -133,6 +133,8 @@ impl Planned {
 struct History {
     state: State,
     log: Vec<Command>,
+    /// Every version of the routes so far.
+    routes: Vec<Routes>,
     under_way: Vec<Planned>,
     seen: BTreeSet<ReplicaId>,
 }
@@ -334,6 +336,7 @@ impl History {
         self.check_versions(&before);
         self.check_quotas(&before);
         self.check_ids(&before);
+        self.check_route_changes();
         self.check_indexes(&before);
         outcome
     }

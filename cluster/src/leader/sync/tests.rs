@@ -441,3 +441,29 @@ fn a_power_order_applies_only_to_the_process_it_was_issued_for() {
     let world = world.does(back);
     assert_eq!(world.state.node(pi(1)).unwrap().power, None);
 }
+
+#[test]
+fn only_agents_that_accept_route_changes_get_them() {
+    let world = bramble().nodes(1).deployed("env").settled();
+    let mut request = SyncRequest {
+        routes: Some(world.state.routes_revision()),
+        ..report(&world.state, 1)
+    };
+    let world = world.deployed("cows");
+    let orders = answer(&world.state, pi(1), &request).unwrap();
+    assert_eq!(
+        (orders.routes, orders.route_changes),
+        (Some(routes(&world.state)), None)
+    );
+    request.accepts_route_changes = true;
+    let orders = answer(&world.state, pi(1), &request).unwrap();
+    assert_eq!(orders.routes, None);
+    assert!(
+        orders
+            .route_changes
+            .unwrap()
+            .functions
+            .into_keys()
+            .eq([name("cows")])
+    );
+}

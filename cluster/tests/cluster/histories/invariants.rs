@@ -7,7 +7,10 @@ use cluster::{
     Observed, Outcome, State,
     leader::sync::desired,
     nodes::NodePhase,
-    placement::{capacity, routes::routes},
+    placement::{
+        capacity,
+        routes::{route_changes, routes},
+    },
     plan,
 };
 
@@ -76,6 +79,21 @@ impl History {
                 "{name} has the quota {quota:?}, but went from {was:?} to {is:?}"
             );
         }
+    }
+
+    /// Checks that the changes since each recent revision of the routes lead to the current ones.
+    pub(super) fn check_route_changes(&mut self) {
+        let current = routes(&self.state);
+        if self.routes.last() == Some(&current) {
+            return;
+        }
+        for mut known in self.routes.iter().rev().take(8).cloned() {
+            if let Some(changes) = route_changes(&self.state, known.revision) {
+                known.apply(changes);
+                assert_eq!(known, current);
+            }
+        }
+        self.routes.push(current);
     }
 
     /// Checks that looking up replicas by node or function gives the same result as a scan.
