@@ -8,6 +8,9 @@
 //! It combines heartbeat, report and orders. The leader responds immediately if something has changed for this node,
 //! and otherwise after [`MAX_WAIT`]. Parts that the node already has (by generation or route revision) are omitted. The
 //! desired set is always sent in full. If only the routes to some functions have changed, only those are sent.
+//!
+//! Counters and totals grow with the number of functions, so exchanges in quick succession are
+//! [brief](SyncRequest::brief) and leave most of them out.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -54,6 +57,10 @@ pub const PROBLEM_PREFIX: &str = "/v1/problem/";
 
 /// Longest time for which a sync request is held without news.
 pub const MAX_WAIT: Duration = Duration::from_secs(1);
+
+/// How long requests may be brief after a complete one was sent, and how long a brief one is held. Complete requests are
+/// therefore still at most [`MAX_WAIT`] apart.
+pub const BRIEF_WAIT: Duration = Duration::from_millis(500);
 
 /// The silence after which the leader considers a node down, and a node considers the leader unreachable: four missed
 /// responses plus half a second for the network. Shorter gaps move no replicas.
@@ -118,6 +125,9 @@ pub struct SyncRequest {
     pub replicas: Option<BTreeMap<ReplicaId, ReplicaReport>>,
     /// The counts of this node's gateway since this process began.
     pub counters: Vec<FunctionCounters>,
+    /// Whether `counters` lists only functions with calls in flight or waiting. The response then has no totals.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub brief: bool,
     /// Images on the node's engine.
     #[serde(default)]
     pub holdings: Holdings,
@@ -341,6 +351,12 @@ pub struct Orders {
     /// The sandboxes to keep ready if memory allows, most important first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pools: Vec<Pool>,
+    /// Whether this leader understands [brief](SyncRequest::brief) requests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accepts_brief: bool,
+    /// Whether `totals` was left out, because the request was brief.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub brief: bool,
     /// Invocation totals that are not yet in the log, so that they outlive this leader.
     #[serde(default, skip_serializing_if = "Totals::is_empty")]
     pub totals: Totals,

@@ -111,6 +111,11 @@ impl FunctionCounts {
         self.started.load(Relaxed) == 0
     }
 
+    /// Whether any call is in flight or waiting.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.in_flight.load(Relaxed) > 0 || self.waiting.load(Relaxed) > 0
+    }
+
     /// The counts in the form that is reported, without the replicas.
     pub(crate) fn report(&self, function: &FunctionName, created: Option<Timestamp>) -> FunctionCounters {
         let others = self.others.read().expect("no panic while held");

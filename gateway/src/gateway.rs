@@ -23,7 +23,7 @@ use transport::Client;
 
 use crate::{
     arrival::LatestRevision,
-    counters::ReplicaLoad,
+    counters::{FunctionCounts, ReplicaLoad},
     headers::NODE,
     table::{Maker, Table},
 };
@@ -170,10 +170,20 @@ impl Gateway {
     /// is counted by the gateway that the client called, with `started = finished + in_flight + waiting`. If the client
     /// disconnects before the response, the status is 499.
     pub fn counters(&self) -> Vec<FunctionCounters> {
+        self.counters_of(|_| true)
+    }
+
+    /// Like [`Self::counters`], but only for functions with calls in flight or waiting.
+    pub fn busy_counters(&self) -> Vec<FunctionCounters> {
+        self.counters_of(FunctionCounts::is_busy)
+    }
+
+    fn counters_of(&self, wanted: fn(&FunctionCounts) -> bool) -> Vec<FunctionCounters> {
         let table = self.0.table.load_full();
         let maker = self.maker();
         maker
             .counts()
+            .filter(|(.., counts)| wanted(counts))
             .map(|(function, created, counts)| {
                 let mut report = counts.report(function, created);
                 let route = table.routes.functions.get(function);

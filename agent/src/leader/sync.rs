@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use api::{
     Generation, Message, NodeId, NodeVitals,
     images::Holdings,
-    sync::{Orders, Phase, SYNC_PATH, SyncAnswer, SyncRequest},
+    sync::{BRIEF_WAIT, Orders, Phase, SYNC_PATH, SyncAnswer, SyncRequest},
     totals::Totals,
     updates::UpdateOrder,
     versioned,
@@ -67,6 +67,8 @@ pub(crate) struct Sync {
     leader: Option<Peer>,
     /// The controller that sent the last orders, and therefore has all totals that this node knows.
     informed: Option<NodeId>,
+    /// Until when requests to that controller may be brief.
+    brief_until: Instant,
     /// The controller that last failed to respond. Others are tried first.
     missed: Option<NodeId>,
     /// The first-visit code that is currently displayed.
@@ -129,6 +131,7 @@ impl Sync {
             leader_knows: None,
             leader: None,
             informed: None,
+            brief_until: Instant::now(),
             missed: None,
             shown_code: None,
             next_controller: 0,
@@ -218,6 +221,13 @@ impl Sync {
             }
             Ok(SyncAnswer::Orders(orders)) => {
                 self.informed = Some(peer.id);
+                if !orders.brief {
+                    self.brief_until = if orders.accepts_brief {
+                        began + BRIEF_WAIT
+                    } else {
+                        began
+                    };
+                }
                 (self.leader, self.missed) = (Some(peer), None);
                 if std::mem::take(&mut self.cut_off) {
                     info!(leader = %peer.id, "the leader is responding again");
@@ -335,6 +345,7 @@ impl Sync {
             calls: calls.filter(|(_, calls)| *calls > 0).collect(),
             ..self.vitals(report.engine_facts.warnings)
         };
+        let brief = self.informed == Some(to.id) && Instant::now() < self.brief_until;
         SyncRequest {
             incarnation: self.counts.incarnation(),
             facts,
@@ -343,7 +354,11 @@ impl Sync {
             routes: self.routes,
             accepts_route_changes: true,
             replicas: report.replicas,
-            counters: self.gateway.counters(),
+            counters: match brief {
+                true => self.gateway.busy_counters(),
+                false => self.gateway.counters(),
+            },
+            brief,
             holdings: self.holdings(report.images),
             rejected_peers: self.config.rejected_peers.to_report(),
             update: update.report,
@@ -409,7 +424,9 @@ impl Sync {
             self.shown_code.clone_from(&orders.first_visit_code);
         }
         self.leader_knows = orders.holdings;
-        self.counts.told(orders.totals);
+        if !orders.brief {
+            self.counts.told(orders.totals);
+        }
         self.outputs.update_order.send_if_modified(|last| {
             let number = |order: &Option<UpdateOrder>| order.as_ref().map(|order| order.number);
             let is_another = number(last) != number(&orders.update);

@@ -146,6 +146,8 @@ impl Leader {
                 ..Routes::default()
             }),
             route_changes: None,
+            accepts_brief: false,
+            brief: false,
             light: Light::default(),
             holdings: None,
             holders: BTreeMap::new(),

@@ -183,6 +183,7 @@ fn a_sync_request_is_written_as_it_always_was() {
         generation: Some(Generation { epoch: 1, number: 42 }),
         routes: Some(Generation { epoch: 1, number: 40 }),
         accepts_route_changes: false,
+        brief: false,
         replicas: Some(BTreeMap::from([(
             ReplicaId(3),
             ReplicaReport {
@@ -228,6 +229,12 @@ fn a_sync_request_is_written_as_it_always_was() {
     let mut with_devices = request.clone();
     with_devices.facts.devices = [Device::Gpio, Device::Camera].into_iter().collect();
     matches_golden("sync-request-devices", &with_devices);
+    let brief = SyncRequest {
+        accepts_route_changes: true,
+        brief: true,
+        ..fixtures::report(facts())
+    };
+    matches_golden("sync-request-brief", &brief);
     let with_update = SyncRequest {
         update: Some(UpdateReport {
             number: 17,
@@ -343,6 +350,8 @@ fn a_sync_answer_is_written_as_it_always_was() {
         modified_by_user: false,
         dissolved: None,
         route_changes: None,
+        accepts_brief: false,
+        brief: false,
         power: None,
         name: Some("window".to_owned()),
         update: None,
@@ -413,6 +422,8 @@ fn a_sync_answer_is_written_as_it_always_was() {
     };
     matches_golden("sync-answer-orders-starts", &SyncAnswer::Orders(with_starts));
     let with_changes = Orders {
+        accepts_brief: true,
+        brief: true,
         desired: None,
         routes: None,
         route_changes: Some(RouteChanges {

@@ -85,7 +85,7 @@ pub struct LeaderMemory {
 }
 
 /// The latest report about a node's replicas and calls.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Workload {
     occupancy: OccupancyRecord,
     counters: Vec<FunctionCounters>,
@@ -133,12 +133,17 @@ impl LeaderMemory {
     /// Stores the report of `from`.
     pub(crate) fn record_report(&mut self, state: &State, from: NodeId, request: &SyncRequest, now: Moment) {
         let is_same_start = self.reports.incarnation(from) == Some(request.incarnation);
-        let known = self.heard.get(&from).filter(|_| is_same_start);
+        let known = self
+            .heard
+            .remove(&from)
+            .filter(|_| is_same_start)
+            .unwrap_or_default();
         let workload = Workload {
-            occupancy: known
-                .map_or(&OccupancyRecord::default(), |heard| &heard.occupancy)
-                .after(request, now),
-            counters: request.counters.clone(),
+            occupancy: known.occupancy.after(request, now),
+            counters: match request.brief {
+                true => with_busy(known.counters, &request.counters),
+                false => request.counters.clone(),
+            },
             replicas: request.replicas.clone().unwrap_or_default(),
         };
         self.heard.insert(from, workload);
@@ -147,8 +152,10 @@ impl LeaderMemory {
         self.totals.merge(state, &request.totals);
         self.totals
             .observe(state, from, request.incarnation, &request.counters);
-        self.rates
-            .record(from, request.incarnation, &request.counters, now);
+        if !request.brief {
+            self.rates
+                .record(from, request.incarnation, &request.counters, now);
+        }
         if let Some(replicas) = &request.replicas {
             self.usage.record(state, from, replicas, now);
         }
@@ -230,7 +237,9 @@ impl LeaderMemory {
     /// Adds what only the leader knows to the orders for the node `to`: invocation totals, image holders, the status
     /// light signal, urgent replicas, sandboxes, and a power order that can no longer be committed.
     pub fn complete(&mut self, orders: &mut Orders, state: &State, to: NodeId, now: lights::Now) {
-        orders.totals = self.totals.news(state);
+        if !orders.brief {
+            orders.totals = self.totals.news(state);
+        }
         orders.urgent = self.urgent.get(&to).cloned().unwrap_or_default();
         orders.pools.clone_from(&self.pools.1);
         images::add_image_holders(orders, state, &self.reports, to);
@@ -420,6 +429,18 @@ fn urgent(state: &State, waiting: &BTreeMap<FunctionName, u32>) -> BTreeMap<Node
         }
     }
     urgent
+}
+
+/// Updates a node's `counters` from a brief report, which lists only the `busy` functions.
+fn with_busy(mut counters: Vec<FunctionCounters>, busy: &[FunctionCounters]) -> Vec<FunctionCounters> {
+    let names: BTreeSet<_> = busy.iter().map(|busy| &busy.function).collect();
+    counters.retain(|known| !names.contains(&known.function));
+    for idle in &mut counters {
+        (idle.in_flight, idle.waiting) = (0, 0);
+        idle.replicas.clear();
+    }
+    counters.extend_from_slice(busy);
+    counters
 }
 
 /// Adds preconditions to a scaling action, because a user may have just set a different number of replicas.

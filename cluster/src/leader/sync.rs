@@ -205,6 +205,8 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
         holders: BTreeMap::new(),
         urgent: BTreeSet::new(),
         pools: Vec::new(),
+        accepts_brief: true,
+        brief: request.brief,
         totals: Totals::default(),
         first_visit_code: state.first_visit_code().map(str::to_owned),
         modified_by_user: state.is_modified_by_user(),

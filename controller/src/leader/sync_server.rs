@@ -5,7 +5,7 @@
 
 use api::{
     NodeId,
-    sync::{MAX_WAIT, Orders, SyncAnswer, SyncRequest},
+    sync::{BRIEF_WAIT, MAX_WAIT, Orders, SyncAnswer, SyncRequest},
 };
 use cluster::{Action, NodeAction, State, leader::sync};
 use tokio::time::{Instant, timeout_at};
@@ -14,7 +14,8 @@ use super::Bramble;
 
 /// Processes an agent's report, and responds when there are new orders for it.
 pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) -> SyncAnswer {
-    let deadline = Instant::now() + MAX_WAIT;
+    let wait = if request.brief { BRIEF_WAIT } else { MAX_WAIT };
+    let deadline = Instant::now() + wait;
     let mut state = bramble.raft.watch();
     if !bramble.is_leader() {
         return not_leader(bramble);

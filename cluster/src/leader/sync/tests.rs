@@ -467,3 +467,40 @@ fn only_agents_that_accept_route_changes_get_them() {
             .eq([name("cows")])
     );
 }
+
+#[test]
+fn a_brief_report_updates_waiting_calls_and_keeps_the_counts() {
+    let state = &bramble().nodes(1).deployed("env").state;
+    let mut memory = LeaderMemory::new(state, moment(0));
+    let complete = invoked(state, 1, 1, 100);
+    let mut busy = SyncRequest {
+        brief: true,
+        ..complete.clone()
+    };
+    busy.counters[0].waiting = 1;
+    let idle = SyncRequest {
+        counters: Vec::new(),
+        ..busy.clone()
+    };
+    for (request, waiting) in [(&complete, 0), (&busy, 1), (&idle, 0), (&complete, 0)] {
+        receive(state, &mut memory, pi(1), request, moment(1)).unwrap();
+        assert_eq!(memory.waiting(state).len(), waiting);
+        let env = name("env");
+        assert_eq!(
+            memory.ended_by_code(&env, state.function(&env).unwrap())[&200],
+            100
+        );
+        assert_eq!(
+            memory.rates.ended(&env).all,
+            0,
+            "old calls are not taken for new ones"
+        );
+        let mut orders = orders_now(state, pi(1), request).unwrap();
+        let now = crate::leader::lights::Now {
+            wall: Default::default(),
+            minute_of_day: 0,
+        };
+        memory.complete(&mut orders, state, pi(1), now);
+        assert_eq!([orders.brief, orders.totals.is_empty()], [request.brief; 2]);
+    }
+}
