@@ -7,10 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt, stream};
 use raft::Leadership;
-use tokio::{
-    sync::watch,
-    time::{MissedTickBehavior, interval},
-};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
@@ -30,8 +27,7 @@ const PROPOSALS_AT_ONCE: usize = 64;
 pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
     let mut state = bramble.raft.watch();
     let mut leadership = bramble.raft.leadership();
-    let mut tick = interval(TICK);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut tick = tick::every(TICK);
     let mut led_in_term = None;
     let mut plans = 0;
     loop {

@@ -3,6 +3,8 @@
 //! The decisions are made by `cluster::leader::sync`; this module does the waiting. A request is held until there is news for
 //! its node, at most [`MAX_WAIT`].
 
+use std::time::Duration;
+
 use api::{
     NodeId,
     sync::{BRIEF_WAIT, MAX_WAIT, Orders, SyncAnswer, SyncRequest},
@@ -12,10 +14,13 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Bramble;
 
+/// Held requests end at a multiple of this period, when the leader wakes for Raft's heartbeat anyway.
+const TICK: Duration = Duration::from_millis(125);
+
 /// Processes an agent's report, and responds when there are new orders for it.
 pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) -> SyncAnswer {
     let wait = if request.brief { BRIEF_WAIT } else { MAX_WAIT };
-    let deadline = Instant::now() + wait;
+    let deadline = tick::round_down(Instant::now() + wait, TICK);
     let mut state = bramble.raft.watch();
     if !bramble.is_leader() {
         return not_leader(bramble);

@@ -11,7 +11,7 @@ use transport::Client;
 use crate::card::home::NodeDirectory;
 
 /// The interval between checks for changed members. A removed node must be cut off within a second.
-const LOOK: Duration = Duration::from_millis(200);
+const LOOK: Duration = Duration::from_millis(250);
 
 /// Loads the saved members. Returns `None` if they cannot be read.
 pub(crate) fn load(home: &NodeDirectory) -> Option<SavedMembers> {

@@ -38,7 +38,7 @@ pub struct RaftConfig {
 /// `election_max`; one whose port refuses connections, after a missed heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timings {
-    /// Time between two heartbeats of the leader.
+    /// The time limit for a response to a heartbeat. The leader's heartbeats are a quarter further apart than this.
     pub heartbeat: Duration,
     /// The shortest election timeout: silence after which a member stands for election.
     pub election_min: Duration,
@@ -59,6 +59,11 @@ impl Default for Timings {
 }
 
 impl Timings {
+    /// The time between two heartbeats. The default divides the periods of a node's other loops, which share its wake-ups.
+    pub(crate) fn heartbeat_period(self) -> Duration {
+        self.heartbeat * 5 / 4
+    }
+
     /// The silence after which a heartbeat is considered missed.
     pub(crate) fn missed(self) -> Duration {
         self.heartbeat * 3 / 2

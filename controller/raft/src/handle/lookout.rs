@@ -49,7 +49,7 @@ impl<M: Machine> Lookout<M> {
         if self.raft.metrics().borrow_watched().state == ServerState::Leader {
             self.raft.runtime_config().tick(false);
             self.raft.trigger().heartbeat().await?;
-            tick::next(heartbeat).await;
+            tick::next(self.timings.heartbeat_period()).await;
             return Ok(());
         }
         let missed = self.timings.missed();
