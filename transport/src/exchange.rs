@@ -16,6 +16,9 @@ use http_body::{Body as _, Frame, SizeHint};
 
 use crate::{Body, BoxError};
 
+/// The last piece of a body is queued without waiting for flow control if it is at most this long.
+const SMALL_BYTES: usize = 4096;
+
 /// Why an exchange has no response.
 pub(crate) enum Unanswered {
     /// The connection had ended; returns the request.
@@ -101,7 +104,9 @@ impl Upload {
                 return Poll::Ready(Ok(()));
             }
             if let Some((piece, is_last)) = self.piece.take() {
-                while self.send.capacity() == 0 {
+                // A new stream has no capacity until its headers are sent, so waiting would cost a second packet.
+                let is_small_end = is_last && piece.len() <= SMALL_BYTES;
+                while !is_small_end && self.send.capacity() == 0 {
                     match self.send.poll_capacity(context) {
                         Poll::Ready(Some(Ok(_))) => {}
                         Poll::Ready(_) => return Poll::Ready(Ok(())),
