@@ -1,9 +1,9 @@
 //! Chooses the signal for each node's status light. The agent adds conditions that only it can detect.
 
-use std::time::Duration;
+use std::{cell::RefCell, collections::BTreeMap, time::Duration};
 
 use api::{
-    NodeId, Timestamp,
+    FunctionName, Generation, NodeId, Timestamp,
     light::{Glow, Light, LightSignal, REPLICA_PIXELS, ReplicaLight},
     sync::{Orders, Phase},
 };
@@ -23,6 +23,27 @@ pub struct Now {
     pub wall: Timestamp,
     /// Minute of the day, local time.
     pub minute_of_day: u16,
+}
+
+/// Caches the number of serving replicas of each function, for one revision of the routes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ServingCounts(RefCell<(Generation, BTreeMap<FunctionName, usize>)>);
+
+impl ServingCounts {
+    fn of(&self, state: &State, function: &FunctionName) -> usize {
+        let (revision, counts) = &mut *self.0.borrow_mut();
+        if *revision != state.routes_revision() {
+            *revision = state.routes_revision();
+            counts.clear();
+        }
+        let count = || {
+            state
+                .replicas_of(function)
+                .filter(|(_, replica)| state.is_serving(replica))
+                .count()
+        };
+        *counts.entry(function.clone()).or_insert_with(count)
+    }
 }
 
 /// Adds the status light signal to the `orders` for `node`, and records it.
@@ -115,10 +136,8 @@ fn identifies(state: &State, node: NodeId, wall: Timestamp) -> bool {
 fn calls_per_second(state: &State, memory: &LeaderMemory, its: &[&Replica]) -> f64 {
     let share = |replica: &&Replica| {
         let rate = memory.rates.rate(&replica.function);
-        (rate > 0.0 && state.is_serving(replica)).then(|| {
-            let all = state.replicas_of(&replica.function);
-            rate / all.filter(|(_, other)| state.is_serving(other)).count() as f64
-        })
+        (rate > 0.0 && state.is_serving(replica))
+            .then(|| rate / memory.serving.of(state, &replica.function).max(1) as f64)
     };
     its.iter().filter_map(share).fold(0.0, |sum, share| sum + share)
 }

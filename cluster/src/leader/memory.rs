@@ -1,6 +1,9 @@
 //! The leader's unreplicated data and its planning pass. A new leader rebuilds the data from the next reports.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use api::{
     FunctionName, NodeId, NodeVitals, ReplicaId, Revision,
@@ -47,6 +50,9 @@ use crate::{
 /// A leader with less uptime than this, in seconds, may have been switched on together with all other nodes.
 const JUST_ON_S: u64 = 120;
 
+/// The time between searches for data about removed nodes, functions and replicas.
+const SWEEP_EVERY: Duration = Duration::from_secs(1);
+
 /// The leader's memory.
 #[derive(Clone, Debug)]
 pub struct LeaderMemory {
@@ -76,6 +82,11 @@ pub struct LeaderMemory {
     pub sessions: Uses,
     heard: BTreeMap<NodeId, Workload>,
     lights: BTreeMap<NodeId, Light>,
+    pub(super) serving: lights::ServingCounts,
+    /// When data about removed items was last dropped.
+    swept: Moment,
+    /// The numbers of nodes and functions at the last report.
+    sizes: (usize, usize),
     /// The controllers that have a vote.
     voters: BTreeSet<NodeId>,
     /// The nodes whose controllers are not catching up.
@@ -112,6 +123,9 @@ impl LeaderMemory {
             sessions: Uses::new(now),
             heard: BTreeMap::new(),
             lights: BTreeMap::new(),
+            serving: lights::ServingCounts::default(),
+            swept: now,
+            sizes: (0, 0),
             voters: BTreeSet::new(),
             stuck: BTreeSet::new(),
             standstill: false,
@@ -249,8 +263,16 @@ impl LeaderMemory {
         }
     }
 
-    /// Forgets nodes that are no longer in the bramble.
-    pub(crate) fn forget_removed(&mut self, state: &State) {
+    /// Forgets whatever is no longer in the bramble. This visits everything, so most calls skip it unless there are fewer
+    /// nodes or functions than before.
+    pub(crate) fn forget_removed(&mut self, state: &State, now: Moment) {
+        let (nodes, functions) = self.sizes;
+        self.sizes = (state.nodes().len(), state.functions().len());
+        let has_shrunk = self.sizes.0 < nodes || self.sizes.1 < functions;
+        if !has_shrunk && now.since(self.swept) < SWEEP_EVERY {
+            return;
+        }
+        self.swept = now;
         self.heard.retain(|id, _| state.node(*id).is_some());
         self.lights.retain(|id, _| state.node(*id).is_some());
         self.reports.forget_removed(state);
@@ -301,14 +323,13 @@ impl LeaderMemory {
     /// Stops counting calls as waiting once their function has a serving replica. They are sent to that replica, and
     /// the node will soon report that. Otherwise they would wake a function that was scaled to zero in the meantime.
     pub fn forget_served(&mut self, state: &State) {
-        let serving: BTreeSet<&FunctionName> = state
-            .replicas()
-            .values()
-            .filter(|replica| state.is_serving(replica))
-            .map(|replica| &replica.function)
-            .collect();
+        let is_served = |name: &FunctionName| {
+            state
+                .replicas_of(name)
+                .any(|(_, replica)| state.is_serving(replica))
+        };
         for counters in self.heard.values_mut().flat_map(|heard| &mut heard.counters) {
-            if counters.waiting > 0 && serving.contains(&counters.function) {
+            if counters.waiting > 0 && is_served(&counters.function) {
                 counters.waiting = 0;
             }
         }

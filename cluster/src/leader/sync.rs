@@ -50,7 +50,7 @@ pub fn receive(
     if state.is_removed(from) {
         return Err(NotAdmitted);
     }
-    memory.forget_removed(state);
+    memory.forget_removed(state, now);
     // A new leader does not repeat earlier notices.
     let was_heard = memory.reports.incarnation(from).is_some();
     let on_stick = memory.reports.updates_on_stick(from).to_vec();

@@ -504,3 +504,19 @@ fn a_brief_report_updates_waiting_calls_and_keeps_the_counts() {
         assert_eq!([orders.brief, orders.totals.is_empty()], [request.brief; 2]);
     }
 }
+
+#[test]
+fn a_removed_function_is_forgotten_even_if_another_takes_its_place() {
+    for (is_replaced, ms) in [(false, 2), (true, 1000)] {
+        let mut world = bramble().nodes(1).deployed("env");
+        let mut memory = LeaderMemory::new(&world.state, moment(0));
+        memory.decisions.insert((name("env"), "up"), 1);
+        memory.forget_removed(&world.state, moment(1));
+        world = world.does(FunctionAction::RemoveFunction { name: name("env") });
+        if is_replaced {
+            world = world.deployed("cows");
+        }
+        memory.forget_removed(&world.state, moment(ms));
+        assert!(memory.decisions.is_empty());
+    }
+}
