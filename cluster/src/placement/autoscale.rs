@@ -81,11 +81,20 @@ struct History {
 }
 
 impl Autoscaler {
-    /// Whether it is time to decide. That happens once a second, and immediately after a deployment, which may have set
+    /// Whether it is time to decide. That happens once a second, and immediately after a deployment that may have set
     /// fewer replicas than the load needs.
     pub fn is_due(&self, state: &State, now: Moment) -> bool {
         let is_early = self.looked.is_some_and(|looked| now.since(looked) < LOOK_EVERY);
-        !is_early || newest(state) != self.newest
+        let is_short = |name: &FunctionName, function: &Function| {
+            let last = self
+                .histories
+                .get(name)
+                .and_then(|history| history.recommended.back());
+            last.is_some_and(|(_, enough)| *enough > function.wanted)
+        };
+        let mut functions = state.functions().iter();
+        !is_early
+            || functions.any(|(name, function)| function.version > self.newest && is_short(name, function))
     }
 
     /// Returns the actions for the current load. `draft` determines how many replicas fit.

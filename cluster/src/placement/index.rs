@@ -50,6 +50,11 @@ impl ReplicaIndex {
         self.by_id.values_mut()
     }
 
+    /// Returns the function of each replica, sorted by name.
+    pub(super) fn functions(&self) -> impl Iterator<Item = &FunctionName> {
+        self.by_function.iter().map(|(function, _)| function)
+    }
+
     pub(super) fn on(&self, node: NodeId) -> impl Iterator<Item = (ReplicaId, &Replica)> {
         self.find(&self.by_node, node)
     }

@@ -76,13 +76,13 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         .with_failed_cards(observed.failed_cards.clone())
         .with_occupancy(observed.occupancy.clone())
         .while_all_start(observed.all_start);
-    let mut replicas: BTreeMap<&FunctionName, Vec<(ReplicaId, &Replica)>> = BTreeMap::new();
-    for (id, replica) in state.replicas() {
-        replicas
-            .entry(&replica.function)
-            .or_default()
-            .push((*id, replica));
-    }
+    // Most functions of a large bramble are asleep, and need no rollout.
+    let mut placed = state.replicas.functions().peekable();
+    let mut is_placed = |name: &FunctionName| {
+        // Both lists are sorted by name.
+        while placed.next_if(|other| *other < name).is_some() {}
+        placed.peek() == Some(&name)
+    };
     // Functions with waiting calls have the first claim on free capacity.
     let called = observed
         .waiting
@@ -91,9 +91,10 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
     let others = state
         .functions()
         .iter()
+        .filter(|(name, function)| function.wanted > 0 || is_placed(name))
         .filter(|(name, _)| !observed.waiting.contains_key(name));
     for (name, function) in called.chain(others.map(|(name, function)| (name, function.as_ref()))) {
-        let its = replicas.remove(name).unwrap_or_default();
+        let its: Vec<_> = state.replicas_of(name).collect();
         let is_moving = observed.moving.as_ref() == Some(name);
         let done = rollout::Rollout::new(name, function, &its, &evicted, &mut draft).next_step(is_moving);
         plan.actions.extend(done.assign);
