@@ -636,3 +636,32 @@ async fn a_non_member_cannot_make_a_node_leave() {
         })
         .await;
 }
+
+#[tokio::test]
+async fn route_changes_are_applied_if_they_fit_and_otherwise_all_routes_are_requested() {
+    let world = World::with_r1().await;
+    let revision = |number| Generation { epoch: 1, number };
+    for (since, number, then) in [(2, 3, Some(revision(3))), (7, 8, None)] {
+        let known = world.leader.heard.lock().unwrap().len();
+        world.leader.answer.send_modify(|answer| {
+            if let SyncAnswer::Orders(orders) = answer {
+                (orders.generation, orders.routes) = (revision(number), None);
+                orders.route_changes = Some(api::sync::RouteChanges {
+                    since: revision(since),
+                    revision: revision(number),
+                    functions: BTreeMap::new(),
+                });
+            }
+        });
+        world
+            .leader
+            .hears_after(known, "the changes are handled", |request| request.routes == then)
+            .await;
+        assert_eq!(world.gateway.routes().revision, revision(3));
+    }
+    let heard = world.leader.heard.lock().unwrap();
+    assert!(
+        heard.iter().all(|(_, request)| !request.brief),
+        "this leader does not accept brief requests"
+    );
+}
