@@ -70,6 +70,8 @@ pub(crate) async fn fetch_if_missing(
                 break;
             }
         }
+        // Release the state: an `Arc` held while a command is applied costs a copy of it.
+        drop(state);
         tokio::select! {
             () = stop.cancelled() => return,
             () = sleep(RETRY_DELAY), if lacks_it => {}
