@@ -103,13 +103,14 @@ pub(crate) async fn run(bramble: &Bramble, vault: &Vault, stop: &CancellationTok
         asking: JoinSet::new(),
         leads_since: None,
         learned_at: None,
+        resolved_below: 0,
     };
     let mut state = bramble.raft.watch();
     let mut tick = tick::every(TICK);
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            _ = tick.tick() => {}
+            _ = tick.tick() => resolver.resolved_below = 0,
             changed = state.changed() => if changed.is_err() { return },
             Some(answer) = resolver.asking.join_next() => {
                 // The task is aborted if another controller has become the leader.
@@ -137,6 +138,8 @@ struct Resolver<'a> {
     leads_since: Option<Instant>,
     /// State revision and count of image reports at the last check for new details of pinned images.
     learned_at: Option<(u64, u64)>,
+    /// Functions with a lower version had their images at the last pass, and are skipped until the next tick.
+    resolved_below: u64,
 }
 
 impl Resolver<'_> {
@@ -153,9 +156,11 @@ impl Resolver<'_> {
         let lacking: BTreeMap<Wanted, &str> = state
             .functions()
             .iter()
-            .filter(|(_, function)| function.lacks_image())
+            .filter(|(_, function)| function.version >= self.resolved_below && function.lacks_image())
             .map(|(name, function)| ((name.clone(), function.version), function.spec.image.as_str()))
             .collect();
+        let oldest = lacking.keys().map(|(_, version)| *version).min();
+        self.resolved_below = oldest.unwrap_or(state.revision().0);
         self.attempts.retain(|wanted, _| lacking.contains_key(wanted));
         let mut actions = self.news(state);
         for (wanted, image) in lacking {
