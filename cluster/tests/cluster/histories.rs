@@ -240,8 +240,13 @@ impl History {
                 paused,
             }),
             Event::Plan { waiting } => {
+                let mut assumed = self.state.clone();
                 for action in self.plan(waiting) {
-                    let state = self.state.clone();
+                    let state = assumed.clone();
+                    // The rest of the plan assumes that a function with waiting calls has been woken.
+                    if matches!(action, Action::Placement(PlacementAction::ScaleFunction { .. })) {
+                        assumed.apply(Command::by_bramble(Timestamp::default(), action.clone()));
+                    }
                     self.under_way.push(Planned { action, state });
                 }
             }
