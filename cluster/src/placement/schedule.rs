@@ -7,7 +7,7 @@ mod reason;
 
 use std::{
     cmp::Reverse,
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, BinaryHeap},
 };
 
 use api::{
@@ -67,6 +67,9 @@ impl<'a> PlacementRequest<'a> {
         self.image.filter(|facts| facts.problem.is_none())
     }
 }
+
+/// A node's number of replicas of the function, its unrequested memory and its id. The greatest rank is the best.
+type Rank = (Reverse<u32>, Memory, Reverse<NodeId>);
 
 /// The state, with the placements planned so far on top.
 #[derive(Debug)]
@@ -190,17 +193,50 @@ impl<'a> Draft<'a> {
         request: PlacementRequest<'_>,
         counts: &BTreeMap<NodeId, u32>,
     ) -> Result<NodeId, BTreeMap<NodeId, Reason>> {
-        let count = |id: &NodeId| counts.get(id).copied().unwrap_or(0);
-        let mut best = None;
-        for (id, node) in self.state.nodes() {
-            let free = capacity::for_replicas(&node.facts).minus(self.requested(*id));
-            let rank = (count(id), Reverse(free.memory), *id);
-            // Ranking a node is much cheaper than checking it.
-            if best.is_none_or(|best| rank < best) && self.refusal(*id, node, request).is_none() {
-                best = Some(rank);
+        let best = self.pop_suitable(&mut self.ranking(counts), request);
+        best.map(|(_, node)| node).ok_or_else(|| self.refusals(request))
+    }
+
+    /// Adds up to `number` replicas and returns their nodes. The choices are those of [`Self::schedule`], but the nodes are
+    /// ranked only once.
+    pub(crate) fn place(
+        &mut self,
+        request: PlacementRequest<'_>,
+        counts: &BTreeMap<NodeId, u32>,
+        number: usize,
+    ) -> Vec<NodeId> {
+        let (mut ranking, mut chosen) = (self.ranking(counts), Vec::new());
+        while chosen.len() < number
+            && let Some((count, node)) = self.pop_suitable(&mut ranking, request)
+        {
+            self.add(node, capacity::request(request.spec));
+            ranking.push(self.rank(node, count + 1));
+            chosen.push(node);
+        }
+        chosen
+    }
+
+    fn rank(&self, node: NodeId, count: u32) -> Rank {
+        (Reverse(count), self.free_memory(node), Reverse(node))
+    }
+
+    fn ranking(&self, counts: &BTreeMap<NodeId, u32>) -> BinaryHeap<Rank> {
+        let rank = |id: &NodeId| self.rank(*id, counts.get(id).copied().unwrap_or(0));
+        self.state.nodes().keys().map(rank).collect()
+    }
+
+    /// Removes nodes from `ranking` until one can take the replica, and returns it with its count.
+    fn pop_suitable(
+        &self,
+        ranking: &mut BinaryHeap<Rank>,
+        request: PlacementRequest<'_>,
+    ) -> Option<(u32, NodeId)> {
+        loop {
+            let (Reverse(count), _, Reverse(id)) = ranking.pop()?;
+            if self.refusal(id, self.state.node(id)?, request).is_none() {
+                return Some((count, id));
             }
         }
-        best.map(|(.., id)| id).ok_or_else(|| self.refusals(request))
     }
 
     /// Returns the reason for each node that cannot take one more replica.

@@ -137,27 +137,24 @@ impl<'a, 'd> Rollout<'a, 'd> {
         };
         let missing = self.wanted().saturating_sub(self.fresh.len());
         let allowed = (self.wanted() + surge).saturating_sub(self.fresh.len() + self.old.len());
-        if missing == 0 {
+        let number = missing.min(allowed);
+        if number == 0 {
             return;
         }
-        let spec = &self.function.spec;
         let mut counts: BTreeMap<NodeId, u32> = BTreeMap::new();
         for (_, replica) in self.fresh.iter().chain(&self.old) {
             *counts.entry(replica.node).or_default() += 1;
         }
-        for _ in 0..missing.min(allowed) {
-            match self.draft.schedule(PlacementRequest::of(self.function), &counts) {
-                Ok(node) => {
-                    *counts.entry(node).or_default() += 1;
-                    self.draft.add(node, capacity::request(spec));
-                    self.place.push(placement(self.name, self.function, node));
-                }
-                Err(refusals) => {
-                    self.refusals = refusals;
-                    break;
-                }
-            }
+        let request = PlacementRequest::of(self.function);
+        let nodes = self.draft.place(request, &counts, number);
+        if nodes.len() < number {
+            self.refusals = self.draft.refusals(request);
         }
+        self.place.extend(
+            nodes
+                .into_iter()
+                .map(|node| placement(self.name, self.function, node)),
+        );
     }
 
     /// Replaces old replicas with a new one, unless others are draining or a new one is still starting.

@@ -252,3 +252,17 @@ fn a_node_that_is_low_on_memory_accepts_only_updates_of_its_functions() {
     );
     assert_eq!(refusal(&world.deployed("env")), None);
 }
+
+#[test]
+fn placing_many_replicas_at_once_chooses_the_same_nodes_as_one_at_a_time() {
+    let world = bramble().node(1, 200).node(2, 700).node(3, 400).deployed("env");
+    let request = PlacementRequest::of(world.state.functions().values().next().unwrap());
+    let mut counts = BTreeMap::from([(pi(2), 2)]);
+    let mut draft = Draft::new(&world.state);
+    for node in Draft::new(&world.state).place(request, &counts, 1000) {
+        assert_eq!(draft.schedule(request, &counts), Ok(node));
+        draft.add(node, capacity::request(request.spec));
+        *counts.entry(node).or_default() += 1;
+    }
+    assert!(draft.schedule(request, &counts).is_err(), "all nodes are full");
+}
