@@ -21,7 +21,7 @@ use crate::{
         history::History,
         lights,
         rates::Rates,
-        totals::LiveTotals,
+        totals::{self, LiveTotals},
         usage::{self, UsageTotals},
     },
     nodes::{
@@ -87,6 +87,8 @@ pub struct LeaderMemory {
     swept: Moment,
     /// The numbers of nodes and functions at the last report.
     sizes: (usize, usize),
+    /// Whether two nodes had the same name at the last sweep.
+    pub(super) has_name_clash: bool,
     /// The controllers that have a vote.
     voters: BTreeSet<NodeId>,
     /// The nodes whose controllers are not catching up.
@@ -126,6 +128,7 @@ impl LeaderMemory {
             serving: lights::ServingCounts::default(),
             swept: now,
             sizes: (0, 0),
+            has_name_clash: false,
             voters: BTreeSet::new(),
             stuck: BTreeSet::new(),
             standstill: false,
@@ -251,7 +254,7 @@ impl LeaderMemory {
     /// Adds what only the leader knows to the orders for the node `to`: invocation totals, image holders, the status
     /// light signal, urgent replicas, sandboxes, and a power order that can no longer be committed.
     pub fn complete(&mut self, orders: &mut Orders, state: &State, to: NodeId, now: lights::Now) {
-        if !orders.brief {
+        if !orders.brief && totals::are_sent_to(state, to) {
             orders.totals = self.totals.news(state);
         }
         orders.urgent = self.urgent.get(&to).cloned().unwrap_or_default();
@@ -263,16 +266,18 @@ impl LeaderMemory {
         }
     }
 
-    /// Forgets whatever is no longer in the bramble. This visits everything, so most calls skip it unless there are fewer
-    /// nodes or functions than before.
-    pub(crate) fn forget_removed(&mut self, state: &State, now: Moment) {
+    /// Forgets whatever is no longer in the bramble, and looks for clashing node names. This visits everything, so most
+    /// calls skip it unless the number of nodes has changed or there are fewer functions.
+    pub(crate) fn sweep(&mut self, state: &State, now: Moment) {
         let (nodes, functions) = self.sizes;
         self.sizes = (state.nodes().len(), state.functions().len());
-        let has_shrunk = self.sizes.0 < nodes || self.sizes.1 < functions;
-        if !has_shrunk && now.since(self.swept) < SWEEP_EVERY {
+        let has_changed = self.sizes.0 != nodes || self.sizes.1 < functions;
+        if !has_changed && now.since(self.swept) < SWEEP_EVERY {
             return;
         }
         self.swept = now;
+        let mut names = BTreeSet::new();
+        self.has_name_clash = !state.nodes().values().all(|node| names.insert(&node.facts.name));
         self.heard.retain(|id, _| state.node(*id).is_some());
         self.lights.retain(|id, _| state.node(*id).is_some());
         self.reports.forget_removed(state);

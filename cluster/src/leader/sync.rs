@@ -50,7 +50,7 @@ pub fn receive(
     if state.is_removed(from) {
         return Err(NotAdmitted);
     }
-    memory.forget_removed(state, now);
+    memory.sweep(state, now);
     // A new leader does not repeat earlier notices.
     let was_heard = memory.reports.incarnation(from).is_some();
     let on_stick = memory.reports.updates_on_stick(from).to_vec();
@@ -70,9 +70,12 @@ pub fn receive(
         // It is this node's turn to power off, and the response carries the order.
         return Ok(Vec::new());
     }
+    let is_name_settled =
+        facts.name == node.facts.name && state.is_node_name(&facts.name) && !memory.has_name_clash;
     // A name given by a user takes precedence over the one in the report.
     facts.name = match &node.given_name {
         Some(name) => name.clone(),
+        None if is_name_settled => node.facts.name.clone(),
         None => state.name_for(from, &facts.name),
     };
     let mut actions = Vec::new();

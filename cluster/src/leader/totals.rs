@@ -3,8 +3,8 @@
 //! Gateways report their counters since process start, and `api::totals` merges them so that lost messages and
 //! restarts neither drop nor duplicate calls.
 //!
-//! The state holds a checkpoint, written at most every [`CHECKPOINT_EVERY`]. Newer totals are sent to every node,
-//! where a new leader can recover them. They are lost only if all nodes lose power at once.
+//! The state holds a checkpoint, written at most every [`CHECKPOINT_EVERY`]. Newer totals are sent to the nodes,
+//! where a new leader can recover them. They are lost only if all those nodes lose power at once.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -17,6 +17,7 @@ use api::{
 use crate::{
     LeaderAction,
     functions::Function,
+    nodes::NodePhase,
     state::{State, action::Action, apply::Change},
     time::Moment,
 };
@@ -24,6 +25,18 @@ use crate::{
 /// The time between checkpoints while there are calls. A commit writes about 8 KB to an SD card, so even a bramble that
 /// is never idle writes only about 1 MB a day for this.
 pub const CHECKPOINT_EVERY: Duration = Duration::from_secs(600);
+
+/// The number of nodes that get a copy of the newest totals, in addition to the controllers.
+const COPIES: usize = 32;
+
+/// Whether `node` gets a copy of the totals that are not in the log yet.
+pub(super) fn are_sent_to(state: &State, node: NodeId) -> bool {
+    let mut up = state
+        .nodes()
+        .range(..node)
+        .filter(|(_, other)| other.phase == NodePhase::Up);
+    up.nth(COPIES - 1).is_none() || state.node(node).is_some_and(|node| node.controller)
+}
 
 /// The leader's running totals.
 #[derive(Clone, Debug, Default)]

@@ -511,12 +511,22 @@ fn a_removed_function_is_forgotten_even_if_another_takes_its_place() {
         let mut world = bramble().nodes(1).deployed("env");
         let mut memory = LeaderMemory::new(&world.state, moment(0));
         memory.decisions.insert((name("env"), "up"), 1);
-        memory.forget_removed(&world.state, moment(1));
+        memory.sweep(&world.state, moment(1));
         world = world.does(FunctionAction::RemoveFunction { name: name("env") });
         if is_replaced {
             world = world.deployed("cows");
         }
-        memory.forget_removed(&world.state, moment(ms));
+        memory.sweep(&world.state, moment(ms));
         assert!(memory.decisions.is_empty());
     }
+}
+
+#[test]
+fn a_large_bramble_sends_totals_to_its_controllers_and_the_first_nodes_that_are_up() {
+    let world = bramble().nodes(35).down(2).does(NodeAction::SetController {
+        id: pi(35),
+        controller: true,
+    });
+    let sent = [33, 34, 35].map(|number| crate::leader::totals::are_sent_to(&world.state, pi(number)));
+    assert_eq!(sent, [true, false, true]);
 }
