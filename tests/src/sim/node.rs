@@ -207,6 +207,8 @@ impl Node {
             update_on_stick: None,
             systems_on_stick: Vec::new(),
             urgent: None,
+            accepts_route_changes: true,
+            brief: false,
             totals: agent.told.clone(),
         };
         Some((agent.requests, Box::new(request)))
@@ -234,6 +236,12 @@ impl Node {
             }
             agent.routes = routes;
             agent.routed = true;
+        }
+        if let Some(changes) = orders.route_changes {
+            if changes.since != agent.routes.revision {
+                return Err(format!("{name} was sent changes to routes that it does not have"));
+            }
+            agent.routes.apply(changes);
         }
         if let Some(desired) = orders.desired {
             let time = Duration::from_millis(now);
