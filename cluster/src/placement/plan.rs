@@ -24,6 +24,7 @@ use crate::{
         Replica, capacity,
         occupancy::Occupancy,
         schedule::{Draft, Reason},
+        sleep::can_make_room,
     },
     state::{State, action::Action},
 };
@@ -99,10 +100,23 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         let done = rollout::Rollout::new(name, function, &its, &evicted, &mut draft).next_step(is_moving);
         plan.actions.extend(done.assign);
         if !done.refusals.is_empty() {
+            if observed.waiting.contains_key(name) && its.is_empty() {
+                hold_room(&mut draft, function, &done.refusals);
+            }
             plan.refusals.insert(name.clone(), done.refusals);
         }
     }
     plan
+}
+
+/// Reserves the room that is being freed for a called `function`, so that smaller ones do not take it bit by bit.
+fn hold_room(draft: &mut Draft<'_>, function: &Function, refusals: &BTreeMap<NodeId, Reason>) {
+    let possible = refusals
+        .iter()
+        .filter(|(node, reason)| reason.is_temporary() && can_make_room(draft.state, **node, &function.spec));
+    if let Some((node, _)) = possible.max_by_key(|(node, _)| draft.free_memory(**node)) {
+        draft.add(*node, capacity::request(&function.spec));
+    }
 }
 
 /// Returns the functions to wake for waiting calls, as they will be afterwards.

@@ -256,7 +256,9 @@ impl<'a> Draft<'a> {
             .or_else(|| not_found(request))
             .or_else(|| no_room(node, self.requested(id), capacity::request(request.spec)))
             .or_else(|| {
-                let is_refused = self.is_short_of_memory(id) && !self.replaces(id, request.spec);
+                let is_refused = self.is_short_of_memory(id)
+                    && !self.replaces(id, request.spec)
+                    && !self.has_recovered_for(id, request.spec);
                 is_refused.then_some(Reason::ShortOfMemory)
             })
     }
@@ -267,6 +269,13 @@ impl<'a> Draft<'a> {
         (is_old && self.state.egress(spec).is_some()).then(|| Reason::Outdated {
             version: node.facts.version.clone(),
         })
+    }
+
+    /// Whether `node` has freed enough memory for a pupil's function. These sleep by default, so their calls cannot wait
+    /// for the minute after which a shortage ends.
+    fn has_recovered_for(&self, node: NodeId, spec: &FunctionSpec) -> bool {
+        self.state.is_in_lesson(spec.name.namespace())
+            && self.has_available(node, spec.memory_request().saturating_add(self.unmeasured(node)))
     }
 
     /// Whether a new replica of `spec` would replace an older version on `node`. If so, it needs no more memory than is

@@ -273,6 +273,18 @@ mod tests {
     }
 
     #[test]
+    fn a_pupils_function_wakes_as_soon_as_a_node_has_memory_again() {
+        let world = bramble()
+            .current_node(1)
+            .lesson(&["zoe"])
+            .short_of_memory(1)
+            .available(1, 50);
+        let world = world.deployed("a.zoe").planned();
+        assert_eq!(world.spread("a.zoe"), []);
+        assert_eq!(world.available(1, 300).planned().spread("a.zoe"), [(1, 1)]);
+    }
+
+    #[test]
     fn a_lesson_keeps_headroom() {
         let (world, idle) = full();
         assert_eq!(evicted(&world, &idle, None, 29), "");
@@ -284,8 +296,13 @@ mod tests {
         let world = full()
             .0
             .deployed(&sized("early", 230))
-            .deployed(&sized("late", 230));
-        let world = world.waiting("late", 1).scaled("b.zoe", 0).settled();
+            .deployed(&sized("late", 400));
+        let world = world
+            .waiting("late", 1)
+            .scaled("b.zoe", 0)
+            .settled()
+            .scaled("a.zoe", 0)
+            .settled();
         assert_eq!(
             (world.spread("early"), world.spread("late")),
             (vec![], vec![(1, 1)])
