@@ -507,7 +507,7 @@ fn a_brief_report_updates_waiting_calls_and_keeps_the_counts() {
 
 #[test]
 fn a_removed_function_is_forgotten_even_if_another_takes_its_place() {
-    for (is_replaced, ms) in [(false, 2), (true, 1000)] {
+    for (is_replaced, ms) in [(false, 2), (true, 1001)] {
         let mut world = bramble().nodes(1).deployed("env");
         let mut memory = LeaderMemory::new(&world.state, moment(0));
         memory.decisions.insert((name("env"), "up"), 1);
