@@ -319,6 +319,8 @@ fn remove_all_but(home: &Path, wanted: &BTreeSet<String>, leaving: &BTreeSet<Str
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
 
     fn names(names: &[&str]) -> BTreeSet<String> {
