@@ -472,6 +472,7 @@ fn a_watchdog_without_a_health_route_is_ready_with_its_lock_file() {
 #[test]
 fn an_unresponsive_docker_is_reported_with_its_address() {
     let config = agent::engine::docker::DockerConfig {
+        sandboxes_dir: std::env::temp_dir().join("bramble-test-sandboxes"),
         place: Some("unix:///nonexistent/docker.sock".to_owned()),
         node: NodeId::from_number(1),
         bramble: "test".to_owned(),
