@@ -9,6 +9,7 @@ pub(super) mod pinned;
 
 use std::{
     collections::HashMap,
+    fs::{File, TryLockError},
     io::{self, BufWriter},
     path::PathBuf,
     sync::Arc,
@@ -54,6 +55,9 @@ const PIECE: usize = 64 << 10;
 /// The number of times a load is retried when it conflicts with another node on the same Docker.
 const LOAD_AGAIN: u32 = 8;
 
+/// The interval between checks of whether another node has finished creating an image.
+const LOCK_PAUSE: Duration = Duration::from_millis(200);
+
 /// Finds, pulls and creates images.
 #[derive(Debug)]
 pub(super) struct Images {
@@ -95,6 +99,11 @@ impl Images {
 
     /// Ensures that the image of `runtime` exists and is current.
     pub(super) async fn ensure_runtime(&self, docker: &Docker, runtime: Runtime) -> Result<(), EngineError> {
+        // The demo's nodes share one Docker. No call is waiting, so this node can let another one create the image first.
+        let lock = File::open(&self.builtin.builtin_dir);
+        while let Ok(Err(TryLockError::WouldBlock)) = lock.as_ref().map(File::try_lock) {
+            tokio::time::sleep(LOCK_PAUSE).await;
+        }
         let name = builtin::name_of(runtime.image()).expect("runtimes are built in");
         let progress: Progress = Arc::new(|_| {});
         self.builtin.make(docker, runtime.image(), name, &progress).await
@@ -110,7 +119,11 @@ impl Images {
     ) -> Result<String, EngineError> {
         let image = &desired.spec.image;
         match (builtin::name_of(image), &desired.image) {
-            (Some(name), _) => self.builtin.make(docker, image, name, progress).await?,
+            (Some(name), _) => {
+                // Makes `ensure_runtime` wait, without ever waiting itself.
+                let _lock = File::open(&self.builtin.builtin_dir).inspect(|lock| _ = lock.try_lock_shared());
+                self.builtin.make(docker, image, name, progress).await?;
+            }
             (None, Some(facts)) => {
                 let wanted = RequestedImage {
                     spec: &desired.spec,
