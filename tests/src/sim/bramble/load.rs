@@ -115,7 +115,7 @@ impl Bramble {
         for command in commands {
             match &command.action {
                 // One replica is what an invocation wakes.
-                Action::Placement(PlacementAction::ScaleFunction {
+                Action::Placement(PlacementAction::Rescale {
                     reason,
                     replicas: 2..,
                     ..

@@ -15,8 +15,9 @@ fn boards(count: usize) -> String {
 /// Comes first, with the code that the Pi shows.
 fn first_visit(browser: &Browser, pi: &Pi) {
     let overview = format!("{}/ui/", pi.portal());
+    let code = pi.code();
     browser.open(&overview);
-    browser.fill("input[name=code]", &pi.code());
+    browser.fill("input[name=code]", &code);
     browser.fill("input[name=password]", PASSWORD);
     browser.fill("input[name=again]", PASSWORD);
     browser.click("form button");
