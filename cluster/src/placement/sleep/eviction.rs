@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
-use api::{Cpu, FunctionName, FunctionSpec, Memory, NodeId};
+use api::{Cpu, FunctionName, FunctionSpec, Memory, NodeId, images::built_in, sync::Phase};
 
 use super::{Idle, evict};
 use crate::{
@@ -66,11 +66,12 @@ impl Idle {
         if self.0.is_empty() || plan.refusals.is_empty() && state.lessons().is_empty() {
             return Vec::new();
         }
-        let mut eviction = Eviction::new(self, state, plan, now);
+        let mut eviction = Eviction::new(self, state, plan, waiting, now);
         let mut refused: Vec<_> = plan.refusals.iter().collect();
-        refused.sort_by_key(|(name, _)| !waiting.contains_key(name));
+        let is_called = refused.iter().any(|(name, _)| waiting.contains_key(name));
+        // Starting functions without callers would slow down those with one.
+        refused.retain(|(name, _)| waiting.contains_key(name) == is_called);
         for (name, reasons) in refused {
-            let is_called = waiting.contains_key(name);
             let is_placed = state.replicas_of(name).any(|(_, replica)| {
                 !replica.is_draining()
                     && state
@@ -113,7 +114,13 @@ struct Eviction<'a> {
 }
 
 impl<'a> Eviction<'a> {
-    fn new(idle: &Idle, state: &'a State, plan: &Plan, now: Moment) -> Self {
+    fn new(
+        idle: &Idle,
+        state: &'a State,
+        plan: &Plan,
+        waiting: &BTreeMap<FunctionName, u32>,
+        now: Moment,
+    ) -> Self {
         let is_wanted = |replica: &Replica| {
             state
                 .function(&replica.function)
@@ -133,15 +140,27 @@ impl<'a> Eviction<'a> {
             }
         }
         let mut candidates: BTreeMap<NodeId, Vec<(Duration, &Replica)>> = BTreeMap::new();
-        for replica in state.replicas().values() {
+        // Cancelling such a start loses nothing, and the newest ones are probably still queued.
+        let starts_uncalled = |name: &FunctionName| {
+            !waiting.contains_key(name)
+                && state
+                    .function(name)
+                    .is_some_and(|function| built_in(&function.spec.image).is_some())
+                && state
+                    .replicas_of(name)
+                    .all(|(_, replica)| replica.phase == Phase::Starting || replica.is_draining())
+        };
+        for replica in state.replicas().values().rev() {
             if let Some(quiet) = idle.0.get(&replica.function)
                 && !replica.is_draining()
                 && is_wanted(replica)
             {
-                candidates
-                    .entry(replica.node)
-                    .or_default()
-                    .push((now.since(quiet.since), replica));
+                let idle = if starts_uncalled(&replica.function) {
+                    FOR_A_CALL
+                } else {
+                    now.since(quiet.since)
+                };
+                candidates.entry(replica.node).or_default().push((idle, replica));
             }
         }
         for replicas in candidates.values_mut() {
@@ -259,6 +278,19 @@ mod tests {
         let world = world.deployed(&sized("new", 400));
         assert_eq!(evicted(&world, &idle, None, 10), "");
         assert_eq!(evicted(&world, &idle, None, 11), "ab");
+    }
+
+    #[test]
+    fn a_waiting_call_cancels_the_newest_start_without_a_caller() {
+        let world = bramble().current_node(1).lesson(&["zoe"]);
+        let functions = ["a.zoe", "b.zoe", "new"].into_iter();
+        let world = functions.fold(world, |world, function| {
+            world.deployed(&sized(function, 300)).planned()
+        });
+        let mut idle = Idle::default();
+        idle.decide(&world.state, &BTreeMap::new(), false, moment(0));
+        assert_eq!(evicted(&world, &idle, None, 0), "");
+        assert_eq!(evicted(&world, &idle, Some("new"), 0), "b");
     }
 
     #[test]
