@@ -14,7 +14,7 @@ use tracing::warn;
 
 use super::{
     DockerEngine, FUNCTION_PORT, Open,
-    client::ignore_statuses,
+    client::{ignore_statuses, status},
     labels::{self, Labels},
     network, sleep,
 };
@@ -164,6 +164,10 @@ impl DockerEngine {
             (Some(Shown::EXITED), _) if sleep::is_unloaded(container) => State::Unloaded,
             (Some(Shown::EXITED | Shown::DEAD), _) => {
                 let ending = self.endings.of(&open.docker, &id).await;
+                if ending.as_ref().err().and_then(status) == Some(404) {
+                    // It has been removed since it was listed.
+                    return Ok(None);
+                }
                 let mut ending = ending.map_err(|error| {
                     self.failed(
                         message!("engine.inspect-container", "failed to inspect the container"),
