@@ -1,14 +1,20 @@
 //! Limits how many containers start at once, and lets replicas with waiting calls go first.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use api::ReplicaId;
-use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::{
+    sync::{Semaphore, SemaphorePermit, watch},
+    time::timeout,
+};
 
 use crate::publish::publish;
 
 /// The maximum number of containers started concurrently. More would only compete for the SD card.
 const AT_ONCE: usize = 3;
+
+/// The longest that the next start without a caller yields to urgent ones.
+const YIELD_LIMIT: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
 pub(super) struct Turns {
@@ -16,12 +22,15 @@ pub(super) struct Turns {
     /// Starts without a caller queue here first, so they always leave a turn for urgent ones.
     background: Semaphore,
     urgent: watch::Sender<BTreeSet<ReplicaId>>,
+    /// Has a receiver for each urgent start that is queued or running.
+    urgent_starts: watch::Sender<()>,
 }
 
 /// The permission to start one container.
 #[derive(Debug)]
 pub(super) struct Turn<'a> {
     _permits: [Option<SemaphorePermit<'a>>; 2],
+    _urgent: Option<watch::Receiver<()>>,
 }
 
 impl Turns {
@@ -30,6 +39,7 @@ impl Turns {
             all: Semaphore::new(AT_ONCE),
             background: Semaphore::new(AT_ONCE - 1),
             urgent: watch::Sender::default(),
+            urgent_starts: watch::Sender::default(),
         }
     }
 
@@ -57,12 +67,18 @@ impl Turns {
 
     /// Waits for the turn of `replica`, which skips the queue if it becomes urgent.
     pub(super) async fn take(&self, replica: ReplicaId) -> Turn<'_> {
+        let queue = async {
+            let permit = self.background.acquire().await;
+            _ = timeout(YIELD_LIMIT, self.urgent_starts.closed()).await;
+            permit.ok()
+        };
         let background = tokio::select! {
             biased;
             () = self.until_urgent(replica) => None,
-            permit = self.background.acquire() => permit.ok(),
+            permit = queue => permit,
         };
         Turn {
+            _urgent: background.is_none().then(|| self.urgent_starts.subscribe()),
             _permits: [background, self.all.acquire().await.ok()],
         }
     }
@@ -70,6 +86,7 @@ impl Turns {
     /// Waits for a turn that is never urgent.
     pub(super) async fn take_for_sandbox(&self) -> Turn<'_> {
         Turn {
+            _urgent: None,
             _permits: [
                 self.background.acquire().await.ok(),
                 self.all.acquire().await.ok(),
@@ -94,9 +111,10 @@ mod tests {
         assert!(early.as_mut().now_or_never().is_none());
         assert!(late.as_mut().now_or_never().is_none());
         turns.set_urgent([ReplicaId(3)].into());
-        assert!(late.now_or_never().is_some());
-        assert!(early.as_mut().now_or_never().is_none());
+        let urgent = late.now_or_never().unwrap();
         drop(running);
+        assert!(early.as_mut().now_or_never().is_none());
+        drop(urgent);
         assert!(early.now_or_never().is_some());
     }
 }
