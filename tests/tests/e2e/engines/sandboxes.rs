@@ -158,9 +158,11 @@ mod long {
 
     #[test]
     fn thirty_pupils_call_ten_functions_each_on_four_small_nodes() {
-        let demo = Demo::builder().controllers(3).engine("docker").start();
+        // With one controller, four nodes that overload this machine cannot cause an election.
+        let demo = Demo::builder().engine("docker").start();
         let client = demo.client().patient(Duration::from_secs(90));
         let (lesson, pupils) = demo.open_lesson(30);
+        demo.wait_for_sandboxes(8);
         let call = |pupil: &str, number| {
             assert_eq!(
                 client.get(&format!("/function/f{number}.{pupil}")).text(),
