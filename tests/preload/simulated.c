@@ -10,6 +10,7 @@
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
@@ -90,6 +91,30 @@ int connect(int socket, const struct sockaddr *address, socklen_t length) {
     }
     send_at_once(socket);
     return kernel(SYS_connect, socket, &to, sizeof to);
+}
+
+// The order in which the kernel reports ready sockets varies between runs, so they are sorted by their registration.
+// The kernel gets each registration's index into this table in place of the caller's token.
+static uint64_t tokens[1 << 22], registered;
+
+int epoll_ctl(int poll, int operation, int file, struct epoll_event *event) {
+    if (operation == EPOLL_CTL_DEL) return kernel(SYS_epoll_ctl, poll, operation, file, event);
+    if (registered == sizeof tokens / sizeof *tokens) abort();
+    struct epoll_event indexed = {.events = event->events, .data.u64 = registered};
+    tokens[registered++] = event->data.u64;
+    return kernel(SYS_epoll_ctl, poll, operation, file, &indexed);
+}
+
+static int by_registration(const void *first, const void *second) {
+    const struct epoll_event *a = first, *b = second;
+    return (int)a->data.u64 - (int)b->data.u64;
+}
+
+int epoll_wait(int poll, struct epoll_event *events, int capacity, int timeout) {
+    int count = epoll_pwait(poll, events, capacity, timeout, NULL);
+    if (count > 0) qsort(events, count, sizeof *events, by_registration);
+    for (int at = 0; at < count; at++) events[at].data.u64 = tokens[events[at].data.u64];
+    return count;
 }
 
 // Tells the simulation the file, and hears whether its card took it.
