@@ -31,17 +31,15 @@ fn replicas_come_and_go(takes_ms: u64, count: usize, pause_ms: u64) {
         nodes.clients(1, "env", count, Duration::from_millis(pause_ms)),
         nodes.now(),
     );
-    let all = nodes.wait("four replicas", |nodes| {
+    // One node may start its whole share before the others have received their orders.
+    let all = nodes.wait("four replicas on three nodes", |nodes| {
         let replicas = replicas(nodes);
-        (replicas.iter().sum::<usize>() >= 4).then_some(replicas)
+        let used = replicas.iter().filter(|replicas| **replicas > 0).count();
+        (replicas.iter().sum::<usize>() >= 4 && used >= 3).then_some(replicas)
     });
     let took = nodes.now() - began;
     println!("{all:?} after {took:?}");
     assert!(took <= Duration::from_secs(15), "{took:?}");
-    assert!(
-        all.iter().filter(|replicas| **replicas > 0).count() >= 3,
-        "{all:?}"
-    );
     nodes.pass(Duration::from_secs(10));
 
     let (answered, failed) = clients.end();
