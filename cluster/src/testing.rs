@@ -72,7 +72,7 @@ pub(crate) fn spec(text: &str) -> Arc<FunctionSpec> {
 pub(crate) struct World {
     pub(crate) state: State,
     clock: u64,
-    waiting: BTreeMap<FunctionName, u32>,
+    waiting: BTreeMap<FunctionName, Moment>,
     short_of_memory: BTreeSet<NodeId>,
     failed_cards: BTreeSet<NodeId>,
     occupancy: BTreeMap<NodeId, Occupancy>,
@@ -284,8 +284,10 @@ impl World {
         self.does(PlacementAction::scale(name(function), replicas, ""))
     }
 
-    pub(crate) fn waiting(mut self, function: &str, invocations: u32) -> Self {
-        self.waiting.insert(name(function), invocations);
+    /// A call starts waiting for `function`, after all earlier ones.
+    pub(crate) fn waiting(mut self, function: &str) -> Self {
+        let since = moment(self.waiting.len() as u64);
+        self.waiting.insert(name(function), since);
         self
     }
 

@@ -74,6 +74,8 @@ pub struct LeaderMemory {
     idle: Idle,
     /// The sandboxes that nodes should keep, and the revision for which they were chosen.
     pools: (Revision, Vec<Pool>),
+    /// Since when calls have been waiting for each function.
+    waiting_since: BTreeMap<FunctionName, Moment>,
     /// The starting replicas that calls are waiting for, by node.
     urgent: BTreeMap<NodeId, BTreeSet<ReplicaId>>,
     rebalancer: Rebalancer,
@@ -119,6 +121,7 @@ impl LeaderMemory {
             autoscaler: Autoscaler::default(),
             idle: Idle::default(),
             pools: (state.revision(), pools(state)),
+            waiting_since: BTreeMap::new(),
             urgent: BTreeMap::new(),
             rebalancer: Rebalancer::default(),
             departures: Departures::default(),
@@ -189,10 +192,18 @@ impl LeaderMemory {
         let mut actions = self.liveness.losses(state, now);
         actions.extend(self.totals.due(state, now));
         self.forget_served(state);
+        self.waiting_since = self
+            .waiting(state)
+            .into_keys()
+            .map(|name| {
+                let since = self.waiting_since.get(&name).copied();
+                (name, since.unwrap_or(now))
+            })
+            .collect();
         let records = self.heard.iter().map(|(id, heard)| (*id, &heard.occupancy));
         let observed = Observed {
             leader,
-            waiting: self.waiting(state),
+            waiting: self.waiting_since.clone(),
             short_of_memory: self.reports.short_of_memory(),
             failed_cards: self.reports.failed_cards(),
             moving: self.rebalancer.moving().cloned(),
@@ -444,7 +455,7 @@ impl LeaderMemory {
 }
 
 /// Returns the starting replicas of the functions with `waiting` calls. One per function and node is enough.
-fn urgent(state: &State, waiting: &BTreeMap<FunctionName, u32>) -> BTreeMap<NodeId, BTreeSet<ReplicaId>> {
+fn urgent(state: &State, waiting: &BTreeMap<FunctionName, Moment>) -> BTreeMap<NodeId, BTreeSet<ReplicaId>> {
     let mut urgent: BTreeMap<NodeId, BTreeSet<ReplicaId>> = BTreeMap::new();
     for name in waiting.keys() {
         let mut nodes = BTreeSet::new();

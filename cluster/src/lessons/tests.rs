@@ -102,7 +102,7 @@ fn a_pupil_cannot_join_under_a_name_that_is_taken() {
 fn functions_of_a_paused_lesson_have_no_replicas_and_do_not_wake() {
     let world = lesson().deployed("dice.zoe").deployed("env").settled();
     assert_eq!(world.spread("dice.zoe"), [(1, 1)]);
-    let world = world.does(pause(true)).settled().waiting("dice.zoe", 1);
+    let world = world.does(pause(true)).settled().waiting("dice.zoe");
     assert_eq!(
         (world.spread("dice.zoe"), world.spread("env")),
         (vec![], vec![(1, 1)])

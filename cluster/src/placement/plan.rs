@@ -27,6 +27,7 @@ use crate::{
         sleep::can_make_room,
     },
     state::{State, action::Action},
+    time::Moment,
 };
 
 /// The part of the leader's knowledge that a plan needs.
@@ -34,8 +35,8 @@ use crate::{
 pub struct Observed {
     /// The node that plans.
     pub leader: NodeId,
-    /// Invocations waiting for a replica, by function; functions without any are left out.
-    pub waiting: BTreeMap<FunctionName, u32>,
+    /// The functions whose calls are waiting for a replica, and since when.
+    pub waiting: BTreeMap<FunctionName, Moment>,
     /// Nodes that take no new replicas because they are short of memory.
     pub short_of_memory: BTreeSet<NodeId>,
     /// Nodes that cannot start replicas because their cards have failed.
@@ -84,10 +85,11 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         while placed.next_if(|other| *other < name).is_some() {}
         placed.peek() == Some(&name)
     };
-    // Functions with waiting calls have the first claim on free capacity.
-    let called = observed
-        .waiting
-        .keys()
+    // Functions with waiting calls have the first claim on free capacity, in the order in which they were called.
+    let mut called: Vec<_> = observed.waiting.keys().collect();
+    called.sort_by_key(|name| observed.waiting[name]);
+    let called = called
+        .into_iter()
         .filter_map(|name| Some((name, woken.get(name).or(state.function(name))?)));
     let others = state
         .functions()

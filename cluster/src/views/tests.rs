@@ -281,7 +281,7 @@ fn why_explains_automatic_scaling_until_a_user_scales_the_function() {
     let at = Timestamp::from_millis(1_000_000);
     world.state.apply(Command::by_user("ada", at, scale(0, "")));
     assert!(!mentions(&world, by_load) && !mentions(&world, "was scaled from 3 to 0."));
-    let world = world.settled().waiting("env", 1).settled();
+    let world = world.settled().waiting("env").settled();
     assert!(mentions(
         &world,
         "was scaled from 0 to 1: a call is waiting for a replica."

@@ -264,7 +264,7 @@ impl History {
         let observed = Observed {
             leader: node_id(0),
             waiting: waiting
-                .map(|function| (function_name(function), 1))
+                .map(|function| (function_name(function), cluster::Moment::default()))
                 .into_iter()
                 .collect(),
             ..Observed::default()

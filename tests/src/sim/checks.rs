@@ -121,7 +121,12 @@ pub(super) fn at_rest(process: &Process, nodes: &[Node]) -> Result<(), String> {
     let state = &process.state;
     let observed = Observed {
         leader: state.leader().unwrap_or_default(),
-        waiting: process.memory.waiting(state),
+        waiting: process
+            .memory
+            .waiting(state)
+            .into_keys()
+            .map(|name| (name, cluster::Moment::default()))
+            .collect(),
         ..Observed::default()
     };
     let plan = plan(state, &observed);

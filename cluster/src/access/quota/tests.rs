@@ -157,7 +157,7 @@ fn a_sleeping_function_is_not_woken_beyond_the_quota_and_callers_see_why() {
         .scaled("one.shop", 0)
         .deployed("two.shop")
         .settled()
-        .waiting("one.shop", 1);
+        .waiting("one.shop");
     assert_eq!(world.plan().actions, []);
     let memory = LeaderMemory::new(&world.state, moment(0));
     let problem = |function| {

@@ -96,7 +96,7 @@ fn a_function_scaled_to_zero_runs_nothing_until_a_call_is_waiting() {
         .scaled("env", 0)
         .settled();
     assert_eq!(world.state.replicas().len(), 0);
-    let world = world.waiting("env", 3).settled();
+    let world = world.waiting("env").settled();
     assert_eq!(world.state.function(&name("env")).unwrap().wanted, 1);
     assert_eq!(world.serving_versions("env").len(), 1);
 }
@@ -110,7 +110,7 @@ fn a_woken_function_starts_with_its_minimum_number_of_replicas() {
         .settled()
         .scaled("env", 0)
         .settled();
-    let world = world.waiting("env", 1).settled();
+    let world = world.waiting("env").settled();
     assert_eq!(world.spread("env"), [(1, 1), (2, 1)]);
 }
 

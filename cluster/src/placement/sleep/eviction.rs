@@ -60,7 +60,7 @@ impl Idle {
         &self,
         state: &State,
         plan: &Plan,
-        waiting: &BTreeMap<FunctionName, u32>,
+        waiting: &BTreeMap<FunctionName, Moment>,
         now: Moment,
     ) -> Vec<Action> {
         if self.0.is_empty() || plan.refusals.is_empty() && state.lessons().is_empty() {
@@ -71,6 +71,7 @@ impl Idle {
         let is_called = refused.iter().any(|(name, _)| waiting.contains_key(name));
         // Starting functions without callers would slow down those with one.
         refused.retain(|(name, _)| waiting.contains_key(name) == is_called);
+        refused.sort_by_key(|(name, _)| waiting.get(name));
         for (name, reasons) in refused {
             let is_placed = state.replicas_of(name).any(|(_, replica)| {
                 !replica.is_draining()
@@ -118,7 +119,7 @@ impl<'a> Eviction<'a> {
         idle: &Idle,
         state: &'a State,
         plan: &Plan,
-        waiting: &BTreeMap<FunctionName, u32>,
+        waiting: &BTreeMap<FunctionName, Moment>,
         now: Moment,
     ) -> Self {
         let is_wanted = |replica: &Replica| {
@@ -250,7 +251,10 @@ mod tests {
     }
 
     fn evicted(world: &World, idle: &Idle, called: Option<&str>, seconds: u64) -> String {
-        let waiting = called.iter().map(|function| (name(function), 1)).collect();
+        let waiting = called
+            .iter()
+            .map(|function| (name(function), moment(0)))
+            .collect();
         let actions = idle.make_room(&world.state, &world.plan(), &waiting, moment(seconds * 1000));
         let names = actions.iter().map(|action| match action {
             Action::Placement(PlacementAction::ScaleFunction {
@@ -317,6 +321,18 @@ mod tests {
     }
 
     #[test]
+    fn the_freed_memory_goes_to_the_call_that_has_waited_longest() {
+        for [first, second] in [["x", "y"], ["y", "x"]] {
+            let world = full().0.deployed(&sized("x", 230)).deployed(&sized("y", 230));
+            let world = world.waiting(first).waiting(second).scaled("b.zoe", 0).settled();
+            assert_eq!(
+                (world.spread(first), world.spread(second)),
+                (vec![(1, 1)], vec![])
+            );
+        }
+    }
+
+    #[test]
     fn a_lesson_keeps_headroom() {
         let (world, idle) = full();
         assert_eq!(evicted(&world, &idle, None, 29), "");
@@ -330,7 +346,7 @@ mod tests {
             .deployed(&sized("early", 230))
             .deployed(&sized("late", 400));
         let world = world
-            .waiting("late", 1)
+            .waiting("late")
             .scaled("b.zoe", 0)
             .settled()
             .scaled("a.zoe", 0)
