@@ -19,6 +19,7 @@ pub const LOOK_EVERY: Duration = Duration::from_millis(1500);
 #[derive(Clone, Debug)]
 pub struct Liveness {
     heard: BTreeMap<NodeId, Moment>,
+    elected: Moment,
     /// Silence is measured from this moment at the earliest.
     listening_since: Moment,
     /// When the leader was last seen to be awake.
@@ -30,6 +31,7 @@ impl Liveness {
     pub fn new(now: Moment) -> Self {
         Self {
             heard: BTreeMap::new(),
+            elected: now,
             listening_since: now,
             awake: now,
         }
@@ -54,6 +56,11 @@ impl Liveness {
     pub fn silence(&self, node: NodeId, now: Moment) -> Duration {
         let heard = self.heard.get(&node).copied().unwrap_or_default();
         now.since(heard.max(self.listening_since))
+    }
+
+    /// Like [`Self::silence`], but makes no allowance for gaps between the leader's checks.
+    pub fn since_report(&self, node: NodeId, now: Moment) -> Duration {
+        now.since(self.heard.get(&node).copied().unwrap_or(self.elected))
     }
 
     /// Nodes that have been silent for too long and are not marked down yet. Call this every [`LOOK_EVERY`].

@@ -113,7 +113,9 @@ impl Bramble {
     pub(crate) fn silence(&self, node: NodeId, now: Moment) -> Duration {
         let probed = self.standstill.silence(node, now);
         match self.is_leader() {
-            true => self.memory().liveness.silence(node, now).min(probed),
+            true if self.raft.has_majority() => self.memory().liveness.silence(node, now).min(probed),
+            // Its checks are stuck behind a commit, which must not be mistaken for a pause of the whole process.
+            true => self.memory().liveness.since_report(node, now).min(probed),
             false => probed,
         }
     }
