@@ -147,6 +147,7 @@ impl Gateway {
         let mut maker = self.maker();
         let result = change(&mut maker);
         self.0.table.store(maker.table(self.0.config.node));
+        maker.drop_replaced();
         drop(maker);
         self.0.changed.send_replace(());
         result

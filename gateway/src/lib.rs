@@ -26,6 +26,7 @@ mod body;
 mod choose;
 mod counters;
 mod deliver;
+mod double_buffer;
 mod drained_body;
 mod gateway;
 mod headers;

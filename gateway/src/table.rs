@@ -19,6 +19,7 @@ use transport::Peer;
 
 use crate::{
     counters::{FunctionCounts, ReplicaLoad},
+    double_buffer::{DoubleBuffer, Patch},
     line::Line,
     local::Local,
     remote::Remote,
@@ -72,11 +73,34 @@ pub(crate) enum ReplicaLocation {
     There(Arc<Remote>),
 }
 
+/// By `name.namespace`, and by `name` alone for the default namespace, so that a lookup allocates nothing.
+type Entries = HashMap<Arc<str>, Arc<Entry>>;
+
+impl Patch for Entries {
+    type Change = Vec<(Arc<str>, Option<Arc<Entry>>)>;
+
+    fn patch(&mut self, change: Self::Change) {
+        for (name, entry) in change {
+            match entry {
+                Some(entry) => self.insert(name, entry),
+                None => self.remove(&name),
+            };
+        }
+    }
+}
+
+impl Patch for Routes {
+    type Change = RouteChanges;
+
+    fn patch(&mut self, change: RouteChanges) {
+        self.apply(change);
+    }
+}
+
 /// The routes at one moment.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
-    /// By `name.namespace`, and by `name` alone for the default namespace, so that a lookup allocates nothing.
-    by_name: HashMap<Arc<str>, Arc<Entry>>,
+    by_name: Arc<Entries>,
     /// This node's own replicas, including those that the leader does not route to.
     here: HashMap<ReplicaId, Target>,
     pub(crate) routes: Arc<Routes>,
@@ -101,7 +125,7 @@ impl Table {
 /// Builds tables, and holds the state that outlives them.
 #[derive(Debug, Default)]
 pub(crate) struct Maker {
-    routes: Arc<Routes>,
+    routes: DoubleBuffer<Routes>,
     here: HashMap<ReplicaId, Option<Arc<Local>>>,
     /// The nodes that have replicas.
     remotes: HashMap<Peer, Arc<Remote>>,
@@ -109,30 +133,34 @@ pub(crate) struct Maker {
     loads: HashMap<ReplicaId, Arc<ReplicaLoad>>,
     /// The replicas of each function that may still have calls of this gateway.
     called: BTreeMap<FunctionName, BTreeSet<ReplicaId>>,
-    /// The last table.
-    last: Arc<Table>,
-    /// The functions whose entries in it are out of date.
+    entries: DoubleBuffer<Entries>,
+    /// The functions whose entries are out of date.
     stale: BTreeSet<FunctionName>,
 }
 
 impl Maker {
     /// Stores newer routes; returns `false` if they are older than the present ones.
     pub(crate) fn set_routes(&mut self, routes: Routes) -> bool {
-        let newer = routes.revision >= self.routes.revision;
+        let newer = routes.revision >= self.routes.current().revision;
         if newer {
-            let names = self.routes.functions.keys().chain(routes.functions.keys());
+            let names = self
+                .routes
+                .current()
+                .functions
+                .keys()
+                .chain(routes.functions.keys());
             self.stale.extend(names.cloned());
-            self.routes = Arc::new(routes);
+            self.routes = DoubleBuffer::new(routes);
         }
         newer
     }
 
     /// Applies `changes`; returns `false` if they are not based on the present routes.
     pub(crate) fn change_routes(&mut self, changes: RouteChanges) -> bool {
-        let fits = changes.since == self.routes.revision;
+        let fits = changes.since == self.routes.current().revision;
         if fits {
             self.stale.extend(changes.functions.keys().cloned());
-            Arc::make_mut(&mut self.routes).apply(changes);
+            self.routes.patch(changes);
         }
         fits
     }
@@ -145,7 +173,7 @@ impl Maker {
         let changed: BTreeSet<_> = ids
             .filter(|id| known(*id) != addresses.get(id).copied())
             .collect();
-        let routes = self.routes.functions.iter();
+        let routes = self.routes.current().functions.iter();
         let affected = routes.filter(|(_, route)| route.ready.keys().any(|id| changed.contains(id)));
         self.stale.extend(affected.map(|(function, _)| function.clone()));
         let kept = |id: &ReplicaId, address: SocketAddr| {
@@ -163,10 +191,10 @@ impl Maker {
 
     /// The present table, as seen from `node`.
     pub(crate) fn table(&mut self, node: NodeId) -> Arc<Table> {
-        let routes = self.routes.clone();
+        let routes = self.routes.current().clone();
         let mut table = Table {
             routes: routes.clone(),
-            by_name: self.last.by_name.clone(),
+            by_name: self.entries.current().clone(),
             here: HashMap::new(),
         };
         for (replica, local) in &self.here {
@@ -177,25 +205,29 @@ impl Maker {
             };
             table.here.insert(*replica, target);
         }
+        let mut changes = Vec::new();
         for function in std::mem::take(&mut self.stale) {
             let full = function.to_string();
             let short = (function.namespace() == DEFAULT_NAMESPACE).then(|| function.name());
             let names = short.into_iter().chain([full.as_str()]);
-            if let Some(route) = routes.functions.get(&function) {
-                let entry = self.entry(&table, node, &function, route);
-                table
-                    .by_name
-                    .extend(names.map(|name| (name.into(), entry.clone())));
-            } else {
-                names.for_each(|name| _ = table.by_name.remove(name));
+            let route = routes.functions.get(&function);
+            let entry = route.map(|route| self.entry(&table, node, &function, route));
+            changes.extend(names.map(|name| (name.into(), entry.clone())));
+            if entry.is_none() {
                 self.counts.remove(&function);
                 self.called.remove(&function);
             }
         }
+        self.entries.patch(changes);
+        table.by_name = self.entries.current().clone();
         self.remotes.retain(|_, remote| Arc::strong_count(remote) > 1);
         self.loads.retain(|_, load| Arc::strong_count(load) > 1);
-        self.last = Arc::new(table);
-        self.last.clone()
+        Arc::new(table)
+    }
+
+    /// Drops the entries that the last table replaced, with their connections. Call it after publishing that table.
+    pub(crate) fn drop_replaced(&mut self) {
+        self.entries.catch_up();
     }
 
     /// Builds the entry of `function` for `table`, as seen from `node`.
