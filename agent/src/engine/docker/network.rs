@@ -108,7 +108,10 @@ impl DockerEngine {
         // A container that is being started may not be on its network yet.
         if self.turns.is_idle() {
             let is_used = |egress: &Egress| {
-                list.values().any(|seen| seen.egress == *egress) || self.sandboxes.need_network(egress)
+                // Most functions use this network, and recreating it would slow down their starts by a third.
+                *egress == Egress::INTERNET
+                    || list.values().any(|seen| seen.egress == *egress)
+                    || self.sandboxes.need_network(egress)
             };
             networks.tend(docker, is_used).await;
         }
