@@ -36,10 +36,33 @@ fn median(mut values: Vec<f64>) -> f64 {
 }
 
 fn bare_docker_run() -> f64 {
+    docker_run("bridge")
+}
+
+fn docker_run(network: &str) -> f64 {
     let mut id = String::new();
-    let time = milliseconds(|| id = docker(&["run", "--detach", "--pull=never", "bramble/echo:latest"]));
+    let time = milliseconds(|| {
+        id = docker(&[
+            "run",
+            "--detach",
+            "--pull=never",
+            "--network",
+            network,
+            "bramble/echo:latest",
+        ])
+    });
     docker(&["rm", "--force", &id]);
     time
+}
+
+/// Prints what Docker adds for a network like a node's, on which it sets up a name server for each container.
+fn own_network() {
+    let network = docker(&["network", "create", &format!("bench-{}", std::process::id())]);
+    let (own, bare) = (0..ROUNDS)
+        .map(|_| (docker_run(&network), bare_docker_run()))
+        .unzip();
+    docker(&["network", "rm", &network]);
+    print_row("docker run on a separate network", median(own), median(bare));
 }
 
 fn print_row(name: &str, time: f64, bare: f64) {
@@ -263,6 +286,8 @@ fn main() {
         "Image",
         &json!({"service": "timed", "namespace": "lab", "image": "bramble/echo:latest"}),
     );
+    bench.settle();
+    own_network();
     let names: Vec<_> = (0..30).map(|number| format!("timed-{number}.lab")).collect();
     bench.burst("Thirty at once, empty pool", &names, false, drop);
     bench.burst("Thirty at once, no lesson", &names, true, drop);
