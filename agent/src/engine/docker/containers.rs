@@ -64,7 +64,9 @@ impl DockerEngine {
     pub(super) async fn remove_foreign_containers(&self, docker: &Docker) -> Result<(), EngineError> {
         for container in self.containers(docker, None).await? {
             let labels = container.labels.unwrap_or_default();
+            // After a reboot, a used sandbox has lost its replica's labels, but still has the name that the replica needs.
             let is_sandbox = labels.contains_key(labels::SANDBOX)
+                && matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED))
                 && labels.get(labels::BRAMBLE) == Some(&self.config.bramble);
             if !is_sandbox && Labels::read(&labels, &self.config.bramble).is_none() {
                 let id = container.id.unwrap_or_default();

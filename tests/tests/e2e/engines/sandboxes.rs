@@ -130,6 +130,36 @@ fn stopped_sandboxes_are_replaced_and_do_not_fail_a_call() {
     assert!(demo.wait_for_sandboxes(3).iter().all(|id| !pool.contains(id)));
 }
 
+#[test]
+fn a_replica_in_a_sandbox_starts_again_after_a_reboot_without_failing() {
+    let demo = Demo::builder().nodes(1).engine("docker").start();
+    demo.deploy(python("first", "openfaas-fn", "print(1)"));
+    demo.wait_for_sandboxes(3);
+    demo.deploy(python("second", "openfaas-fn", "print(2)"));
+    demo.wait("the sandbox to be renamed", || {
+        demo.containers("second").concat().pop()
+    });
+    demo.wait_for_sandboxes(3);
+    let (node, containers) = (demo.leader(), demo.containers("").concat());
+    let files = format!("bramble-{}", demo.nodes()[0]["id"].as_str().unwrap());
+    let agent = Pid::from_raw(demo.pid(&node)).unwrap();
+    kill_process(agent, Signal::STOP).unwrap();
+    for id in &containers {
+        docker(&["kill", id]);
+    }
+    assert!(
+        ["/run", "/dev/shm"]
+            .iter()
+            .any(|base| std::fs::remove_dir_all(format!("{base}/{files}")).is_ok())
+    );
+    kill_process(agent, Signal::KILL).unwrap();
+    demo.wait("the function to respond", || {
+        (demo.client().try_send("GET", "/function/second", "")?.text() == "2\n").then_some(())
+    });
+    let log = std::fs::read_to_string(demo.node_file(&node, "log")).unwrap();
+    assert!(!log.contains("is used by a container"), "{log}");
+}
+
 mod long {
     use std::{
         fs, thread,
