@@ -17,7 +17,7 @@ const LESSON_SIZES: [u8; 4] = [8, 2, 1, 1];
 
 /// Returns the pools for the source code functions and lessons in `state`.
 ///
-/// Kinds are ranked by the number of namespaces that use them, so that one user cannot displace everyone else's.
+/// Kinds are ranked by how many pupils use them, and then by namespaces, so that one user cannot displace the others.
 pub fn pools(state: &State) -> Vec<Pool> {
     let mut uses: BTreeMap<SandboxKind, (BTreeSet<&str>, usize)> = BTreeMap::new();
     let mut active = BTreeSet::new();
@@ -36,7 +36,11 @@ pub fn pools(state: &State) -> Vec<Pool> {
         namespaces.extend(pupils.filter(|namespace| !active.contains(namespace)));
     }
     let mut ranked: Vec<_> = uses.into_iter().collect();
-    ranked.sort_by_key(|(_, (namespaces, functions))| Reverse((namespaces.len(), *functions)));
+    ranked.sort_by_cached_key(|(kind, (namespaces, functions))| {
+        let pupils = namespaces.iter().filter(|name| state.is_in_lesson(name)).count();
+        let is_expected = !state.lessons().is_empty() && *kind == SandboxKind::for_lessons();
+        Reverse((pupils, is_expected, namespaces.len(), *functions))
+    });
     let sizes = if state.lessons().is_empty() {
         SIZES
     } else {
@@ -76,6 +80,12 @@ mod tests {
         let world = bramble().current_node(1).lesson(&["zoe"]);
         assert_eq!(sizes(&world), [(Python, 8)]);
         assert_eq!(pools(&world.state), pools(&world.deployed("python.zoe").state));
+    }
+
+    #[test]
+    fn a_teachers_function_does_not_take_the_pool_of_a_new_lesson() {
+        let world = bramble().current_node(1).deployed("javascript").lesson(&[]);
+        assert_eq!(sizes(&world), [(Python, 8), (JavaScript, 2)]);
     }
 
     #[test]
