@@ -67,7 +67,8 @@ part_latency() {
   ask one POST /system/functions "{\"service\":\"first\",\"namespace\":\"lab\",$python}"
   until_it "$patience" "a full pool" has_pool 3
   for _ in {1..5}; do
-    crun+=("$(bare_run crun)") runc+=("$(bare_run runc)")
+    crun+=("$(bare_run crun)")
+    runc+=("$(bare_run runc)")
   done
   echo "docker run: $(median "${crun[@]}") ms with crun, $(median "${runc[@]}") ms with runc"
   time_starts Python "$python"

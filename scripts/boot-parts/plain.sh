@@ -5,6 +5,7 @@
 # Builds Debian with Docker and ssh on a writable root, from the layers in the image builder's cache (CACHE).
 build_plain_debian() {
   local folder=$1 root=$1/root cache=${CACHE:-$here/../target/image-cache} layer
+  compgen -G "$cache/system-arm64-*.tar" >/dev/null || fail "$cache has no arm64 system; run make image, or set CACHE"
   extract_packages "$root" initramfs-tools zstd
   # The system layer has a link in its place.
   rm -rf "$root/var/lib/dpkg"
