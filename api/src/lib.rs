@@ -32,6 +32,7 @@ pub mod gateway;
 pub mod https;
 pub mod ids;
 pub mod images;
+pub mod jobs;
 pub mod join;
 pub mod light;
 pub mod logs;

@@ -351,6 +351,9 @@ pub struct Orders {
     /// The sandboxes to keep ready if memory allows, most important first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pools: Vec<Pool>,
+    /// The functions that are waiting for jobs, and whose calls must therefore not time out.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub job_callers: BTreeSet<FunctionName>,
     /// Whether this leader understands [brief](SyncRequest::brief) requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_brief: bool,

@@ -146,6 +146,7 @@ impl Leader {
                 ..Routes::default()
             }),
             route_changes: None,
+            job_callers: [].into(),
             accepts_brief: false,
             brief: false,
             light: Light::default(),

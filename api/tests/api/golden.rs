@@ -39,7 +39,7 @@ use api::{
 };
 use fixtures::{facts, golden};
 
-fn matches_golden<T: Versioned + PartialEq + std::fmt::Debug>(name: &str, value: &T) {
+pub(crate) fn matches_golden<T: Versioned + PartialEq + std::fmt::Debug>(name: &str, value: &T) {
     assert_eq!(&golden(env!("CARGO_MANIFEST_DIR"), name, value), value);
 }
 
@@ -350,6 +350,7 @@ fn a_sync_answer_is_written_as_it_always_was() {
         modified_by_user: false,
         dissolved: None,
         route_changes: None,
+        job_callers: [].into(),
         accepts_brief: false,
         brief: false,
         power: None,
@@ -421,6 +422,13 @@ fn a_sync_answer_is_written_as_it_always_was() {
         ..orders.clone()
     };
     matches_golden("sync-answer-orders-starts", &SyncAnswer::Orders(with_starts));
+    let with_jobs = Orders {
+        job_callers: [name()].into(),
+        desired: None,
+        routes: None,
+        ..orders.clone()
+    };
+    matches_golden("sync-answer-orders-jobs", &SyncAnswer::Orders(with_jobs));
     let with_changes = Orders {
         accepts_brief: true,
         brief: true,

@@ -208,6 +208,7 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
         holders: BTreeMap::new(),
         urgent: BTreeSet::new(),
         pools: Vec::new(),
+        job_callers: BTreeSet::new(),
         accepts_brief: true,
         brief: request.brief,
         totals: Totals::default(),

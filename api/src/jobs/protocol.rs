@@ -1,0 +1,127 @@
+//! The messages between a job's coordinator and the leader.
+//!
+//! A [`Start`] is answered with a [`Ticket`], and each [`Report`] with a [`Grant`]. Reports repeat the ticket, so a new
+//! leader learns about running jobs from them.
+
+use std::{collections::BTreeSet, fmt};
+
+use serde::{Deserialize, Serialize};
+
+use super::{JobFailure, JobProgress, JobSpan};
+use crate::{FunctionName, NodeId, ReplicaId, versioned::Versioned};
+
+/// The node-port path for a [`Start`].
+pub const START_PATH: &str = "/v1/jobs/start";
+
+/// The node-port path for a [`Report`].
+pub const REPORT_PATH: &str = "/v1/jobs/report";
+
+/// A request to start a job.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Start {
+    /// The job's id.
+    pub id: String,
+    /// The function's name, as the client wrote it. Empty for the calling function itself.
+    pub name: String,
+    /// The calling function, if the client is one.
+    pub caller: Option<FunctionName>,
+    /// Otherwise the request's headers, which identify a user.
+    pub headers: Vec<(String, String)>,
+    /// The maximum number of nodes.
+    pub nodes: Option<u32>,
+    /// The tag under which a page is watching the job.
+    pub watch: Option<String>,
+}
+
+impl fmt::Debug for Start {
+    /// Omits the headers, which hold credentials.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Start")
+            .field("id", &self.id)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The user or function that started a job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Starter {
+    /// A user, by name.
+    User(String),
+    /// A function.
+    Function(FunctionName),
+}
+
+/// An admitted job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ticket {
+    /// Its id.
+    pub id: String,
+    /// The function that handles its items.
+    pub function: FunctionName,
+    /// Who started it.
+    pub starter: Starter,
+    /// The maximum number of nodes.
+    pub nodes: Option<u32>,
+    /// The tag under which a page is watching it.
+    pub watch: Option<String>,
+    /// Its time limit in seconds.
+    pub time_limit_s: u32,
+}
+
+/// A job's current state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// The job.
+    pub ticket: Ticket,
+    /// Its progress.
+    pub progress: JobProgress,
+    /// The nodes that it was last granted, so that a new leader keeps them.
+    pub nodes: BTreeSet<NodeId>,
+    /// The position of `spans` in the job's timeline.
+    pub first_span: usize,
+    /// The spans that the leader has not confirmed.
+    pub spans: Vec<JobSpan>,
+}
+
+/// The workers that a job may use until the next grant.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Grant {
+    /// The workers.
+    pub workers: Vec<Worker>,
+    /// The nodes that are down. Their unfinished items must run again.
+    pub down: BTreeSet<NodeId>,
+    /// The number of spans that the leader has.
+    pub spans: usize,
+    /// Why the job must end, if it must.
+    pub stop: Option<JobFailure>,
+}
+
+/// A replica that handles one of a job's items at a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Worker {
+    /// Its node.
+    pub node: NodeId,
+    /// The replica.
+    pub replica: ReplicaId,
+}
+
+impl Versioned for Start {
+    const NAME: &'static str = "job request";
+    const VERSION: u32 = 1;
+}
+
+impl Versioned for Ticket {
+    const NAME: &'static str = "job ticket";
+    const VERSION: u32 = 1;
+}
+
+impl Versioned for Report {
+    const NAME: &'static str = "job report";
+    const VERSION: u32 = 1;
+}
+
+impl Versioned for Grant {
+    const NAME: &'static str = "job grant";
+    const VERSION: u32 = 1;
+}

@@ -1,0 +1,64 @@
+//! The messages between a job's coordinator and the leader, against golden files.
+
+use api::{
+    NodeId, ReplicaId,
+    jobs::{
+        JobFailure, JobProgress, JobSpan,
+        protocol::{Grant, Report, Start, Starter, Ticket, Worker},
+    },
+};
+
+use crate::golden::matches_golden;
+
+#[test]
+fn job_messages_match_their_golden_files() {
+    let (id, nodes, watch) = ("5f3a9c01b2d4".to_owned(), Some(2), Some("race".to_owned()));
+    let node = NodeId::from_number(1);
+    let headers = vec![("authorization".to_owned(), "Bearer otter".to_owned())];
+    let start = Start {
+        id: id.clone(),
+        name: "env".to_owned(),
+        caller: None,
+        headers,
+        nodes,
+        watch: watch.clone(),
+    };
+    matches_golden("job-start", &start);
+    assert!(!format!("{start:?}").contains("otter"));
+    let ticket = Ticket {
+        id,
+        function: "env".parse().unwrap(),
+        starter: Starter::User("ada".to_owned()),
+        nodes,
+        watch,
+        time_limit_s: 600,
+    };
+    matches_golden("job-ticket", &ticket);
+    let span = JobSpan {
+        index: 3,
+        node: "pi-3b-0001".to_owned(),
+        lane: 1,
+        start_ms: 40,
+        ms: 12,
+        status: 200,
+        result: Some("9".to_owned()),
+    };
+    let report = Report {
+        ticket,
+        progress: JobProgress::default(),
+        nodes: [node].into(),
+        first_span: 2,
+        spans: vec![span],
+    };
+    matches_golden("job-report", &report);
+    let grant = Grant {
+        workers: vec![Worker {
+            node,
+            replica: ReplicaId(7),
+        }],
+        down: [NodeId::from_number(2)].into(),
+        spans: 3,
+        stop: Some(JobFailure::new(409, "cancelled".into())),
+    };
+    matches_golden("job-grant", &grant);
+}
