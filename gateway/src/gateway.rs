@@ -25,6 +25,7 @@ use crate::{
     arrival::LatestRevision,
     counters::{FunctionCounts, ReplicaLoad},
     headers::NODE,
+    jobs::JobCallers,
     table::{Maker, Table},
 };
 
@@ -80,6 +81,7 @@ pub(crate) struct Inner {
     pub(crate) wakes: Arc<AtomicU64>,
     /// Notified when a call waits for a replica of this node that is stopped.
     pub(crate) start: Notify,
+    pub(crate) job_callers: JobCallers,
     pub(crate) began: Instant,
     pub(crate) node_name: ArcSwap<HeaderValue>,
     pub(crate) served_by: HeaderValue,
@@ -105,6 +107,7 @@ impl Gateway {
             wake: Notify::new(),
             wakes: Arc::default(),
             start: Notify::new(),
+            job_callers: JobCallers::default(),
             began: Instant::now(),
         }))
     }

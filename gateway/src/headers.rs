@@ -28,6 +28,9 @@ pub(crate) const INTERNAL: Name = Name::new("x-openfaas-internal");
 /// The message id of an error response from the platform. Functions cannot set it.
 pub(crate) const I18N: Name = Name::new(api::message::HEADER);
 
+/// These mark the items of a job. Clients cannot set them.
+pub(crate) const JOB: Name = Name::new(api::jobs::JOB_HEADER);
+pub(crate) const TASK: Name = Name::new(api::jobs::TASK_HEADER);
 /// Set by OpenFaaS's connectors, with their names.
 const CONNECTOR: Name = Name::new("x-connector");
 
@@ -153,7 +156,7 @@ pub(crate) fn prepare(
     if !headers.contains(FORWARDED_HOST) {
         headers.copy(HOST, FORWARDED_HOST);
     }
-    headers.remove(&[HOST]);
+    headers.remove(&[HOST, JOB, TASK]);
     if !headers.contains(FORWARDED_FOR) {
         headers.append(FORWARDED_FOR, &caller.address);
     }

@@ -125,7 +125,7 @@ impl Inner {
     }
 
     /// Calls [`headers::prepare`] with the current time and a random call id.
-    fn prepare(&self, request: &mut Headers, caller: &Caller, is_proxy: bool) {
+    pub(crate) fn prepare(&self, request: &mut Headers, caller: &Caller, is_proxy: bool) {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         let (now, call_id) = (now.unwrap_or_default(), fastrand::u128(..));
         headers::prepare(request, caller, is_proxy, now, call_id, &self.user_agent);
@@ -215,7 +215,8 @@ impl Inner {
                 }
             });
             let limit = entry.invoke_limit(self.config.invoke_limit).max(least);
-            let Some(outcome) = in_time(outgoing, answer, limit).await else {
+            let is_moving = || outgoing.source.moved() || self.job_callers.contain(&entry.function);
+            let Some(outcome) = in_time(is_moving, answer, limit).await else {
                 return answers::timed_out(entry.function.name(), limit);
             };
             if let Some(failure) = self.failure(&outcome, &entry, least) {
@@ -313,16 +314,16 @@ impl Inner {
     }
 }
 
-/// Waits for a response. The time limit restarts whenever more of the request is sent.
+/// Waits for a response. The time limit restarts if the call is still making progress.
 async fn in_time<F: Future>(
-    outgoing: &Outgoing,
+    is_moving: impl Fn() -> bool,
     mut answer: Pin<&mut F>,
     limit: Duration,
 ) -> Option<F::Output> {
     loop {
         match timeout(limit, answer.as_mut()).await {
             Ok(answer) => return Some(answer),
-            Err(_) if outgoing.source.moved() => {}
+            Err(_) if is_moving() => {}
             Err(_) => return None,
         }
     }

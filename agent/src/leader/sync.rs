@@ -424,6 +424,7 @@ impl Sync {
             self.shown_code.clone_from(&orders.first_visit_code);
         }
         self.leader_knows = orders.holdings;
+        self.gateway.note_job_callers(orders.job_callers);
         if !orders.brief {
             self.counts.told(orders.totals);
         }

@@ -1,0 +1,182 @@
+//! Sends a job's item to the worker that its coordinator chose, and extends the calls that wait for jobs.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Mutex,
+    time::Duration,
+};
+
+use api::{FunctionName, ReplicaId, jobs::MAX_ITEM_BYTES, message};
+use bytes::Bytes;
+use http::{HeaderMap, Method, StatusCode, uri::PathAndQuery};
+use http_body_util::{BodyExt, LengthLimitError, Limited};
+use http1::name::CONTENT_TYPE;
+use tokio::time::{Instant, timeout};
+
+use crate::{
+    Caller, Gateway, answers,
+    counters::Call,
+    headers::{self, I18N, JOB, TASK},
+    request::{AttemptError, Outgoing},
+    request_body::Source,
+    table::ReplicaLocation,
+};
+
+/// How long a call is still extended after its job. This covers a change of leader, and the rest of the handler.
+const AFTER_JOB: Duration = Duration::from_secs(15);
+
+/// The functions that recently had a job running.
+#[derive(Debug, Default)]
+pub(crate) struct JobCallers(Mutex<BTreeMap<FunctionName, Instant>>);
+
+impl JobCallers {
+    pub(crate) fn contain(&self, function: &FunctionName) -> bool {
+        let seen = self.0.lock().expect("no panic while held");
+        seen.get(function).is_some_and(|at| at.elapsed() < AFTER_JOB)
+    }
+}
+
+/// The parts that all calls of one job share.
+#[derive(Debug)]
+pub struct JobCalls {
+    /// The function, as `name.namespace`.
+    pub function: String,
+    /// The client that started the job.
+    pub caller: Caller,
+    /// The job's id.
+    pub id: String,
+    /// The part of the function's source code to run, for `bramble.map`.
+    pub task: Option<Vec<u8>>,
+    /// Further request headers.
+    pub headers: HeaderMap,
+}
+
+/// A function's response to an item.
+#[derive(Debug)]
+pub struct ItemResponse {
+    /// Its status.
+    pub status: u16,
+    /// Its content type, which defaults to that of the item.
+    pub content_type: String,
+    /// Its body.
+    pub body: Bytes,
+}
+
+/// Why a worker did not respond.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NoResponse {
+    /// It did not start the item.
+    Refused,
+    /// It may have started the item.
+    Lost,
+}
+
+impl Gateway {
+    /// Records the functions that are waiting for jobs. Calls to them do not time out here.
+    pub fn note_job_callers(&self, functions: BTreeSet<FunctionName>) {
+        let mut seen = self.0.job_callers.0.lock().expect("no panic while held");
+        seen.retain(|_, at| at.elapsed() < AFTER_JOB);
+        seen.extend(functions.into_iter().map(|function| (function, Instant::now())));
+    }
+
+    /// Calls `replica` with one item, and reads the whole response.
+    ///
+    /// # Errors
+    /// [`NoResponse`] if the item should go to another worker.
+    pub async fn invoke_worker(
+        &self,
+        job: &JobCalls,
+        replica: ReplicaId,
+        content_type: &str,
+        body: Bytes,
+    ) -> Result<ItemResponse, NoResponse> {
+        let inner = &self.0;
+        let entry = inner.table.load().find(&job.function).cloned();
+        let entry = entry.ok_or(NoResponse::Refused)?;
+        let target = entry.targets.iter().find(|target| target.replica == replica);
+        let target = target.ok_or(NoResponse::Refused)?;
+        let mut outgoing = Outgoing {
+            method: Method::POST,
+            target: PathAndQuery::from_static("/"),
+            headers: (&job.headers).into(),
+            source: if body.is_empty() {
+                Source::Empty
+            } else {
+                Source::Whole(body)
+            },
+            upgrade: None,
+        };
+        inner.prepare(&mut outgoing.headers, &job.caller, false);
+        outgoing.headers.append(CONTENT_TYPE, content_type);
+        outgoing.headers.append(JOB, &job.id);
+        if let Some(task) = &job.task {
+            outgoing.headers.append(TASK, task);
+        }
+
+        let mut call = Call::begin(entry.counts.clone());
+        call.go_to(&target.load);
+        let exchange = async {
+            let sent = match &target.place {
+                ReplicaLocation::Here(local) => inner.deliver(target, local.as_ref(), "/", &outgoing).await,
+                ReplicaLocation::There(remote) => {
+                    inner
+                        .forward_to_node(remote, target, &entry, "/", &outgoing)
+                        .await
+                }
+            };
+            match sent {
+                Ok(answer) => read(answer, content_type).await,
+                Err(AttemptError::Refused | AttemptError::Busy) => Err(NoResponse::Refused),
+                Err(AttemptError::Broken) => Err(NoResponse::Lost),
+            }
+        };
+        let mut exchange = std::pin::pin!(exchange);
+        let limit = entry.invoke_limit(inner.config.invoke_limit);
+        let response = loop {
+            match timeout(limit, exchange.as_mut()).await {
+                Ok(response) => break response?,
+                // The item may have started a job of its own.
+                Err(_) if job.task.is_none() && inner.job_callers.contain(&entry.function) => {}
+                Err(_) => break read(answers::timed_out(entry.function.name(), limit), "").await?,
+            }
+        };
+        call.answered(StatusCode::from_u16(response.status).unwrap_or(StatusCode::BAD_GATEWAY));
+        Ok(response)
+    }
+}
+
+impl ItemResponse {
+    /// Creates the response for an item whose own is unusable.
+    pub fn bad_gateway(message: &api::Message) -> Self {
+        Self {
+            status: StatusCode::BAD_GATEWAY.as_u16(),
+            content_type: "text/plain".to_owned(),
+            body: message.to_string().into(),
+        }
+    }
+}
+
+async fn read(answer: answers::Answer, item_type: &str) -> Result<ItemResponse, NoResponse> {
+    if headers::is_busy(&answer) {
+        return Err(NoResponse::Refused);
+    }
+    // Only gateways can set this header, so the worker's node is reporting a broken connection.
+    if answer.status == StatusCode::BAD_GATEWAY && answer.headers.contains(I18N) {
+        return Err(NoResponse::Lost);
+    }
+    let content_type = answer.headers.get(CONTENT_TYPE).unwrap_or(item_type.as_bytes());
+    let content_type = String::from_utf8_lossy(content_type).into_owned();
+    match Limited::new(answer.body, MAX_ITEM_BYTES).collect().await {
+        Ok(body) => Ok(ItemResponse {
+            status: answer.status.as_u16(),
+            content_type,
+            body: body.to_bytes(),
+        }),
+        Err(error) if error.is::<LengthLimitError>() => Ok(ItemResponse::bad_gateway(&message!(
+            "jobs.result-too-large",
+            "the result is larger than {size} MiB; return less data, or use smaller items",
+            size = MAX_ITEM_BYTES >> 20
+        ))),
+        Err(_) => Err(NoResponse::Lost),
+    }
+}
