@@ -36,6 +36,7 @@ pub mod access;
 pub mod backup;
 pub mod functions;
 pub mod helpers;
+pub mod jobs;
 pub mod kv;
 pub mod leader;
 pub mod lessons;

@@ -18,7 +18,8 @@ const LISTED: usize = 5;
 /// A function, and the path and query to call it with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Callee {
-    function: FunctionName,
+    /// The function.
+    pub function: FunctionName,
     rest: String,
 }
 

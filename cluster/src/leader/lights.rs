@@ -61,7 +61,13 @@ pub fn light(state: &State, memory: &LeaderMemory, node: NodeId, now: Now) -> Li
         .collect();
     // Sorted by function, so that the strips of all nodes look alike.
     its.sort_by(|a, b| a.function.cmp(&b.function));
-    let calls_per_second = calls_per_second(state, memory, &its);
+    // A job's calls are not spread over all replicas, so each of its workers counts as one call per second instead.
+    let ordinary: Vec<_> = its
+        .iter()
+        .copied()
+        .filter(|replica| !memory.jobs.crews.contains(&replica.function))
+        .collect();
+    let calls_per_second = calls_per_second(state, memory, &ordinary) + memory.jobs.workers_on(node) as f64;
     let says = light_signal(state, memory, node, &its, calls_per_second, now.wall);
     Light {
         // A leader without followers is itself cut off.

@@ -16,6 +16,7 @@ use crate::{
     Action, Observed, PlacementAction,
     access::sessions::Uses,
     functions::{Function, images},
+    jobs::Jobs,
     leader::{
         departures::Departures,
         history::History,
@@ -39,6 +40,7 @@ use crate::{
         sandboxes::pools,
         schedule::{Draft, Reason},
         sleep::{Calls, Idle},
+        workers::Workers,
     },
     state::{
         State,
@@ -52,6 +54,9 @@ const JUST_ON_S: u64 = 120;
 
 /// The time between searches for data about removed nodes, functions and replicas.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
+
+/// How long a call waits for idle functions to make room, before the workers of jobs do.
+const BEFORE_WORKERS_YIELD: Duration = Duration::from_secs(1);
 
 /// The leader's memory.
 #[derive(Clone, Debug)]
@@ -70,6 +75,8 @@ pub struct LeaderMemory {
     pub history: History,
     /// How often the leader scaled each function, by the kind of [`decision`](crate::placement::autoscale::decision).
     pub decisions: BTreeMap<(FunctionName, &'static str), u64>,
+    /// The running and recent jobs.
+    pub jobs: Jobs,
     autoscaler: Autoscaler,
     idle: Idle,
     /// The sandboxes that nodes should keep, and the revision for which they were chosen.
@@ -118,6 +125,7 @@ impl LeaderMemory {
             usage: UsageTotals::default(),
             history: History::default(),
             decisions: BTreeMap::new(),
+            jobs: Jobs::new(state, now),
             autoscaler: Autoscaler::default(),
             idle: Idle::default(),
             pools: (state.revision(), pools(state)),
@@ -192,9 +200,11 @@ impl LeaderMemory {
         let mut actions = self.liveness.losses(state, now);
         actions.extend(self.totals.due(state, now));
         self.forget_served(state);
+        self.jobs.update(state, &self.reports, now);
         self.waiting_since = self
             .waiting(state)
             .into_keys()
+            .chain(self.jobs.unserved(state))
             .map(|name| {
                 let since = self.waiting_since.get(&name).copied();
                 (name, since.unwrap_or(now))
@@ -209,14 +219,25 @@ impl LeaderMemory {
             moving: self.rebalancer.moving().cloned(),
             occupancy: occupancy(state, &records.collect()),
             all_start: self.all_start(now),
+            workers: self.workers(),
         };
         let plan = plan(state, &observed);
+        let is_starved = |(name, since): (&FunctionName, &Moment)| {
+            let mut reasons = plan.refusals.get(name).into_iter().flat_map(BTreeMap::values);
+            now.since(*since) >= BEFORE_WORKERS_YIELD
+                && reasons.any(|reason| reason.is_temporary() || *reason == Reason::ShortOfMemory)
+        };
+        if observed.waiting.iter().any(is_starved) {
+            self.jobs.crews.give_way(now);
+        }
         let liveness = &self.liveness;
         actions.extend(self.departures.decide(state, &plan, liveness, leader, now));
         self.urgent = urgent(state, &observed.waiting);
         let is_due = self.autoscaler.is_due(state, now);
         if is_due {
-            let loads = self.loads(state);
+            let mut loads = self.loads(state);
+            // Items are not a reason to scale, because their job has chosen its workers.
+            loads.retain(|name, _| !self.jobs.crews.contains(name));
             let draft = Draft::from_reports(state, &self.reports);
             actions.extend(self.autoscaler.decide(draft, &loads, now));
             if self.pools.0 != state.revision() {
@@ -247,6 +268,19 @@ impl LeaderMemory {
         actions.map(|action| with_preconditions(state, action)).collect()
     }
 
+    /// Returns the replicas that jobs need.
+    fn workers(&self) -> BTreeMap<FunctionName, Workers> {
+        let with_busy = |(name, counts)| {
+            let counters = self.heard.values().flat_map(|heard| &heard.counters);
+            let its = counters.filter(|counters| counters.function == name);
+            let busy = its
+                .flat_map(|counters| counters.replicas.keys().copied())
+                .collect();
+            (name, Workers { counts, busy })
+        };
+        self.jobs.crews.workers().into_iter().map(with_busy).collect()
+    }
+
     /// Whether this leader was only just elected, in which case other nodes may still be starting.
     fn all_start(&self, now: Moment) -> bool {
         now.since(self.reports.began) < RETURN
@@ -270,6 +304,7 @@ impl LeaderMemory {
         }
         orders.urgent = self.urgent.get(&to).cloned().unwrap_or_default();
         orders.pools.clone_from(&self.pools.1);
+        orders.job_callers = self.jobs.callers();
         images::add_image_holders(orders, state, &self.reports, to);
         lights::add_light(orders, state, self, to, now);
         if self.standstill && orders.power.is_none() {

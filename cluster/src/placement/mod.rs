@@ -15,6 +15,7 @@ pub mod routes;
 pub mod sandboxes;
 pub mod schedule;
 pub mod sleep;
+pub mod workers;
 
 pub use action::PlacementAction;
 pub use preconditions::{FunctionPrecondition, NodePrecondition, Preconditions};

@@ -25,6 +25,7 @@ use crate::{
         occupancy::Occupancy,
         schedule::{Draft, Reason},
         sleep::can_make_room,
+        workers::Workers,
     },
     state::{State, action::Action},
     time::Moment,
@@ -47,6 +48,8 @@ pub struct Observed {
     pub occupancy: BTreeMap<NodeId, Occupancy>,
     /// Whether the leader was only just elected, in which case nodes that were shut down may still be starting.
     pub all_start: bool,
+    /// The replicas that jobs need.
+    pub workers: BTreeMap<FunctionName, Workers>,
 }
 
 /// The next actions, and what cannot be done.
@@ -94,12 +97,14 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
     let others = state
         .functions()
         .iter()
+        .map(|(name, function)| (name, woken.get(name).unwrap_or(function)))
         .filter(|(name, function)| function.wanted > 0 || is_placed(name))
         .filter(|(name, _)| !observed.waiting.contains_key(name));
-    for (name, function) in called.chain(others.map(|(name, function)| (name, function.as_ref()))) {
+    for (name, function) in called.chain(others) {
         let its: Vec<_> = state.replicas_of(name).collect();
         let is_moving = observed.moving.as_ref() == Some(name);
-        let done = rollout::Rollout::new(name, function, &its, &evicted, &mut draft).next_step(is_moving);
+        let done = rollout::Rollout::new(name, function, &its, &evicted, &mut draft)
+            .next_step(is_moving, observed.workers.get(name));
         plan.actions.extend(done.assign);
         if !done.refusals.is_empty() {
             if observed.waiting.contains_key(name) && its.is_empty() {
@@ -121,9 +126,13 @@ fn hold_room(draft: &mut Draft<'_>, function: &Function, refusals: &BTreeMap<Nod
     }
 }
 
-/// Returns the functions to wake for waiting calls, as they will be afterwards.
+/// Returns the functions to wake for waiting calls and jobs, as they will be afterwards.
 fn woken(state: &State, observed: &Observed) -> BTreeMap<FunctionName, Function> {
-    let called = observed.waiting.keys().filter_map(|name| state.function(name));
+    let called = observed
+        .waiting
+        .keys()
+        .chain(observed.workers.keys())
+        .filter_map(|name| state.function(name));
     called
         .filter(|function| function.wanted == 0 && state.start_blocker(function).is_none())
         .map(|function| {

@@ -15,7 +15,7 @@ use api::{
     images::{ImageFacts, built_in},
     node::EngineKind,
     source::Runtime,
-    spec::{Constraint, ConstraintKey},
+    spec::{Constraint, ConstraintKey, DEFAULT_MEMORY_REQUEST},
 };
 
 pub use reason::Reason;
@@ -245,6 +245,17 @@ impl<'a> Draft<'a> {
         nodes
             .filter_map(|(id, node)| Some((*id, self.refusal(*id, node, request)?)))
             .collect()
+    }
+
+    /// Returns a reason if the node cannot take one more worker for a job. Workers leave room for an ordinary replica.
+    pub(crate) fn worker_refusal(&self, id: NodeId, request: PlacementRequest<'_>) -> Option<Reason> {
+        let Some(node) = self.state.node(id) else {
+            return Some(Reason::OutOfReach);
+        };
+        let mut with_spare = capacity::request(request.spec);
+        with_spare.memory = with_spare.memory.saturating_add(DEFAULT_MEMORY_REQUEST);
+        self.refusal(id, node, request)
+            .or_else(|| no_room(node, self.requested(id), with_spare))
     }
 
     fn refusal(&self, id: NodeId, node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {

@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use api::{gateway::GatewaySettings, light::LightSettings, message};
+use api::{gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, message};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -55,6 +55,11 @@ pub enum SettingsAction {
         /// The change.
         change: HttpsChange,
     },
+    /// Set the limits for jobs.
+    SetJobLimits {
+        /// The limits.
+        limits: JobLimits,
+    },
 }
 
 impl FeatureAction for SettingsAction {
@@ -68,6 +73,7 @@ impl FeatureAction for SettingsAction {
             Self::SetTimeZone { zone } => change.set_time_zone(zone),
             Self::SetShowCode { code } => change.set_show_code(code),
             Self::ChangeHttps { change: how } => change.change_https(how),
+            Self::SetJobLimits { limits } => change.set_job_limits(limits),
         }
         Ok(())
     }
@@ -76,6 +82,7 @@ impl FeatureAction for SettingsAction {
         Requirement::global(match self {
             Self::SetSleep { .. } => Permission::ChangeFunctions,
             Self::SetShowCode { .. } => Permission::Teach,
+            Self::SetJobLimits { .. } => Permission::ChangeNamespaces,
             Self::SetLights { .. }
             | Self::SetGateway { .. }
             | Self::SetStickBackups { .. }
@@ -95,6 +102,7 @@ impl FeatureAction for SettingsAction {
             | Self::SetTimeZone { .. }
             | Self::SetShowCode { .. }
             | Self::ChangeHttps { .. } => Release::V0_6,
+            Self::SetJobLimits { .. } => Release::V0_7,
         }
     }
 }
@@ -112,6 +120,7 @@ impl fmt::Display for SettingsAction {
             Self::SetStickBackups { sticks: None } => f.write_str("disable backups to USB sticks"),
             Self::SetPortalName { .. } => f.write_str("set the portal name"),
             Self::SetTimeZone { .. } => f.write_str("set the time zone"),
+            Self::SetJobLimits { .. } => f.write_str("set the limits for jobs"),
             Self::SetShowCode { code: Some(_) } => f.write_str("create a projector link"),
             Self::SetShowCode { code: None } => f.write_str("revoke the projector link"),
             Self::ChangeHttps { change } => f.write_str(match change {
@@ -223,6 +232,16 @@ impl Change<'_> {
             };
             self.state.settings.time_zone = zone;
             self.record(None, None, text);
+        }
+    }
+
+    pub(crate) fn set_job_limits(&mut self, limits: JobLimits) {
+        if std::mem::replace(&mut self.state.settings.job_limits, limits) != limits {
+            self.record(
+                None,
+                None,
+                message!("jobs.limits-changed", "The limits for jobs were changed."),
+            );
         }
     }
 

@@ -9,7 +9,7 @@ mod saved;
 pub mod sticks;
 
 pub use action::SettingsAction;
-use api::{gateway::GatewaySettings, light::LightSettings, settings::DEFAULT_NAME};
+use api::{gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, settings::DEFAULT_NAME};
 use https::Https;
 pub use saved::SavedSetting;
 use serde::{Deserialize, Serialize};
@@ -40,17 +40,21 @@ pub(crate) struct Settings {
     pub(crate) show_code: Option<String>,
     #[serde(skip_serializing_if = "Https::is_unused")]
     pub(crate) https: Https,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) job_limits: JobLimits,
 }
 
-fn is_default(lights: &LightSettings) -> bool {
-    *lights == LightSettings::default()
+fn is_default<T: Default + PartialEq>(setting: &T) -> bool {
+    *setting == T::default()
 }
 
 impl Settings {
     /// Returns the oldest version of the state's format that can hold these settings.
     pub(crate) fn format_version(&self) -> u32 {
         let strings = [&self.portal_name, &self.time_zone, &self.show_code];
-        if strings.iter().any(|string| string.is_some()) || !self.https.is_unused() {
+        if !is_default(&self.job_limits) {
+            6
+        } else if strings.iter().any(|string| string.is_some()) || !self.https.is_unused() {
             5
         } else if self.sticks.is_some() {
             4
@@ -107,6 +111,11 @@ impl State {
     /// keep running.
     pub fn sleep_after_s(&self) -> Option<u32> {
         self.settings.sleep_after_s
+    }
+
+    /// The limits for jobs.
+    pub fn job_limits(&self) -> JobLimits {
+        self.settings.job_limits
     }
 
     /// The gateway settings.

@@ -5,7 +5,7 @@
 
 use std::{fmt, mem::discriminant};
 
-use api::{Message, ToMessage, gateway::GatewaySettings, light::LightSettings, message};
+use api::{Message, ToMessage, gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, message};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -34,6 +34,8 @@ pub enum SavedSetting {
     TimeZone(String),
     /// The HTTPS certificate that a user uploaded.
     Certificate(SealedChain),
+    /// The limits for jobs.
+    JobLimits(JobLimits),
 }
 
 impl SavedSetting {
@@ -50,6 +52,7 @@ impl SavedSetting {
             settings.portal_name.map(Self::PortalName),
             settings.time_zone.map(Self::TimeZone),
             settings.https.given.map(Self::Certificate),
+            (!super::is_default(&settings.job_limits)).then_some(Self::JobLimits(settings.job_limits)),
         ];
         all.into_iter().flatten()
     }
@@ -69,6 +72,7 @@ impl SavedSetting {
             | Self::PortalName(_)
             | Self::TimeZone(_)
             | Self::Certificate(_) => Release::V0_6,
+            Self::JobLimits(_) => Release::V0_7,
         }
     }
 
@@ -82,6 +86,7 @@ impl SavedSetting {
             Self::PortalName(name) => change.set_portal_name(Some(name)),
             Self::TimeZone(zone) => change.set_time_zone(Some(zone)),
             Self::Certificate(given) => change.change_https(HttpsChange::Given(Some(given))),
+            Self::JobLimits(limits) => change.set_job_limits(limits),
         }
     }
 }
@@ -96,6 +101,7 @@ impl ToMessage for SavedSetting {
             Self::PortalName(_) => message!("backup.item-portal-name", "the portal name"),
             Self::TimeZone(_) => message!("backup.item-time-zone", "the time zone"),
             Self::Certificate(_) => message!("backup.item-certificate", "the HTTPS certificate"),
+            Self::JobLimits(_) => message!("jobs.limits-in-backup", "the limits for jobs"),
         }
     }
 }

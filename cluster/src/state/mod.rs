@@ -115,7 +115,7 @@ impl Versioned for State {
     /// namespaces and users' rights in them. For 0.4 and earlier, it is power orders, drains, updates and backups to
     /// USB sticks. For 0.5 and earlier, it is the portal's name, the time zone, the projector's link and HTTPS. For 0.6
     /// and earlier, it is shares, schedules without the cron topic, the MQTT session, topic prefixes, system
-    /// updates and Python packages.
+    /// updates, Python packages and the limits for jobs.
     fn version(&self) -> u32 {
         let has_source = |function: &Arc<Function>| function.sources().next().is_some();
         let has_people = !self.tokens.is_empty()

@@ -90,7 +90,7 @@ fn an_unknown_value_asks_for_an_update() {
 
 /// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
 /// only when every controller knows it: see docs/internals/decisions/0023-versions-side-by-side.md before you add one.
-const NEW: [&str; 72] = [
+const NEW: [&str; 74] = [
     // `versions::controllers_before`
     "command-admit-node-python",
     "command-admitted",
@@ -131,6 +131,7 @@ const NEW: [&str; 72] = [
     "command-retry-calls",
     "command-save-user",
     "command-set-gateway",
+    "command-set-job-limits",
     "command-set-package-index",
     "command-set-portal-name",
     "command-set-show-code",
@@ -155,6 +156,7 @@ const NEW: [&str; 72] = [
     "state-publish",
     "state-queue",
     "state-queue-2",
+    "state-job-limits",
     "state-settings",
     "state-shares",
     "state-sleep",

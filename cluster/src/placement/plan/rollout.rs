@@ -18,6 +18,7 @@ use crate::{
     placement::{
         FunctionPrecondition, NodePrecondition, Placement, Preconditions, Replica, capacity, packages,
         schedule::{self, Draft, PlacementRequest, Reason},
+        workers::{Workers, most_workers},
     },
     state::action::Action,
 };
@@ -111,13 +112,16 @@ impl<'a, 'd> Rollout<'a, 'd> {
     }
 
     /// Takes the next step. `is_moving` is whether a replica is being moved to another node ([`super::rebalance`]).
-    pub(super) fn next_step(mut self, is_moving: bool) -> Done {
+    pub(super) fn next_step(mut self, is_moving: bool, workers: Option<&Workers>) -> Done {
+        if let Some(workers) = workers {
+            self.place_workers(workers);
+        }
         self.place_missing();
         if !self.refusals.is_empty() && self.place.is_empty() {
             self.take_place();
         }
         self.drain_forbidden();
-        self.drain_surplus(is_moving);
+        self.drain_surplus(is_moving, workers);
         self.drop_lost();
         let refusals = std::mem::take(&mut self.refusals);
         Done {
@@ -130,6 +134,27 @@ impl<'a, 'd> Rollout<'a, 'd> {
         usize::try_from(self.draft.state.wanted(self.function)).unwrap_or(usize::MAX)
     }
 
+    /// Places the workers that fit. A job makes do with fewer, so the rest are not refusals.
+    fn place_workers(&mut self, workers: &Workers) {
+        let request = PlacementRequest::of(self.function);
+        let most = most_workers(self.function) as usize;
+        for (node, count) in &workers.counts {
+            let there = self
+                .fresh
+                .iter()
+                .filter(|(_, replica)| replica.node == *node)
+                .count();
+            for _ in there..*count as usize {
+                if self.fresh.len() + self.old.len() + self.place.len() < most
+                    && self.draft.worker_refusal(*node, request).is_none()
+                {
+                    self.draft.add(*node, capacity::request(request.spec));
+                    self.place.push(placement(self.name, self.function, *node));
+                }
+            }
+        }
+    }
+
     fn place_missing(&mut self) {
         let surge = match Mobility::of(&self.function.spec) {
             // A new replica may run alongside the one that it replaces.
@@ -137,7 +162,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         };
         let missing = self.wanted().saturating_sub(self.fresh.len());
         let allowed = (self.wanted() + surge).saturating_sub(self.fresh.len() + self.old.len());
-        let number = missing.min(allowed);
+        let number = missing.min(allowed).saturating_sub(self.place.len());
         if number == 0 {
             return;
         }
@@ -267,14 +292,17 @@ impl<'a, 'd> Rollout<'a, 'd> {
 
     /// Drains old replicas that are not ready as soon as new ones are placed, and ready ones only when enough others
     /// are ready. A move allows one extra replica until it is ready.
-    fn drain_surplus(&mut self, is_moving: bool) {
+    fn drain_surplus(&mut self, is_moving: bool, workers: Option<&Workers>) {
         let wanted = self.wanted();
         let is_starting = |(_, replica): &(ReplicaId, &Replica)| replica.phase == Phase::Starting;
         let arriving = usize::from(is_moving && self.fresh.iter().any(is_starting));
         let ready =
             |replicas: &Replicas<'_>| replicas.iter().filter(|(_, r)| r.phase == Phase::Ready).count();
         let too_many = self.fresh.len().saturating_sub(wanted + arriving);
-        let mut victims = choose(&self.fresh, too_many, self.draft);
+        let mut victims = match workers {
+            Some(workers) => workers.surplus(&self.fresh, wanted),
+            None => choose(&self.fresh, too_many, self.draft),
+        };
 
         let (old_ready, old_rest): (Replicas<'a>, Replicas<'a>) = self
             .old

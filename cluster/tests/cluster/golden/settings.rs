@@ -125,3 +125,17 @@ fn the_portal_uses_the_name_on_the_cards_until_one_is_set() {
     assert_eq!(founded("bramble").shown_name(), "Bramble");
     assert_eq!(State::default().shown_name(), "Bramble");
 }
+
+#[test]
+fn the_limits_for_jobs_are_stored_and_restored() {
+    let limits = api::jobs::JobLimits {
+        time_limit_s: 90,
+        borrowed_workers: 4,
+    };
+    let action = Action::Settings(SettingsAction::SetJobLimits { limits });
+    let state = after([action.clone()]);
+    matches_golden("command-set-job-limits", &Command::by_user("ada", AT, action));
+    matches_golden("state-job-limits", &state);
+    assert_eq!(state.version(), 6);
+    assert_eq!(after([restore(&state)]).job_limits(), limits);
+}

@@ -1,0 +1,64 @@
+//! Shares the cores among the running jobs.
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use api::{FunctionName, NodeId};
+
+/// A number of cores, or of workers, on each node.
+pub type Cores = BTreeMap<NodeId, u32>;
+
+/// One job's demand for cores.
+#[derive(Clone, Debug)]
+pub(super) struct Claim<'a> {
+    pub(super) account: String,
+    pub(super) function: &'a FunctionName,
+    /// The cores that the job has now. It keeps them where possible.
+    pub(super) current: &'a Cores,
+    /// The function's replicas, which are preferred to new ones.
+    pub(super) existing: Cores,
+    /// The most workers that the function can have on each node.
+    pub(super) possible: Cores,
+    pub(super) max_nodes: usize,
+    pub(super) max_for_function: u32,
+    pub(super) max_for_account: u32,
+}
+
+pub(super) fn on(cores: &Cores, node: &NodeId) -> u32 {
+    cores.get(node).copied().unwrap_or(0)
+}
+
+/// Deals out the `free` cores one at a time, always to the account that has the fewest. Returns each claim's cores.
+pub(super) fn share(mut free: Cores, claims: &[Claim<'_>]) -> Vec<Cores> {
+    let total = |cores: &Cores| cores.values().sum::<u32>();
+    let mut shares = vec![Cores::new(); claims.len()];
+    let mut by_account: BTreeMap<&str, u32> = claims.iter().map(|claim| (&*claim.account, 0)).collect();
+    let mut by_function: BTreeMap<&FunctionName, Cores> = BTreeMap::new();
+    let mut open: Vec<usize> = (0..claims.len()).collect();
+    while let Some(&next) = open
+        .iter()
+        .min_by_key(|at| (by_account[&*claims[**at].account], total(&shares[**at])))
+    {
+        let (claim, own) = (&claims[next], &mut shares[next]);
+        let account = by_account.entry(&claim.account).or_default();
+        let function = by_function.entry(claim.function).or_default();
+        let may_grow = *account < claim.max_for_account && total(function) < claim.max_for_function;
+        let best = free
+            .iter_mut()
+            .filter(|(node, free)| may_grow && **free > 0 && on(function, node) < on(&claim.possible, node))
+            .filter(|(node, _)| own.len() < claim.max_nodes || own.contains_key(node))
+            .min_by_key(|(node, free)| {
+                let is_move = on(own, node) >= on(claim.current, node);
+                let is_start = on(function, node) >= on(&claim.existing, node);
+                (is_move, is_start, on(own, node), Reverse(**free))
+            });
+        let Some((node, free)) = best else {
+            open.retain(|at| *at != next);
+            continue;
+        };
+        *free -= 1;
+        *account += 1;
+        *function.entry(*node).or_default() += 1;
+        *own.entry(*node).or_default() += 1;
+    }
+    shares
+}

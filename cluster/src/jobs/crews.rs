@@ -1,0 +1,198 @@
+//! Decides which replicas exist for jobs. A *crew* is one function's workers, which outlive their job for a while.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use api::{FunctionName, ids::DEFAULT_NAMESPACE, jobs::JobLimits, sync::Phase};
+
+use super::{
+    Entry,
+    cores::{Claim, Cores, on, share},
+    rights::{account, most_for_account},
+};
+use crate::{
+    functions::Function,
+    nodes::NodePhase,
+    placement::{
+        schedule::{Draft, PlacementRequest},
+        workers::most_workers,
+    },
+    state::State,
+    time::Moment,
+};
+
+/// How long a crew stays after its last job, so that the next one starts quickly.
+const LINGER: Duration = Duration::from_secs(30);
+
+/// How long a new leader keeps surplus replicas, while it waits for the coordinators' reports.
+const HANDOVER: Duration = Duration::from_secs(8);
+
+/// How long jobs do without extra workers after an ordinary call needed their memory.
+const YIELD: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Debug)]
+struct Crew {
+    cores: Cores,
+    until: Moment,
+    /// The function's version and number of replicas. A deployment or a scale-down ends the crew.
+    version: u64,
+    wanted: u32,
+}
+
+impl Crew {
+    fn new(function: &Function, cores: Cores, until: Moment) -> Self {
+        Self {
+            cores,
+            until,
+            version: function.version,
+            wanted: function.wanted,
+        }
+    }
+}
+
+/// The crews of all functions.
+#[derive(Clone, Debug, Default)]
+pub struct Crews {
+    all: BTreeMap<FunctionName, Crew>,
+    limits: JobLimits,
+    yields_until: Moment,
+}
+
+/// Counts the usable replicas of a function.
+fn existing(state: &State, name: &FunctionName) -> Cores {
+    let mut counts = Cores::new();
+    for (_, replica) in state.replicas_of(name) {
+        if !replica.is_draining() && replica.phase != Phase::Failing {
+            *counts.entry(replica.node).or_default() += 1;
+        }
+    }
+    counts
+}
+
+impl Crews {
+    /// Treats surplus replicas as the crews of the previous leader. A rollout has only one.
+    pub(super) fn inherited(state: &State, now: Moment) -> Self {
+        let crews = state.functions().iter().filter_map(|(name, function)| {
+            let cores = existing(state, name);
+            let surplus = cores.values().sum::<u32>().saturating_sub(function.wanted);
+            (function.wanted > 0 && surplus > 1)
+                .then(|| (name.clone(), Crew::new(function, cores, now.after(HANDOVER))))
+        });
+        Self {
+            all: crews.collect(),
+            limits: state.job_limits(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the workers that each function should have.
+    pub fn workers(&self) -> BTreeMap<FunctionName, Cores> {
+        let all = self.all.iter();
+        all.map(|(name, crew)| (name.clone(), crew.cores.clone()))
+            .collect()
+    }
+
+    /// Whether `function` has a crew.
+    pub fn contains(&self, function: &FunctionName) -> bool {
+        self.all.contains_key(function)
+    }
+
+    /// Whether no function has a crew.
+    pub fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// Gives up the extra workers for a while, because an ordinary call needs their memory.
+    pub fn give_way(&mut self, now: Moment) {
+        if !self.is_empty() {
+            self.yields_until = now.after(YIELD);
+        }
+    }
+
+    /// Shares the cores among the `running` jobs, and adjusts the crews to match.
+    pub(super) fn update(&mut self, draft: &Draft<'_>, mut running: Vec<&mut Entry>, now: Moment) {
+        let state = draft.state;
+        let can_run = |name: &FunctionName| {
+            state
+                .function(name)
+                .filter(|function| state.start_blocker(function).is_none())
+        };
+        running.retain(|job| can_run(&job.ticket.function).is_some());
+        let yields = now < self.yields_until;
+        let nodes = state.nodes().iter();
+        let cores: Cores = nodes
+            .filter(|(_, node)| node.phase == NodePhase::Up && !yields)
+            .map(|(id, node)| (*id, node.facts.cpu.millis().div_ceil(1000)))
+            .collect();
+        let claims: Vec<_> = running
+            .iter()
+            .filter_map(|job| claim(draft, &cores, job))
+            .collect();
+
+        let lacks_room =
+            |claim: &Claim<'_>| claim.possible.iter().any(|(node, most)| *most < on(&cores, node));
+        let has_new_limits = std::mem::replace(&mut self.limits, state.job_limits()) != self.limits;
+        let must_shrink = yields || has_new_limits || claims.iter().any(lacks_room);
+        let active: BTreeSet<_> = claims.iter().map(|claim| claim.function).collect();
+        self.all.retain(|name, crew| {
+            // Idle workers must not add to what a namespace borrows for its next job.
+            let is_replaced = name.namespace() != DEFAULT_NAMESPACE
+                && !active.contains(name)
+                && active.iter().any(|other| other.namespace() == name.namespace());
+            if must_shrink || is_replaced {
+                crew.cores.clear();
+            }
+            can_run(name).is_some_and(|function| {
+                let before = std::mem::replace(&mut crew.wanted, function.wanted);
+                now < crew.until && function.version == crew.version && function.wanted >= before
+            })
+        });
+
+        let shares = share(cores, &claims);
+        let mut needed: BTreeMap<FunctionName, Cores> = BTreeMap::new();
+        for (job, cores) in running.into_iter().zip(shares) {
+            let sum = needed.entry(job.ticket.function.clone()).or_default();
+            for (node, count) in &cores {
+                *sum.entry(*node).or_default() += count;
+            }
+            job.cores = cores;
+        }
+        for (name, mut cores) in needed {
+            let kept = self.all.remove(&name).map(|crew| crew.cores);
+            for (node, count) in kept.unwrap_or_default() {
+                cores.insert(node, count.max(on(&cores, &node)));
+            }
+            if let Some(function) = state.function(&name) {
+                self.all
+                    .insert(name, Crew::new(function, cores, now.after(LINGER)));
+            }
+        }
+    }
+}
+
+fn claim<'a>(draft: &Draft<'_>, cores: &Cores, job: &'a Entry) -> Option<Claim<'a>> {
+    let (state, ticket) = (draft.state, &job.ticket);
+    let function = state.function(&ticket.function)?;
+    let existing = existing(state, &ticket.function);
+    let can_grow = existing.values().sum::<u32>() < most_workers(function);
+    let possible = cores.iter().filter_map(|(node, cores)| {
+        let there = on(&existing, node);
+        match draft.worker_refusal(*node, PlacementRequest::of(function)) {
+            None if can_grow => Some((*node, *cores)),
+            Some(reason) if reason.is_temporary() => Some((*node, there)),
+            _ => (there > 0).then_some((*node, there)),
+        }
+    });
+    Some(Claim {
+        account: account(state, &ticket.starter),
+        function: &ticket.function,
+        current: &job.cores,
+        possible: possible.collect(),
+        existing,
+        max_nodes: ticket.nodes.map_or(usize::MAX, |nodes| nodes as usize),
+        max_for_function: most_workers(function),
+        max_for_account: most_for_account(state, &ticket.starter, function),
+    })
+}

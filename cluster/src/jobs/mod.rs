@@ -1,0 +1,319 @@
+//! The leader's part of jobs: admits them, and grants them workers (docs/internals/decisions/0042-jobs.md).
+//!
+//! None of this is replicated. The items never reach the leader; `node::jobs` hands them out.
+
+mod cores;
+mod crews;
+mod rights;
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeSet, time::Duration};
+
+use api::{
+    FunctionName, NodeId,
+    jobs::{
+        Job, JobFailure, JobProgress, JobSpan, JobState,
+        protocol::{Grant, Report, Starter, Ticket, Worker},
+    },
+    message,
+};
+
+pub use cores::Cores;
+pub use crews::Crews;
+
+use crate::{
+    nodes::{NodePhase, reports::Reports},
+    placement::schedule::Draft,
+    state::State,
+    time::Moment,
+};
+
+/// The maximum number of spans in a job's timeline.
+pub const MAX_SPANS: usize = 2048;
+
+const MAX_RUNNING: usize = 48;
+const MAX_RUNNING_PER_ACCOUNT: usize = 4;
+
+/// The number of ended jobs that are remembered.
+const RECENT: usize = 32;
+
+/// The number of watched jobs, newest first, whose results are kept.
+const WITH_RESULTS: usize = 4;
+
+/// The silence after which a job's coordinator is presumed lost.
+const SILENCE: Duration = Duration::from_secs(8);
+
+/// How long a new job waits for a worker on each of its nodes. Otherwise a short job would finish on the first one.
+const LINE_UP_MS: u64 = 2000;
+
+/// How long a job with a limit on nodes waits for those that were chosen, before it accepts another.
+const CHOSEN_NODES_MS: u64 = 20_000;
+
+#[derive(Clone, Debug)]
+struct Entry {
+    ticket: Ticket,
+    coordinator: NodeId,
+    heard: Moment,
+    progress: JobProgress,
+    cancelled_by: Option<String>,
+    cores: Cores,
+    workers: Vec<Worker>,
+    spans: Vec<JobSpan>,
+}
+
+impl Entry {
+    fn is_running(&self) -> bool {
+        self.progress.state == JobState::Running
+    }
+
+    fn view(&self, state: &State) -> Job {
+        let ticket = &self.ticket;
+        Job {
+            id: ticket.id.clone(),
+            function: ticket.function.name().to_owned(),
+            namespace: ticket.function.namespace().to_owned(),
+            started_by: match &ticket.starter {
+                Starter::User(user) => user.clone(),
+                Starter::Function(name) => name.to_string(),
+            },
+            coordinator: state.node_name(self.coordinator),
+            watch: ticket.watch.clone(),
+            workers: if self.is_running() { self.workers.len() } else { 0 },
+            progress: self.progress,
+            spans: None,
+        }
+    }
+}
+
+/// The running and recent jobs.
+#[derive(Clone, Debug, Default)]
+pub struct Jobs {
+    /// Oldest first.
+    entries: Vec<Entry>,
+    /// The replicas that exist for them.
+    pub crews: Crews,
+}
+
+impl Jobs {
+    /// Creates the list of a leader that was elected at `now`.
+    pub fn new(state: &State, now: Moment) -> Self {
+        Self {
+            entries: Vec::new(),
+            crews: Crews::inherited(state, now),
+        }
+    }
+
+    fn running(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().filter(|job| job.is_running())
+    }
+
+    /// Returns the position of a job, which is added if it is new.
+    fn enter(&mut self, ticket: &Ticket, coordinator: NodeId, cores: Cores, now: Moment) -> usize {
+        let known = self.entries.iter().position(|job| job.ticket.id == ticket.id);
+        known.unwrap_or_else(|| {
+            self.entries.push(Entry {
+                ticket: ticket.clone(),
+                coordinator,
+                heard: now,
+                progress: JobProgress::default(),
+                cancelled_by: None,
+                cores,
+                workers: Vec::new(),
+                spans: Vec::new(),
+            });
+            self.entries.len() - 1
+        })
+    }
+
+    /// Admits a job. It gets its cores at the next [`Self::update`].
+    ///
+    /// # Errors
+    /// The reason why it cannot start.
+    pub fn admit(
+        &mut self,
+        state: &State,
+        ticket: &Ticket,
+        coordinator: NodeId,
+        now: Moment,
+    ) -> Result<(), JobFailure> {
+        if let Some(obstacle) = rights::obstacle(state, ticket) {
+            return Err(obstacle);
+        }
+        let account = |ticket: &Ticket| rights::account(state, &ticket.starter);
+        let others = || self.running().filter(|job| job.ticket.id != ticket.id);
+        if others()
+            .filter(|job| account(&job.ticket) == account(ticket))
+            .count()
+            >= MAX_RUNNING_PER_ACCOUNT
+        {
+            let message = message!(
+                "jobs.too-many-own",
+                "you already have {max} running jobs; wait for one to finish, or cancel it",
+                max = MAX_RUNNING_PER_ACCOUNT
+            );
+            return Err(JobFailure::new(429, message));
+        }
+        if others().count() >= MAX_RUNNING {
+            let message = message!(
+                "jobs.too-many",
+                "the bramble is already running {max} jobs; try again when one has finished",
+                max = MAX_RUNNING
+            );
+            return Err(JobFailure::new(429, message));
+        }
+        self.enter(ticket, coordinator, Cores::new(), now);
+        Ok(())
+    }
+
+    /// Ends the jobs of silent coordinators, forgets old ones, and shares the cores among the rest.
+    pub fn update(&mut self, state: &State, reports: &Reports, now: Moment) {
+        if self.crews.is_empty() && self.running().next().is_none() {
+            return;
+        }
+        for job in &mut self.entries {
+            if job.is_running() && now.since(job.heard) > SILENCE {
+                job.progress.state = JobState::Failed;
+            }
+        }
+        let excess = (self.entries.len() - self.running().count()).saturating_sub(RECENT);
+        let ended = self.entries.extract_if(.., |job| !job.is_running());
+        ended.take(excess).for_each(drop);
+        let watched = self.entries.iter_mut().filter(|job| job.ticket.watch.is_some());
+        for job in watched.rev().skip(WITH_RESULTS) {
+            job.spans.iter_mut().for_each(|span| span.result = None);
+        }
+        let running = self.entries.iter_mut().filter(|job| job.is_running());
+        self.crews
+            .update(&Draft::from_reports(state, reports), running.collect(), now);
+    }
+
+    /// Records a coordinator's report, and returns what its job may do next.
+    pub fn report(&mut self, state: &State, from: NodeId, report: Report, now: Moment) -> Grant {
+        let cores = report.nodes.iter().map(|node| (*node, 1)).collect();
+        let at = self.enter(&report.ticket, from, cores, now);
+        let job = &mut self.entries[at];
+        (job.heard, job.progress) = (now, report.progress);
+        if let Some(known) = job.spans.len().checked_sub(report.first_span) {
+            job.spans.extend(report.spans.into_iter().skip(known));
+            job.spans.truncate(MAX_SPANS);
+        }
+        self.entries[at].workers = self.workers(state, at);
+        let job = &self.entries[at];
+        let cancelled = job.cancelled_by.as_ref().map(|user| {
+            JobFailure::new(
+                409,
+                message!("jobs.cancelled", "the job was cancelled by {user}", user),
+            )
+        });
+        let down = state
+            .nodes()
+            .iter()
+            .filter(|(_, node)| node.phase == NodePhase::Down);
+        Grant {
+            workers: job.workers.clone(),
+            down: down
+                .map(|(id, _)| *id)
+                .chain(state.removed().iter().copied())
+                .collect(),
+            spans: job.spans.len(),
+            stop: cancelled.or_else(|| rights::obstacle(state, &job.ticket)),
+        }
+    }
+
+    /// Returns the ready replicas on the cores of the job at position `at`, alternating between the nodes.
+    fn workers(&self, state: &State, at: usize) -> Vec<Worker> {
+        let job = &self.entries[at];
+        let name = &job.ticket.function;
+        let serving: Vec<_> = state
+            .replicas_of(name)
+            .filter(|(_, replica)| state.is_serving(replica))
+            .map(|(replica, placed)| Worker {
+                node: placed.node,
+                replica,
+            })
+            .collect();
+        let earlier = self.entries[..at].iter();
+        let earlier = earlier.filter(|other| other.is_running() && other.ticket.function == *name);
+        let mut workers = BTreeSet::new();
+        for (node, count) in &job.cores {
+            let taken: u32 = earlier.clone().map(|other| cores::on(&other.cores, node)).sum();
+            let there = serving.iter().filter(|worker| worker.node == *node);
+            workers.extend((0..*count).zip(there.skip(taken as usize)));
+        }
+        let lacks_a_node = workers.iter().filter(|(lane, _)| *lane == 0).count() < job.cores.len();
+        if lacks_a_node && job.workers.is_empty() && job.progress.ms < LINE_UP_MS {
+            return Vec::new();
+        }
+        let is_choosy = job.ticket.nodes.is_some() && lacks_a_node && job.progress.ms < CHOSEN_NODES_MS;
+        if workers.is_empty() && !is_choosy {
+            // Every job makes progress, even if it has to share a core. That rules out deadlocks between nested jobs.
+            return serving
+                .iter()
+                .cycle()
+                .nth(earlier.count())
+                .copied()
+                .into_iter()
+                .collect();
+        }
+        workers.into_iter().map(|(_, worker)| *worker).collect()
+    }
+
+    /// Returns the number of workers that running jobs have on `node`.
+    pub fn workers_on(&self, node: NodeId) -> usize {
+        let all = self.running().flat_map(|job| &job.workers);
+        all.filter(|worker| worker.node == node).count()
+    }
+
+    /// Returns the functions that have a job but no ready replica. They are as urgent as those with a waiting call.
+    pub fn unserved<'a>(&'a self, state: &'a State) -> impl Iterator<Item = FunctionName> {
+        let names = self.running().map(|job| &job.ticket.function);
+        names
+            .filter(|name| {
+                !state
+                    .replicas_of(name)
+                    .any(|(_, replica)| state.is_serving(replica))
+            })
+            .cloned()
+    }
+
+    /// Returns the functions that are waiting for a job that they started.
+    pub fn callers(&self) -> BTreeSet<FunctionName> {
+        let caller = |job: &Entry| match &job.ticket.starter {
+            Starter::Function(name) => Some(name.clone()),
+            Starter::User(_) => None,
+        };
+        self.running().filter_map(caller).collect()
+    }
+
+    /// Returns the jobs that `user` may see, newest first.
+    pub fn list(&self, state: &State, user: &str) -> Vec<Job> {
+        let visible = self
+            .entries
+            .iter()
+            .filter(|job| rights::may_manage(state, user, &job.ticket));
+        visible.rev().map(|job| job.view(state)).collect()
+    }
+
+    fn find(&self, state: &State, user: &str, id: &str) -> Option<usize> {
+        let mut all = self.entries.iter();
+        all.position(|job| job.ticket.id == id && rights::may_manage(state, user, &job.ticket))
+    }
+
+    /// Returns a job with its spans, starting at position `from`, if `user` may see it.
+    pub fn details(&self, state: &State, user: &str, id: &str, from: usize) -> Option<Job> {
+        let job = &self.entries[self.find(state, user, id)?];
+        Some(Job {
+            spans: Some(job.spans.get(from..).unwrap_or_default().to_vec()),
+            ..job.view(state)
+        })
+    }
+
+    /// Cancels a job. Returns `false` if `user` can see none with this id.
+    pub fn cancel(&mut self, state: &State, user: &str, id: &str) -> bool {
+        let found = self.find(state, user, id);
+        found
+            .inspect(|at| self.entries[*at].cancelled_by = Some(user.to_owned()))
+            .is_some()
+    }
+}

@@ -1,0 +1,272 @@
+use std::collections::BTreeMap;
+
+use api::{Quota, jobs::JobLimits, sync::Phase};
+
+use super::*;
+use crate::{
+    LeaderMemory, LessonAction, SettingsAction,
+    access::permissions::Role,
+    leader::sync::receive,
+    testing::{World, bramble, counters, moment, name, pi, report},
+};
+
+/// Four nodes with four cores each, and the coordinators of their jobs.
+struct Class {
+    world: World,
+    memory: LeaderMemory,
+    ms: u64,
+    /// The number of actions that the leader has proposed.
+    actions: usize,
+    tickets: Vec<Ticket>,
+    grants: Vec<Grant>,
+    /// A function for which a call is waiting.
+    called: Option<&'static str>,
+}
+
+fn four_nodes() -> World {
+    (1..=4)
+        .fold(bramble(), World::current_node)
+        .user("teacher", Role::Admin, None)
+        .lesson(&["ada", "ben"])
+}
+
+fn ticket(id: usize, function: &str) -> Ticket {
+    Ticket {
+        id: id.to_string(),
+        function: name(function),
+        starter: Starter::Function(name(function)),
+        nodes: None,
+        watch: None,
+        time_limit_s: 600,
+    }
+}
+
+impl Class {
+    fn new(world: World) -> Self {
+        let world = world.settled();
+        let memory = LeaderMemory::new(&world.state, moment(0));
+        Self {
+            world,
+            memory,
+            ms: 0,
+            actions: 0,
+            tickets: Vec::new(),
+            grants: Vec::new(),
+            called: None,
+        }
+    }
+
+    fn start(mut self, function: &str, nodes: Option<u32>) -> Self {
+        let ticket = Ticket {
+            nodes,
+            ..ticket(self.tickets.len(), function)
+        };
+        self.memory
+            .jobs
+            .admit(&self.world.state, &ticket, pi(1), moment(self.ms))
+            .unwrap();
+        self.tickets.push(ticket);
+        self.pass(1)
+    }
+
+    fn pass(mut self, seconds: u64) -> Self {
+        for _ in 0..seconds * 4 {
+            self.ms += 250;
+            let now = moment(self.ms);
+            for node in 1..=4 {
+                let mut request = report(&self.world.state, node);
+                request
+                    .counters
+                    .extend(self.called.map(|function| counters(function, 0, 1)));
+                receive(&self.world.state, &mut self.memory, pi(node), &request, now).unwrap();
+            }
+            for action in self.memory.pass(&self.world.state, pi(1), now) {
+                self.world.apply(action);
+                self.actions += 1;
+            }
+            self.world = self.world.reported(Phase::Ready);
+            let grant = |ticket: &Ticket| {
+                let report = Report {
+                    ticket: ticket.clone(),
+                    progress: JobProgress {
+                        ms: self.ms,
+                        ..JobProgress::default()
+                    },
+                    nodes: BTreeSet::new(),
+                    first_span: 0,
+                    spans: Vec::new(),
+                };
+                self.memory.jobs.report(&self.world.state, pi(1), report, now)
+            };
+            self.grants = self.tickets.iter().map(grant).collect();
+        }
+        self
+    }
+
+    fn workers(&self) -> Vec<usize> {
+        self.grants.iter().map(|grant| grant.workers.len()).collect()
+    }
+
+    fn replicas(&self, function: &str) -> usize {
+        self.world.spread(function).iter().map(|(_, count)| count).sum()
+    }
+}
+
+#[test]
+fn a_job_wakes_its_function_with_a_worker_per_core_and_they_leave_after_it() {
+    let mut class = Class::new(four_nodes().deployed("python").scaled("python", 0)).start("python", None);
+    assert_eq!(class.world.spread("python"), [(1, 4), (2, 4), (3, 4), (4, 4)]);
+    let first: Vec<_> = class.grants[0].workers[..4]
+        .iter()
+        .map(|worker| worker.node)
+        .collect();
+    assert_eq!(first, [1, 2, 3, 4].map(pi));
+    let actions = class.actions;
+    class = class.pass(40);
+    assert_eq!(class.actions, actions, "a running job writes nothing");
+    class.tickets.clear();
+    assert_eq!(class.pass(40).replicas("python"), 1);
+}
+
+#[test]
+fn a_limit_on_nodes_an_explicit_maximum_and_devices_restrict_the_workers() {
+    let cases = [
+        ("python", Some(2), 8),
+        (r#"python,"labels":{"com.openfaas.scale.max":"3"}"#, None, 3),
+    ];
+    for (spec, nodes, expected) in cases {
+        let class = Class::new(four_nodes().deployed(spec)).start("python", nodes);
+        assert_eq!(
+            (class.workers(), class.replicas("python")),
+            (vec![expected], expected)
+        );
+    }
+    let world = four_nodes().deployed(r#"python,"annotations":{"bramble.devices":"gpio"}"#);
+    assert_eq!(
+        crate::placement::workers::most_workers(world.state.function(&name("python")).unwrap()),
+        1
+    );
+}
+
+#[test]
+fn a_pupil_borrows_beyond_the_quota_up_to_the_limit() {
+    let mut world = four_nodes();
+    let namespace = world.state.namespaces.get_mut("ada").unwrap();
+    std::sync::Arc::make_mut(namespace).quota = Quota {
+        replicas: Some(2),
+        ..Quota::default()
+    };
+    let mut class = Class::new(world.deployed("python.ada")).start("python.ada", None);
+    assert_eq!(class.workers(), [16]);
+    let limits = JobLimits {
+        borrowed_workers: 3,
+        ..JobLimits::default()
+    };
+    class.world = class.world.does(SettingsAction::SetJobLimits { limits });
+    let class = class.pass(1);
+    assert_eq!((class.workers(), class.replicas("python.ada")), (vec![5], 5));
+}
+
+#[test]
+fn more_jobs_do_not_give_a_pupil_more_cores_and_the_fifth_is_refused() {
+    let class = Class::new(four_nodes().deployed("python.ada").deployed("python.ben"));
+    let mut class = (0..4)
+        .fold(class, |class, _| class.start("python.ada", None))
+        .start("python.ben", None);
+    assert_eq!(class.workers(), [2, 2, 2, 2, 8]);
+    let distinct: BTreeSet<_> = class.grants.iter().flat_map(|grant| &grant.workers).collect();
+    assert_eq!(distinct.len(), 16);
+    let refused = class
+        .memory
+        .jobs
+        .admit(&class.world.state, &ticket(9, "python.ada"), pi(1), moment(0));
+    assert_eq!(refused.unwrap_err().status, 429);
+}
+
+#[test]
+fn a_nested_job_gets_a_worker_although_its_parent_has_the_only_one() {
+    let class = Class::new(four_nodes().deployed(r#"python,"labels":{"com.openfaas.scale.max":"1"}"#));
+    assert_eq!(
+        class.start("python", None).start("python", None).workers(),
+        [1, 1]
+    );
+}
+
+#[test]
+fn workers_give_way_to_a_waiting_call() {
+    let world = four_nodes().deployed(r#"env,"requests":{"memory":"150Mi"}"#);
+    let world = world
+        .deployed(r#"cows,"requests":{"memory":"500Mi"}"#)
+        .scaled("cows", 0);
+    let mut class = Class::new(world).start("env", None);
+    assert_eq!(class.workers(), [16]);
+    class.called = Some("cows");
+    let class = class.pass(3);
+    assert_eq!((class.replicas("cows"), class.workers()), (1, vec![1]));
+    assert!(class.pass(6).workers()[0] >= 12);
+}
+
+#[test]
+fn a_new_leader_keeps_the_workers() {
+    let mut class = Class::new(four_nodes().deployed("python")).start("python", None);
+    let before = class.grants.clone();
+    class.memory.renew(&class.world.state, moment(class.ms));
+    assert_eq!(class.pass(20).grants, before);
+}
+
+#[test]
+fn only_its_owner_or_a_teacher_sees_or_cancels_a_job_and_a_pause_ends_it() {
+    let class = Class::new(four_nodes().deployed("python.ada").deployed("python.ben"));
+    let mut class = class.start("python.ada", None).start("python.ben", None);
+    let (state, jobs) = (&class.world.state, &mut class.memory.jobs);
+    assert_eq!(
+        ["ada", "ben", "teacher"].map(|user| jobs.list(state, user).len()),
+        [1, 1, 2]
+    );
+    assert!(jobs.details(state, "ben", "0", 0).is_none() && !jobs.cancel(state, "ben", "0"));
+    assert!(jobs.cancel(state, "teacher", "0"));
+    let stops = |class: &Class| [0, 1].map(|at| class.grants[at].stop.as_ref().map(|stop| stop.status));
+    class = class.pass(1);
+    assert_eq!(stops(&class), [Some(409), None]);
+    class.world = class.world.does(LessonAction::PauseLesson {
+        code: "class".to_owned(),
+        paused: true,
+    });
+    class = class.pass(1);
+    assert_eq!((stops(&class)[1], class.replicas("python.ben")), (Some(403), 0));
+}
+
+#[test]
+fn shares_are_even_and_stable_and_use_each_core_once() {
+    let mut random = fastrand::Rng::with_seed(1);
+    let (function, none) = (name("env"), Cores::new());
+    for _ in 0..300 {
+        let free: Cores = (0..random.u128(1..9))
+            .map(|node| (pi(node), random.u32(1..5)))
+            .collect();
+        let mut claims: Vec<_> = (0..random.u8(1..12))
+            .map(|_| cores::Claim {
+                account: random.u8(..5).to_string(),
+                function: &function,
+                current: &none,
+                existing: Cores::new(),
+                possible: free.clone(),
+                max_nodes: usize::MAX,
+                max_for_function: u32::MAX,
+                max_for_account: u32::MAX,
+            })
+            .collect();
+        let shares = cores::share(free.clone(), &claims);
+        let (mut used, mut accounts) = (Cores::new(), BTreeMap::<String, u32>::new());
+        for (claim, share) in claims.iter_mut().zip(&shares) {
+            *accounts.entry(claim.account.clone()).or_default() += share.values().sum::<u32>();
+            share
+                .iter()
+                .for_each(|(node, count)| *used.entry(*node).or_default() += count);
+            claim.current = share;
+        }
+        assert_eq!(used, free);
+        assert!(accounts.values().max().unwrap() - accounts.values().min().unwrap() <= 1);
+        assert_eq!(cores::share(free, &claims), shares);
+    }
+}

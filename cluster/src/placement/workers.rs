@@ -1,0 +1,44 @@
+//! The rules for replicas that exist only as the workers of jobs. They are not part of a function's wanted number.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{NodeId, ReplicaId};
+
+use crate::{
+    functions::{Function, Mobility},
+    placement::Replica,
+};
+
+/// What jobs need from one function.
+#[derive(Clone, Debug, Default)]
+pub struct Workers {
+    /// The number of replicas on each node.
+    pub counts: BTreeMap<NodeId, u32>,
+    /// The replicas with calls in flight. One of them may be running the program that started the job.
+    pub busy: BTreeSet<ReplicaId>,
+}
+
+impl Workers {
+    /// Returns the `replicas`, given oldest first, that are neither among the first `wanted`, nor workers, nor busy.
+    pub(super) fn surplus(&self, replicas: &[(ReplicaId, &Replica)], wanted: usize) -> Vec<ReplicaId> {
+        let mut needed = self.counts.clone();
+        let mut surplus = Vec::new();
+        for (position, (id, replica)) in replicas.iter().enumerate() {
+            match needed.get_mut(&replica.node) {
+                Some(count @ 1..) => *count -= 1,
+                _ if position < wanted || self.busy.contains(id) => {}
+                _ => surplus.push(*id),
+            }
+        }
+        surplus
+    }
+}
+
+/// Returns the maximum number of replicas that jobs may give `function`.
+pub(crate) fn most_workers(function: &Function) -> u32 {
+    let explicit = function.spec.scale_max().filter(|max| *max > 0);
+    explicit.unwrap_or(match Mobility::of(&function.spec) {
+        Mobility::Free => u32::MAX,
+        Mobility::DeviceBound => function.wanted.max(1),
+    })
+}
