@@ -17,6 +17,7 @@ use crate::{
     functions::Functions,
     helpers,
     http::{self, NodeRoute, Route},
+    jobs,
     kv::KeyValueStore,
     leader::{Bramble, Leader, Vault},
     lessons::Lessons,
@@ -101,6 +102,7 @@ impl Features {
             self.queue.routes(),
             self.lessons.routes(),
             self.packages.routes(),
+            jobs::routes(&self.bramble),
         ];
         http::with_common_routes(routes.into_iter().flatten().collect())
     }
@@ -131,6 +133,7 @@ impl Features {
             self.views.node_routes(),
             self.queue.node_routes(),
             self.packages.node_routes(),
+            jobs::node_routes(&self.bramble, &self.access.auth),
         ];
         routes.into_iter().flatten().collect()
     }

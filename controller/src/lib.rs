@@ -34,6 +34,7 @@ mod functions;
 pub mod fuzz;
 mod helpers;
 mod http;
+mod jobs;
 mod kv;
 mod leader;
 mod lessons;

@@ -35,7 +35,7 @@ pub(crate) struct Bramble {
     /// Cancelled when this controller stops, which ends all streaming responses.
     pub(crate) closing: CancellationToken,
     /// Wakes the reconciler when an invocation is waiting for a replica.
-    pub(super) wake: Arc<Notify>,
+    pub(crate) wake: Arc<Notify>,
     /// Wakes the held sync requests while calls are waiting for replicas to start.
     pub(super) urgent: watch::Sender<()>,
     pub(super) claims: PendingClaims,

@@ -8,6 +8,7 @@ mod tag;
 
 use std::sync::Arc;
 
+use api::jobs::JSON_LINES;
 use axum::{Json, extract::State};
 use http::HeaderMap;
 use schemars::{Schema, SchemaGenerator, generate::SchemaSettings, transform::RecursiveTransform};
@@ -52,6 +53,7 @@ fn describe(endpoints: &[Endpoint]) -> Value {
         }
     }
     paths.insert("/function/{name}".to_owned(), invocations());
+    paths.insert("/map/{name}".to_owned(), jobs());
     let refused = error_response(
         &mut schemas,
         "The request was refused. The response explains why and how to fix it.",
@@ -127,6 +129,28 @@ fn invocations() -> Value {
     );
     post["requestBody"] = json!({"content": anything});
     json!({"get": operation("get", "Invoke a function"), "post": post})
+}
+
+/// Describes how to start a job, which each node also serves itself.
+fn jobs() -> Value {
+    let option = |name: &str, kind: &str, description: &str| json!({"name": name, "in": "query", "schema": {"type": kind}, "description": description});
+    let lines = json!({"schema": {"type": "string"}});
+    json!({"post": {
+        "operationId": "post_map_name",
+        "tags": [Tag::Jobs.name()],
+        "summary": "Start a job, and stream its results",
+        "parameters": [
+            {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}},
+            option("nodes", "integer", "The maximum number of Pis."),
+            option("order", "string", "The order of the results: `input` or `completion`."),
+        ],
+        "requestBody": {"content": {"application/json": {"schema": {"type": "array", "items": {}}}, JSON_LINES: lines}},
+        "responses": {
+            "200": {"description": "One JSON line per item.", "content": {JSON_LINES: lines}},
+            "4XX": {"$ref": "#/components/responses/Refused"},
+            "5XX": {"$ref": "#/components/responses/Unable"},
+        },
+    }})
 }
 
 /// Rewrites a `oneOf` of documented enum values as a single `enum`, which client generators understand.

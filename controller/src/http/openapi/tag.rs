@@ -4,6 +4,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tag {
     Invocations,
+    Jobs,
     Functions,
     Namespaces,
     Lessons,
@@ -17,8 +18,9 @@ pub(crate) enum Tag {
 
 impl Tag {
     /// All tags, in the order of the API reference.
-    pub(super) const ALL: [Self; 10] = [
+    pub(super) const ALL: [Self; 11] = [
         Self::Invocations,
+        Self::Jobs,
         Self::Functions,
         Self::Namespaces,
         Self::Lessons,
@@ -34,6 +36,7 @@ impl Tag {
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Invocations => "Invocations",
+            Self::Jobs => "Jobs",
             Self::Functions => "Functions",
             Self::Namespaces => "Namespaces",
             Self::Lessons => "Lessons",
@@ -57,6 +60,7 @@ impl Tag {
             Self::Namespaces => {
                 "Group functions and set limits for each group. Clients use both spellings of the path."
             }
+            Self::Jobs => "Call one function for many items, on all Pis.",
             Self::Lessons => "Run lessons in which a class writes functions.",
             Self::Images => "Manage images that were uploaded to the bramble or built on it.",
             Self::Nodes => "Manage the nodes in this bramble and those waiting to join.",

@@ -1,0 +1,116 @@
+//! Responds to the nodes that coordinate jobs.
+
+use api::{
+    FunctionName, NodeId,
+    jobs::{
+        JobFailure,
+        protocol::{REPORT_PATH, Report, START_PATH, Start, Starter, Ticket},
+    },
+    message,
+    versioned::{Versioned, decode, encode},
+};
+use axum::response::{IntoResponse, Response};
+use cluster::{helpers::callee, views::problem};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+
+use crate::{
+    Auth,
+    http::{ApiError, Authenticator, NodeRequest, NodeRoute},
+    kv::{KV_ANSWER, may_ask},
+    leader::Bramble,
+};
+
+/// The size limit for a report, which may carry a whole timeline.
+const MAX_BYTES: usize = 4 << 20;
+
+/// Returns the feature's routes on the node-to-node port.
+pub(crate) fn node_routes(bramble: &Bramble, auth: &Auth) -> Vec<NodeRoute> {
+    vec![
+        NodeRoute::exact(START_PATH, &(bramble.clone(), auth.clone()), start),
+        NodeRoute::exact(REPORT_PATH, bramble, report),
+    ]
+}
+
+async fn read<T: Versioned>(bramble: &Bramble, request: NodeRequest) -> Result<(NodeId, T), StatusCode> {
+    if !bramble.is_followed() {
+        return Err(StatusCode::MISDIRECTED_REQUEST);
+    }
+    let from = request.from;
+    let body = decode(&request.bytes(MAX_BYTES).await?).map_err(|_| StatusCode::BAD_REQUEST)?;
+    Ok((from, body))
+}
+
+/// Marks a response as that of a leader that knows the path.
+fn understood(response: impl IntoResponse) -> Response {
+    ([(KV_ANSWER, "1")], response).into_response()
+}
+
+async fn start((bramble, auth): (Bramble, Auth), request: NodeRequest) -> Result<Response, StatusCode> {
+    let (from, start): (_, Start) = read(&bramble, request).await?;
+    if let Some(caller) = &start.caller
+        && let Err(error) = may_ask(&bramble.state(), from, caller)
+    {
+        return Ok(understood(error));
+    }
+    Ok(understood(admit(&bramble, &auth, from, start).await))
+}
+
+async fn admit(bramble: &Bramble, auth: &Auth, from: NodeId, start: Start) -> Result<Vec<u8>, ApiError> {
+    let (function, starter) = match start.caller {
+        Some(caller) if start.name.is_empty() => (caller.clone(), Starter::Function(caller)),
+        Some(caller) => {
+            let found = callee::find(&bramble.state(), &start.name, caller.namespace());
+            (
+                found.map_err(ApiError::not_found)?.function,
+                Starter::Function(caller),
+            )
+        }
+        None => {
+            let header = |(name, value): &(String, String)| {
+                HeaderName::try_from(name)
+                    .ok()
+                    .zip(HeaderValue::try_from(value).ok())
+            };
+            let headers: HeaderMap = start.headers.iter().filter_map(header).collect();
+            let user = auth.authenticate(&Method::POST, &headers).await?.user;
+            let function: FunctionName = start.name.parse().map_err(|_| invalid_name())?;
+            (function, Starter::User(user))
+        }
+    };
+    let (state, now) = (bramble.state(), bramble.clock.now());
+    let ticket = Ticket {
+        id: start.id,
+        function,
+        starter,
+        nodes: start.nodes,
+        watch: start.watch,
+        time_limit_s: state.job_limits().time_limit_s,
+    };
+    let memory = &mut *bramble.memory();
+    memory.jobs.admit(&state, &ticket, from, now).map_err(|failure| {
+        let status = StatusCode::from_u16(failure.status).unwrap_or(StatusCode::BAD_REQUEST);
+        ApiError::with_status(status, failure.message())
+    })?;
+    memory.jobs.update(&state, &memory.reports, now);
+    bramble.wake.notify_one();
+    Ok(encode(&ticket))
+}
+
+fn invalid_name() -> ApiError {
+    ApiError::not_found(message!(
+        "jobs.invalid-name",
+        "the path does not name a function; use /map/NAME or /map/NAME.NAMESPACE"
+    ))
+}
+
+async fn report(bramble: Bramble, request: NodeRequest) -> Result<Response, StatusCode> {
+    let (from, report): (_, Report) = read(&bramble, request).await?;
+    let (state, function) = (bramble.state(), report.ticket.function.clone());
+    let mut memory = bramble.memory();
+    let mut grant = memory.jobs.report(&state, from, report, bramble.clock.now());
+    if grant.workers.is_empty() && grant.stop.is_none() {
+        let problem = problem(&state, &memory, &function, bramble.clock.wall());
+        grant.stop = problem.map(|problem| JobFailure::new(503, problem));
+    }
+    Ok(understood(encode(&grant)))
+}
