@@ -35,6 +35,7 @@ mod config;
 mod control;
 pub mod doctor;
 mod http;
+mod jobs;
 mod lifecycle;
 mod machine;
 mod membership;

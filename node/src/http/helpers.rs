@@ -21,9 +21,9 @@ pub(crate) const CALL: &str = "/system/call";
 /// The path for publishing a message.
 pub(crate) const PUBLISH: &str = "/system/publish";
 
-type Refusal = Box<Response<Body>>;
+pub(super) type Refusal = Box<Response<Body>>;
 
-fn refusal(status: StatusCode, message: &Message) -> Refusal {
+pub(super) fn refusal(status: StatusCode, message: &Message) -> Refusal {
     Box::new(line_response(status, message))
 }
 
@@ -124,7 +124,7 @@ async fn caller(
     Ok(function)
 }
 
-fn unanswered(reason: Unanswered) -> Refusal {
+pub(super) fn unanswered(reason: Unanswered) -> Refusal {
     match reason {
         Unanswered::NoLeader => refusal(
             StatusCode::SERVICE_UNAVAILABLE,

@@ -8,6 +8,7 @@ pub(crate) mod helpers;
 pub(crate) mod https;
 pub(crate) mod kv;
 pub(crate) mod listener;
+mod map;
 pub(crate) mod meanwhile;
 pub(crate) mod metrics;
 pub(crate) mod no_controller;

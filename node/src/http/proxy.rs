@@ -179,8 +179,10 @@ impl Way {
 /// Whether a path, after its first slash, is one of the bramble's own.
 fn is_own(path: &str) -> bool {
     let ends = |rest: &str| !rest.starts_with(|next: char| next.is_ascii_alphanumeric() || next == '-');
+    // `map` is not in the list, because earlier releases accept it as a base path.
     OWN_PATHS
         .iter()
+        .chain(&["map"])
         .any(|own| path.strip_prefix(own).is_some_and(ends))
 }
 

@@ -19,6 +19,7 @@ use crate::{
         helpers,
         https::{Https, plain},
         kv::{KeyValueRequests, below, is_for_store},
+        map,
         proxy::{self, Way},
     },
 };
@@ -124,9 +125,13 @@ impl RequestRouter {
         let below_base_path = || {
             let routes = self.gateway.routes();
             let path = routes.gateway.below_base_path(path);
-            path.is_some_and(|path| path.starts_with(INVOCATIONS))
+            path.is_some_and(|path| path.starts_with(INVOCATIONS) || below(path, map::PATH).is_some())
         };
-        path.starts_with(INVOCATIONS) || below_base_path() || below(path, helpers::CALL).is_some()
+        path.starts_with(INVOCATIONS)
+            || below_base_path()
+            || [helpers::CALL, map::PATH]
+                .iter()
+                .any(|base| below(path, base).is_some())
     }
 
     /// Handles a request from `client`. Unless it is an invocation, `in_progress` is dropped once the request has been
@@ -211,6 +216,10 @@ impl RequestRouter {
         }
         let (way, visitor) = Way::of(&mut request, client.ip(), &routes.gateway);
         drop(routes);
+        if below(request.uri().path(), map::PATH).is_some() {
+            let answer = map::start(&self.gateway, &self.kv, request, client).await;
+            return answer.unwrap_or_else(|refusal| *refusal);
+        }
         // Only nodes may set this header, for the visitors whose requests they pass on.
         request.headers_mut().remove(forward::VISITOR);
         request.extensions_mut().insert(Visitor::at(visitor));

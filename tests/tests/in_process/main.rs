@@ -18,6 +18,7 @@ mod doctor;
 mod founding;
 mod history;
 mod https;
+mod jobs;
 mod kv;
 mod leading;
 mod lessons;

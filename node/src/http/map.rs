@@ -1,0 +1,163 @@
+//! Serves `POST /map/NAME`: has the leader admit the job, and then coordinates it on this node.
+
+use std::{net::SocketAddr, time::Duration};
+
+use agent::engine::{CallerIdentity, GATEWAY_NAMES};
+use api::{
+    FunctionName,
+    jobs::{
+        JOB_HEADER, JSON_LINES, TASK_HEADER,
+        protocol::{REPORT_PATH, START_PATH, Start, Ticket},
+    },
+    message,
+    versioned::{Versioned, decode, encode},
+};
+use cluster::helpers::{DEPTH, next_depth};
+use gateway::{Body, Caller, DrainedBody, Gateway, JobCalls, OverHttps, sandbox_data};
+use http::{
+    HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode,
+    header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, HOST},
+    request::Parts,
+};
+use http_body_util::BodyExt;
+use tokio::time::timeout;
+
+use super::{
+    helpers::{Refusal, refusal, unanswered},
+    kv::{KeyValueRequests, Unanswered, below},
+};
+use crate::jobs::{Coordinator, Leader, Options};
+
+/// The path, which is followed by the function's name.
+pub(crate) const PATH: &str = "/map";
+
+/// The time limit for one report.
+const REPORT_LIMIT: Duration = Duration::from_secs(3);
+
+/// Starts a job, and returns the response that streams its results.
+pub(crate) async fn start(
+    gateway: &Gateway,
+    store: &KeyValueRequests,
+    request: Request<DrainedBody>,
+    client: SocketAddr,
+) -> Result<Response<Body>, Refusal> {
+    let (parts, body) = request.into_parts();
+    if parts.method != Method::POST {
+        let message = message!(
+            "jobs.use-post",
+            "use POST to start a job, with its items in the body"
+        );
+        let mut refusal = refusal(StatusCode::METHOD_NOT_ALLOWED, &message);
+        refusal
+            .headers_mut()
+            .insert(ALLOW, HeaderValue::from_static("POST"));
+        return Err(refusal);
+    }
+    let options = Options::parse(parts.uri.query().unwrap_or_default());
+    let options = options.map_err(|error| refusal(StatusCode::BAD_REQUEST, &error))?;
+    let depth = next_depth(parts.headers.get(DEPTH).map(HeaderValue::as_bytes));
+    let depth = depth.map_err(|error| refusal(StatusCode::LOOP_DETECTED, &error))?;
+    let (caller, name) = identify(store, &parts, client).await;
+    let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
+    let start = Start {
+        id: format!("{:012x}", fastrand::u64(..1 << 48)),
+        name: name.trim_end_matches('/').to_owned(),
+        headers: parts
+            .headers
+            .iter()
+            .filter(|_| caller.is_none())
+            .map(|(name, value)| (name.to_string(), text(value)))
+            .collect(),
+        caller,
+        nodes: options.nodes,
+        watch: options.watch.clone(),
+    };
+    let ticket: Ticket = ask(store, START_PATH, encode(&start)).await?;
+
+    // Only a function's own code may choose which part of that code runs.
+    let is_own = start.caller.as_ref() == Some(&ticket.function);
+    let task = parts.headers.get(TASK_HEADER).filter(|_| is_own);
+    let calls = JobCalls {
+        function: ticket.function.to_string(),
+        caller: Caller::new(client, parts.extensions.get::<OverHttps>().is_some()),
+        id: ticket.id.clone(),
+        task: task.map(|task| task.as_bytes().to_vec()),
+        headers: HeaderMap::from_iter([(HeaderName::from_static(DEPTH), u16::from(depth).into())]),
+    };
+    let content_type = parts.headers.get(CONTENT_TYPE).map(text).unwrap_or_default();
+    let job = Coordinator::new(
+        gateway.clone(),
+        leader(store.clone()),
+        ticket,
+        calls,
+        &options,
+        &content_type,
+    );
+    let results = job.start(body).await.map_err(|failure| {
+        refusal(
+            StatusCode::from_u16(failure.status).unwrap_or(StatusCode::BAD_REQUEST),
+            &failure.message(),
+        )
+    })?;
+    let response = Response::builder()
+        .header(CONTENT_TYPE, JSON_LINES)
+        .header(JOB_HEADER, start.id)
+        .header("x-accel-buffering", "no");
+    let mut response = response.body(results).expect("the headers are valid");
+    sandbox_data(response.headers_mut());
+    Ok(response)
+}
+
+/// Returns the calling function, if the client is one, and the name in the path.
+async fn identify<'a>(
+    store: &KeyValueRequests,
+    parts: &'a Parts,
+    client: SocketAddr,
+) -> (Option<FunctionName>, &'a str) {
+    let rest = below(parts.uri.path(), PATH).unwrap_or_default();
+    if parts.headers.contains_key(AUTHORIZATION) {
+        return (None, rest);
+    }
+    let host = parts
+        .headers
+        .get(HOST)
+        .and_then(|host| host.to_str().ok()?.split(':').next());
+    // Recognising a new replica takes a moment, which other clients should not have to wait for.
+    if rest.starts_with('~') || host.is_some_and(|host| GATEWAY_NAMES.contains(&host)) {
+        let found = store.recognise(client.ip(), rest).await;
+        return found.map_or((None, rest), |(caller, name)| (Some(caller), name));
+    }
+    (
+        store
+            .callers()
+            .function(CallerIdentity::Address(client.ip().to_canonical())),
+        rest,
+    )
+}
+
+fn leader(store: KeyValueRequests) -> Leader {
+    Box::new(move |report| {
+        let store = store.clone();
+        Box::pin(async move {
+            timeout(REPORT_LIMIT, ask(&store, REPORT_PATH, encode(&report)))
+                .await
+                .ok()?
+                .ok()
+        })
+    })
+}
+
+/// Sends an idempotent request to the leader.
+async fn ask<T: Versioned>(store: &KeyValueRequests, path: &str, body: Vec<u8>) -> Result<T, Refusal> {
+    let (parts, ()) = Request::new(()).into_parts();
+    let response = store
+        .ask_leader(&parts, path, &body.into())
+        .await
+        .map_err(unanswered)?;
+    if !response.status().is_success() {
+        return Err(Box::new(response));
+    }
+    let body = response.into_body().collect().await.ok();
+    body.and_then(|body| decode(&body.to_bytes()).ok())
+        .ok_or_else(|| unanswered(Unanswered::NoLeader))
+}

@@ -1,0 +1,277 @@
+//! Runs one job: reads its input, calls its workers, sends its results and reports to the leader.
+
+use std::{collections::BTreeMap, convert::Infallible, pin::pin, sync::Arc, time::Duration};
+
+use api::{
+    NodeId,
+    jobs::{
+        JobFailure, JobSpan, JobState,
+        protocol::{Grant, Report, Ticket, Worker},
+    },
+    message,
+};
+use bytes::Bytes;
+use futures_util::{
+    FutureExt, StreamExt,
+    future::{BoxFuture, FusedFuture},
+    stream::{self, FuturesUnordered},
+};
+use gateway::{Body, DrainedBody, Gateway, ItemResponse, JobCalls, NoResponse};
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::Frame;
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    Options,
+    input::{Input, Item},
+    lanes::Lanes,
+    ledger::Ledger,
+};
+
+/// The shortest and the longest time between reports. They start out frequent, so that new workers are used at once.
+const FIRST_PAUSE: Duration = Duration::from_millis(15);
+const LONGEST_PAUSE: Duration = Duration::from_millis(250);
+
+/// How long the response waits for the first item, so that invalid input can be refused with a status.
+const FIRST_ITEM: Duration = Duration::from_secs(1);
+
+/// How long items may wait while no worker accepts one.
+const NO_WORKER: Duration = Duration::from_secs(60);
+
+const CANCELLED: u16 = 409;
+
+/// Sends a report to the leader. The result is `None` if no leader responds soon.
+pub(crate) type Leader = Box<dyn Fn(Report) -> BoxFuture<'static, Option<Grant>> + Send>;
+
+type Attempt = (Worker, Item, JobSpan, Result<ItemResponse, NoResponse>);
+
+pub(crate) struct Coordinator {
+    gateway: Gateway,
+    leader: Leader,
+    ticket: Ticket,
+    calls: Arc<JobCalls>,
+    began: Instant,
+    /// When a worker last responded, or none was needed.
+    served: Instant,
+    ledger: Ledger,
+    lanes: Lanes,
+    attempts: FuturesUnordered<BoxFuture<'static, Attempt>>,
+    /// Aborts the attempts on each node.
+    aborts: BTreeMap<NodeId, CancellationToken>,
+    /// The number of spans that the leader has.
+    confirmed: usize,
+}
+
+fn disconnected() -> JobFailure {
+    let message = message!(
+        "jobs.disconnected",
+        "the job was cancelled because its request was interrupted"
+    );
+    JobFailure::new(CANCELLED, message)
+}
+
+impl Coordinator {
+    pub(crate) fn new(
+        gateway: Gateway,
+        leader: Leader,
+        ticket: Ticket,
+        calls: JobCalls,
+        options: &Options,
+        content_type: &str,
+    ) -> Self {
+        Self {
+            gateway,
+            leader,
+            ticket,
+            calls: Arc::new(calls),
+            began: Instant::now(),
+            served: Instant::now(),
+            ledger: Ledger::new(Input::new(content_type), options),
+            lanes: Lanes::default(),
+            attempts: FuturesUnordered::new(),
+            aborts: BTreeMap::new(),
+            confirmed: 0,
+        }
+    }
+
+    /// Starts the job, and returns its results. Dropping them cancels the job.
+    pub(crate) async fn start(mut self, mut body: DrainedBody) -> Result<Body, JobFailure> {
+        if let Ok(Err(failure)) = timeout(FIRST_ITEM, self.read_first_item(&mut body)).await {
+            self.finish(JobState::Failed).await;
+            return Err(failure);
+        }
+        let (output, mut results) = mpsc::channel(2);
+        // The line that explains an early end must not wait for a slow client.
+        let last_line = output.clone().try_reserve_owned().expect("the channel is empty");
+        tokio::spawn(async move {
+            let failure = self.run(body, &output).await.err();
+            // The leader hears of the end before the client does, so the client can start its next job at once.
+            self.finish(match &failure {
+                None => JobState::Finished,
+                Some(failure) if failure.status == CANCELLED => JobState::Cancelled,
+                Some(_) => JobState::Failed,
+            })
+            .await;
+            if let Some(failure) = failure {
+                last_line.send(serde_json::to_string(&failure).expect("it has only string keys") + "\n");
+            }
+        });
+        let lines = stream::poll_fn(move |context| results.poll_recv(context));
+        let frames = lines.map(|lines| Ok::<_, Infallible>(Frame::data(Bytes::from(lines))));
+        Ok(Body::other(StreamBody::new(frames)))
+    }
+
+    async fn read_first_item(&mut self, body: &mut DrainedBody) -> Result<(), JobFailure> {
+        while !self.ledger.input.has_item() && self.ledger.input.wants_bytes() {
+            self.receive(body.frame().await)?;
+        }
+        self.ledger.end().transpose().map(drop)
+    }
+
+    fn receive(&mut self, frame: Option<hyper::Result<Frame<Bytes>>>) -> Result<(), JobFailure> {
+        let frame = frame.transpose().map_err(|_| disconnected())?;
+        let bytes = frame.map(|frame| frame.into_data().unwrap_or_default());
+        self.ledger.input.push(bytes.as_deref());
+        Ok(())
+    }
+
+    async fn run(&mut self, mut body: DrainedBody, output: &mpsc::Sender<String>) -> Result<(), JobFailure> {
+        let mut reporting = self.report().fuse();
+        let mut tick = pin!(sleep(FIRST_PAUSE));
+        loop {
+            if let Some(end) = self.ledger.end() {
+                return end.map(drop);
+            }
+            self.dispatch();
+            tokio::select! {
+                () = output.closed() => return Err(disconnected()),
+                Ok(slot) = output.reserve(), if self.ledger.has_output() => slot.send(self.ledger.output()),
+                frame = body.frame(), if self.ledger.input.wants_bytes() => self.receive(frame)?,
+                Some(attempt) = self.attempts.next() => self.record(attempt),
+                Some(grant) = &mut reporting => self.follow(grant)?,
+                () = &mut tick => {
+                    self.check_time()?;
+                    if reporting.is_terminated() {
+                        reporting = self.report().fuse();
+                    }
+                    tick.set(sleep((self.began.elapsed() / 8).clamp(FIRST_PAUSE, LONGEST_PAUSE)));
+                }
+            }
+        }
+    }
+
+    fn now(&self) -> u64 {
+        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Gives an item to each free worker.
+    fn dispatch(&mut self) {
+        let now = self.now();
+        while self.ledger.has_work()
+            && let Some((worker, lane)) = self.lanes.occupy(now)
+            && let Some(item) = self.ledger.take()
+        {
+            let node = self.gateway.routes().names.get(&worker.node).cloned();
+            let span = JobSpan {
+                index: item.index,
+                node: node.unwrap_or_default(),
+                lane,
+                start_ms: now,
+                ms: 0,
+                status: 0,
+                result: None,
+            };
+            let (gateway, calls) = (self.gateway.clone(), self.calls.clone());
+            let abort = self.aborts.entry(worker.node).or_default().clone();
+            self.attempts.push(Box::pin(async move {
+                let call =
+                    gateway.invoke_worker(&calls, worker.replica, item.content_type, item.body.clone());
+                let outcome = abort.run_until_cancelled(call).await;
+                (worker, item, span, outcome.unwrap_or(Err(NoResponse::Lost)))
+            }));
+        }
+    }
+
+    fn record(&mut self, (worker, item, mut span, outcome): Attempt) {
+        let (now, failure) = (self.now(), outcome.as_ref().err().copied());
+        if failure != Some(NoResponse::Refused) {
+            self.served = Instant::now();
+        }
+        span.ms = now - span.start_ms;
+        self.lanes.release(worker, failure, now);
+        self.ledger.record(item, span, outcome);
+    }
+
+    fn follow(&mut self, grant: Grant) -> Result<(), JobFailure> {
+        for abort in grant.down.iter().filter_map(|node| self.aborts.remove(node)) {
+            abort.cancel();
+        }
+        self.confirmed = grant.spans;
+        self.lanes.grant(grant.workers);
+        grant.stop.map_or(Ok(()), Err)
+    }
+
+    fn check_time(&mut self) -> Result<(), JobFailure> {
+        let seconds = self.ticket.time_limit_s;
+        if self.began.elapsed().as_secs() >= seconds.into() {
+            let message = message!(
+                "jobs.timed-out",
+                "the job did not finish within {seconds} s; use fewer items, or ask an admin to raise the time limit for jobs",
+                seconds
+            );
+            return Err(JobFailure::new(504, message));
+        }
+        if !self.attempts.is_empty() {
+            return Ok(());
+        }
+        if !self.ledger.has_work() {
+            self.served = Instant::now();
+        } else if self.served.elapsed() >= NO_WORKER {
+            let message = message!(
+                "jobs.no-worker",
+                "no worker accepted an item for {seconds} s; check the function's status and its max_inflight variable",
+                seconds = NO_WORKER.as_secs()
+            );
+            return Err(JobFailure::new(503, message));
+        }
+        Ok(())
+    }
+
+    fn report(&self) -> BoxFuture<'static, Option<Grant>> {
+        let mut progress = self.ledger.progress;
+        progress.ms = self.now();
+        if let Some(Ok(total)) = self.ledger.input.end() {
+            progress.total = Some(*total);
+        }
+        (self.leader)(Report {
+            ticket: self.ticket.clone(),
+            progress,
+            nodes: self.lanes.nodes().collect(),
+            first_span: self.confirmed,
+            spans: self
+                .ledger
+                .spans
+                .get(self.confirmed..)
+                .unwrap_or_default()
+                .to_vec(),
+        })
+    }
+
+    /// Aborts the remaining calls, and sends the last report.
+    async fn finish(mut self, state: JobState) {
+        self.attempts.clear();
+        self.ledger.progress.state = state;
+        // A new leader may need the earlier spans too.
+        for _ in 0..2 {
+            let report = self.report();
+            match report.await {
+                Some(grant) if grant.spans < self.ledger.spans.len() => self.confirmed = grant.spans,
+                _ => break,
+            }
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Tracks which of a job's workers are free. Times are in milliseconds since the job started.
+
+use std::collections::BTreeMap;
+
+use api::{NodeId, jobs::protocol::Worker};
+use gateway::NoResponse;
+
+/// The first and the longest pause for a worker that keeps refusing items. A new one may not be in the routes yet.
+const FIRST_PAUSE_MS: u64 = 20;
+const LONGEST_PAUSE_MS: u64 = 2000;
+
+/// The pause for a whole node after one of its workers was lost, so that the item goes to another node.
+const AFTER_LOSS_MS: u64 = 1000;
+
+#[derive(Debug, Default)]
+pub(super) struct Lanes {
+    granted: Vec<Worker>,
+    /// The lane of each busy worker, which numbers the concurrent items on its node.
+    busy: BTreeMap<Worker, u32>,
+    /// The end and the length of each failing worker's pause.
+    paused: BTreeMap<Worker, (u64, u64)>,
+}
+
+impl Lanes {
+    pub(super) fn grant(&mut self, workers: Vec<Worker>) {
+        self.paused.retain(|worker, _| workers.contains(worker));
+        self.granted = workers;
+    }
+
+    pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.granted.iter().map(|worker| worker.node)
+    }
+
+    /// Marks a free worker as busy, and returns it with its lane. Workers that have not failed come first.
+    pub(super) fn occupy(&mut self, now: u64) -> Option<(Worker, u32)> {
+        let free_at = |worker: &&Worker| self.paused.get(worker).map_or(0, |(end, _)| *end);
+        let idle = self
+            .granted
+            .iter()
+            .filter(|worker| !self.busy.contains_key(worker));
+        let worker = *idle.min_by_key(free_at).filter(|worker| free_at(worker) <= now)?;
+        let is_taken = |lane| {
+            self.busy
+                .iter()
+                .any(|(other, its)| other.node == worker.node && *its == lane)
+        };
+        let lane = (0..u32::MAX).find(|lane| !is_taken(*lane))?;
+        self.busy.insert(worker, lane);
+        Some((worker, lane))
+    }
+
+    pub(super) fn release(&mut self, worker: Worker, failure: Option<NoResponse>, now: u64) {
+        self.busy.remove(&worker);
+        let before = self.paused.remove(&worker);
+        match failure {
+            None => {}
+            Some(NoResponse::Refused) => {
+                let pause = before.map_or(FIRST_PAUSE_MS, |(_, pause)| (pause * 2).min(LONGEST_PAUSE_MS));
+                self.paused.insert(worker, (now + pause, pause));
+            }
+            Some(NoResponse::Lost) => {
+                let neighbours = self.granted.iter().filter(|other| other.node == worker.node);
+                self.paused
+                    .extend(neighbours.map(|other| (*other, (now + AFTER_LOSS_MS, AFTER_LOSS_MS))));
+            }
+        }
+    }
+}

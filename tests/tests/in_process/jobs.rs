@@ -1,0 +1,160 @@
+//! Jobs on whole nodes: their results, their limits, and pulled plugs.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use serde_json::{Value, json};
+use tests::{
+    in_process::{Nodes, Sent},
+    table::PASSWORD,
+};
+
+use crate::{env, leading::four_with_three_controllers, that};
+
+fn four_with_a_function() -> Nodes {
+    let mut nodes = four_with_three_controllers();
+    nodes.change(0, "POST", "/system/functions", &env(1));
+    nodes.wait("a replica", |nodes| nodes.invoke(0, "env").then_some(()));
+    nodes.invocations_take(Duration::from_millis(500));
+    nodes
+}
+
+fn start(nodes: &Nodes, node: usize, query: &str, items: u64) -> Sent {
+    let admin = nodes
+        .visitor(node)
+        .signed_in("admin", PASSWORD)
+        .patient(Duration::from_secs(120));
+    nodes.send(&admin, "POST", &format!("/map/env{query}"), &(0..items).collect())
+}
+
+fn lines(nodes: &mut Nodes, job: Sent) -> Vec<Value> {
+    let text = nodes.answer_to(job).unwrap().text();
+    text.lines()
+        .map(|line| serde_json::from_str(line).expect(line))
+        .collect()
+}
+
+/// Checks that each item has one result, in order, and returns the number of nodes that ran them.
+fn nodes_used(lines: &[Value], items: usize) -> usize {
+    assert_eq!(lines.len(), items, "{:?}", lines.last());
+    for (index, line) in lines.iter().enumerate() {
+        assert!(
+            line["index"] == index && line["status"] == 200 && line["result"] == "hello",
+            "{line}"
+        );
+    }
+    lines
+        .iter()
+        .map(|line| line["node"].as_str())
+        .collect::<BTreeSet<_>>()
+        .len()
+}
+
+fn running_job(nodes: &mut Nodes) -> Value {
+    nodes.wait("the first results", |nodes| {
+        let mut jobs = nodes.list(0, "/api/v1/jobs").into_iter();
+        jobs.find(|job| job["state"] == "running" && job["done"] != 0)
+    })
+}
+
+#[test]
+fn a_job_uses_the_nodes_that_it_may_and_its_workers_leave_afterwards() {
+    let mut nodes = four_with_a_function();
+    for (query, expected) in [("?nodes=1", 1), ("", 4), ("?nodes=2", 2)] {
+        let job = start(&nodes, 1, query, 20);
+        assert_eq!(nodes_used(&lines(&mut nodes, job), 20), expected);
+    }
+    nodes.pass(Duration::from_secs(40));
+    assert_eq!((0..4).map(|node| nodes.replicas(node)).sum::<usize>(), 1);
+}
+
+#[test]
+fn each_result_is_delivered_once_although_the_leader_is_lost() {
+    for is_silent in [false, true] {
+        let mut nodes = four_with_a_function();
+        let leader = that(&nodes.up(0), "leader", true);
+        let leader = nodes.number(&leader);
+        let coordinator = (leader + 1) % 4;
+        let job = start(&nodes, coordinator, "", 200);
+        let path = format!("/api/v1/jobs/{}", running_job(&mut nodes)["id"].as_str().unwrap());
+        match is_silent {
+            true => nodes.freeze(leader, true),
+            false => nodes.unplug(leader),
+        }
+        assert_eq!(nodes_used(&lines(&mut nodes, job), 200), 4);
+        let job = nodes.ask(coordinator, "GET", &path, &Value::Null).json();
+        assert_eq!(job["state"], "finished");
+        let spans = job["spans"].as_array().unwrap();
+        assert_eq!(spans.iter().filter(|span| span["status"] == 200).count(), 200);
+    }
+}
+
+#[test]
+fn a_job_ends_when_it_is_cancelled_abandoned_or_out_of_time() {
+    let mut nodes = four_with_a_function();
+    let job = start(&nodes, 1, "", 10_000);
+    let path = format!("/api/v1/jobs/{}", running_job(&mut nodes)["id"].as_str().unwrap());
+    nodes.change(2, "DELETE", &path, &Value::Null);
+    assert_eq!(
+        lines(&mut nodes, job).last().unwrap()["error"],
+        "the job was cancelled by admin"
+    );
+
+    let hasty = nodes
+        .visitor(1)
+        .signed_in("admin", PASSWORD)
+        .patient(Duration::from_secs(3));
+    let job = nodes.send(&hasty, "POST", "/map/env", &(0..10_000).collect());
+    assert!(nodes.answer_to(job).is_none());
+    nodes.pass(Duration::from_secs(2));
+    let jobs = nodes.list(0, "/api/v1/jobs");
+    assert!(
+        jobs.len() == 2 && jobs.iter().all(|job| job["state"] == "cancelled"),
+        "{jobs:?}"
+    );
+    let calls = nodes.received().len();
+    nodes.pass(Duration::from_secs(2));
+    assert_eq!(nodes.received().len(), calls);
+
+    nodes.change(0, "PUT", "/api/v1/job-limits", &json!({"time_limit_s": 2}));
+    let job = start(&nodes, 1, "", 10_000);
+    assert_eq!(lines(&mut nodes, job).last().unwrap()["status"], 504);
+}
+
+#[test]
+fn a_job_needs_a_sign_in_and_valid_input_and_its_items_carry_no_credentials() {
+    let mut nodes = four_with_a_function();
+    let visitor = nodes.visitor(1).with("x-bramble-task", "secret_helper");
+    let admin = visitor.clone().signed_in("admin", PASSWORD);
+    let form = nodes
+        .visitor(1)
+        .with("content-type", "application/x-www-form-urlencoded");
+    let sent = nodes.send_bytes(
+        &form,
+        "POST",
+        "/ui/sign-in",
+        format!("user=admin&password={PASSWORD}"),
+    );
+    let session = nodes.answer_to(sent).unwrap();
+    let elsewhere = nodes
+        .visitor(1)
+        .with("cookie", session.header("set-cookie"))
+        .with("origin", "http://other.example");
+    for (client, path, body, status) in [
+        (&visitor, "/map/env", "[1]", 401),
+        (&visitor, "/map/~guess/env", "[1]", 401),
+        (&elsewhere, "/map/env", "[1]", 403),
+        (&admin, "/map/missing", "[1]", 404),
+        (&admin, "/map/env?nodes=0", "[1]", 400),
+        (&admin, "/map/env?node=1", "[1]", 400),
+        (&admin, "/map/env", "hello", 400),
+        (&admin, "/map/env", "[1]", 200),
+        (&visitor, "/function/env", "", 200),
+    ] {
+        let sent = nodes.send_bytes(client, "POST", path, body);
+        let answer = nodes.answer_to(sent).unwrap();
+        assert_eq!(answer.status, status, "{path}: {}", answer.text());
+    }
+    for call in nodes.received() {
+        assert!(!call.headers.contains_key("x-bramble-task") && !call.headers.contains_key("authorization"));
+    }
+}
