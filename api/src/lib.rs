@@ -8,7 +8,7 @@
 //! | Projects | [`stack`], [`templates`] |
 //! | Namespaces | [`namespaces`], [`shares`] |
 //! | Nodes | [`node`], [`sensors`], [`light`], [`power`], [`settings`], [`doctor`] |
-//! | Between nodes | [`join`], [`sync`], [`totals`], [`updates`], [`backup`], [`clock`] |
+//! | Between nodes | [`join`], [`sync`], [`totals`], [`history`], [`updates`], [`backup`], [`clock`] |
 //! | Encodings | [`versioned`], [`checksum`], [`any_case`], [`yaml`], [`written`] |
 //!
 //! This crate has no I/O, clock or randomness, so that every other crate can depend on it. Decisions belong in the
@@ -29,6 +29,7 @@ pub mod devices;
 pub mod doctor;
 pub mod fit;
 pub mod gateway;
+pub mod history;
 pub mod https;
 pub mod ids;
 pub mod images;

@@ -156,6 +156,7 @@ impl Features {
             infallible(self.kv.run(&queue_stopped)),
             infallible(self.updates.run(stop)),
             infallible(self.packages.run(stop)),
+            infallible(self.views.run(&self.config.bulk, stop)),
         )?;
         Ok(())
     }

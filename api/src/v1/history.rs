@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct History<T> {
     /// The interval between samples, in seconds.
     pub every_seconds: u64,
-    /// The samples, oldest first, with null for gaps. The series starts when the current leader took over or when the
+    /// The samples, oldest first, with null for gaps. The series starts when the bramble was switched on or when the
     /// function or node was added.
     pub samples: Vec<Option<T>>,
 }

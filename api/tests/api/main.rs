@@ -4,6 +4,7 @@
 
 mod doctor;
 mod golden;
+mod history;
 mod jobs;
 mod newer;
 #[path = "../released/mod.rs"]

@@ -1,7 +1,7 @@
 //! Samples every function and node every ten seconds, for graphs of the last hour.
 //!
-//! The samples are not replicated. A new leader starts with none, and a re-elected one continues after a gap. 100
-//! functions and 12 nodes take 0.9 MB.
+//! The samples are not in the log. The other controllers keep a copy in memory, which a new leader continues after a
+//! gap. 100 functions and 12 nodes take 0.9 MB.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -10,12 +10,12 @@ use std::{
 
 use api::{
     FunctionName, NodeId, NodeVitals,
+    history::{HistoryCopy, Runs},
     text::metrics::quantile,
     v1::{self, FunctionSample, NodeSample},
 };
 
 use crate::{
-    functions::Function,
     leader::rates::{Ended, Rates},
     nodes::{Node, NodePhase},
     state::State,
@@ -28,6 +28,9 @@ const EVERY: Duration = Duration::from_secs(10);
 /// The number of samples in an hour.
 const KEPT: usize = 360;
 
+/// The most runs in a copy, which keeps it to a few megabytes. That is a whole hour of 100 busy functions and 10 nodes.
+const MOST_RUNS: usize = 40_000;
+
 /// The samples of one function or node, the newest last; `None` where nothing is known.
 type Series<T> = VecDeque<Option<T>>;
 
@@ -38,6 +41,10 @@ pub struct History {
     since: Option<Moment>,
     /// Whether another controller may have led since then.
     was_interrupted: bool,
+    /// The number of intervals so far.
+    intervals: u64,
+    /// All functions together.
+    overall: (Ended, Series<FunctionSample>),
     /// Each function's samples, and its finished calls as of the last sample.
     functions: BTreeMap<FunctionName, (Ended, Series<FunctionSample>)>,
     nodes: BTreeMap<NodeId, Series<NodeSample>>,
@@ -60,14 +67,24 @@ impl History {
         // An interval that was not fully observed leaves a gap, and the next one starts now.
         let is_whole = !std::mem::take(&mut self.was_interrupted) && due == 1;
         self.since = Some(if is_whole { since.after(EVERY) } else { now });
+        self.intervals = self.intervals.saturating_add(due);
+        let (mut all_ready, mut all_wanted) = (0, 0_u32);
         self.functions.retain(|name, _| state.function(name).is_some());
         for (name, function) in state.functions() {
             let (before, series) = self.functions.entry(name.clone()).or_default();
             let all = rates.ended(name);
             let ended = all.since(&std::mem::replace(before, all));
-            let sample = is_whole.then(|| function_sample(state, name, function, &ended));
+            let replicas = state.replicas_of(name);
+            let ready = replicas.filter(|(_, replica)| state.is_serving(replica)).count();
+            let sample = is_whole.then(|| function_sample(&ended, ready, function.wanted));
             push(series, due, sample);
+            all_ready += ready;
+            all_wanted = all_wanted.saturating_add(function.wanted);
         }
+        let (before, series) = &mut self.overall;
+        let ended = rates.overall.since(&std::mem::replace(before, rates.overall));
+        let sample = is_whole.then(|| function_sample(&ended, all_ready, all_wanted));
+        push(series, due, sample);
         self.nodes.retain(|id, _| state.node(*id).is_some());
         for (id, node) in state.nodes() {
             let vitals = vitals(*id).filter(|_| node.phase == NodePhase::Up);
@@ -79,6 +96,46 @@ impl History {
     /// Records that this controller was not the leader for a while.
     pub(crate) fn interrupt(&mut self) {
         self.was_interrupted = self.since.is_some();
+    }
+
+    /// Returns the samples for a controller that has the first `after` intervals, or `None` if it has them all.
+    pub fn copy(&self, after: u64) -> Option<HistoryCopy> {
+        // The receiver can be ahead only if this process has restarted.
+        let after = if after > self.intervals { 0 } else { after };
+        let new = usize::try_from(self.intervals - after).unwrap_or(KEPT);
+        let most = MOST_RUNS / (1 + self.functions.len() + self.nodes.len());
+        let (functions, nodes) = (self.functions.iter(), self.nodes.iter());
+        let functions = functions.map(|(name, (_, series))| (name.clone(), runs(series, new, most)));
+        (new > 0).then(|| HistoryCopy {
+            after,
+            until: self.intervals,
+            overall: runs(&self.overall.1, new, most),
+            functions: functions.collect(),
+            nodes: nodes.map(|(id, series)| (*id, runs(series, new, most))).collect(),
+        })
+    }
+
+    /// Adds the leader's samples. A copy that starts at the beginning replaces all others.
+    pub fn accept(&mut self, copy: HistoryCopy, now: Moment) {
+        if copy.after == 0 {
+            *self = Self::default();
+        }
+        (self.since, self.intervals, self.was_interrupted) = (Some(now), copy.until, true);
+        let new = copy.until.saturating_sub(copy.after);
+        extend(&mut self.overall.1, new, copy.overall);
+        self.functions.retain(|name, _| copy.functions.contains_key(name));
+        for (name, runs) in copy.functions {
+            extend(&mut self.functions.entry(name).or_default().1, new, runs);
+        }
+        self.nodes.retain(|id, _| copy.nodes.contains_key(id));
+        for (id, runs) in copy.nodes {
+            extend(self.nodes.entry(id).or_default(), new, runs);
+        }
+    }
+
+    /// The last hour of all functions together.
+    pub fn overall(&self) -> v1::History<FunctionSample> {
+        answer(Some(&self.overall.1))
     }
 
     /// The last hour of a function.
@@ -108,6 +165,31 @@ fn push<T>(series: &mut Series<T>, due: u64, sample: Option<T>) {
     }
 }
 
+/// Returns the last `new` samples, without the oldest ones if they would take more than `most` runs.
+fn runs<T: Copy + PartialEq>(series: &Series<T>, new: usize, most: usize) -> Runs<T> {
+    let mut runs = Runs::new();
+    for sample in series.iter().rev().take(new) {
+        let is_full = runs.len() == most;
+        match runs.last_mut() {
+            Some((times, last)) if last == sample => *times += 1,
+            _ if is_full => break,
+            _ => runs.push((1, *sample)),
+        }
+    }
+    runs.reverse();
+    runs
+}
+
+/// Adds `runs` to a series. If they do not cover all `new` intervals, they replace it.
+fn extend<T: Copy>(series: &mut Series<T>, new: u64, runs: Runs<T>) {
+    if runs.iter().map(|(times, _)| u64::from(*times)).sum::<u64>() < new {
+        series.clear();
+    }
+    for (times, sample) in runs {
+        (0..times).take(KEPT).for_each(|_| push(series, 1, sample));
+    }
+}
+
 fn answer<T: Copy>(series: Option<&Series<T>>) -> v1::History<T> {
     v1::History {
         every_seconds: EVERY.as_secs(),
@@ -115,22 +197,19 @@ fn answer<T: Copy>(series: Option<&Series<T>>) -> v1::History<T> {
     }
 }
 
-fn function_sample(state: &State, name: &FunctionName, function: &Function, ended: &Ended) -> FunctionSample {
+fn function_sample(ended: &Ended, ready: usize, wanted: u32) -> FunctionSample {
     let per_second = |count: u64| count as f32 / EVERY.as_secs_f32();
     let within = |part| {
         let duration = quantile(&ended.durations, part)?;
         u16::try_from(duration.as_millis()).ok()
     };
-    let serving = state
-        .replicas_of(name)
-        .filter(|(_, replica)| state.is_serving(replica));
     FunctionSample {
         rate: per_second(ended.all),
         error_rate: per_second(ended.failed),
         median_ms: within(0.5),
         p95_ms: within(0.95),
-        ready: count(serving.count()),
-        wanted: u16::try_from(function.wanted).unwrap_or(u16::MAX),
+        ready: count(ready),
+        wanted: u16::try_from(wanted).unwrap_or(u16::MAX),
     }
 }
 
@@ -198,6 +277,10 @@ mod tests {
             wanted: 1,
         };
         assert_eq!(memory.history.function(&name("env")).samples, [Some(sample); 3]);
+        assert_eq!(memory.history.overall().samples, [Some(sample); 3]);
+        assert_eq!(memory.rates.median().map(|median| median.as_millis()), Some(7));
+        assert_eq!(memory.rates.finished_at(pi(1), moment(31_000)), Some((300, 30)));
+        assert_eq!(memory.rates.finished_at(pi(1), moment(40_000)), None);
         let sample = NodeSample {
             load: 0.5,
             memory_percent: 75,
@@ -224,6 +307,34 @@ mod tests {
             .collect();
         let known = Some(10.0);
         assert_eq!(rates, [known, None, None, None, known, None, known]);
+    }
+
+    #[test]
+    fn a_new_leader_continues_its_copy_after_a_gap() {
+        let (world, mut leader) = deployed();
+        let mut follower = leader.clone();
+        // The last two copies start again from the beginning.
+        for (seconds, after) in [(0..21, 0), (21..31, 2), (31..41, 0), (41..51, 99)] {
+            let now = moment(seconds.end * 1000);
+            pass(&world, &mut leader, seconds);
+            follower.history.accept(leader.history.copy(after).unwrap(), now);
+            assert_eq!(follower.history.copy(0), leader.history.copy(0));
+        }
+        assert_eq!(leader.history.copy(5), None);
+        follower.renew(&world.state, moment(55_000));
+        pass(&world, &mut follower, 55..72);
+        let mut expected = leader.history.function(&name("env")).samples;
+        expected.extend([None, expected[0]]);
+        assert_eq!(follower.history.function(&name("env")).samples, expected);
+    }
+
+    #[test]
+    fn a_copy_that_would_be_too_large_has_only_the_newest_samples() {
+        let newest = runs(&[Some(1), Some(2), Some(2), None].into(), 4, 2);
+        assert_eq!(newest, [(2, Some(2)), (1, None)]);
+        let mut series = [Some(0)].into();
+        extend(&mut series, 4, newest);
+        assert_eq!(series, [Some(2), Some(2), None]);
     }
 
     #[test]

@@ -5,7 +5,11 @@ use std::{
     time::Duration,
 };
 
-use api::{FunctionName, NodeId, Timestamp, sync::FunctionCounters, text::metrics::BUCKETS};
+use api::{
+    FunctionName, NodeId, Timestamp,
+    sync::FunctionCounters,
+    text::metrics::{BUCKETS, quantile},
+};
 
 use crate::{state::State, time::Moment};
 
@@ -65,7 +69,11 @@ pub struct Rates {
     /// Calls that ended under this leader. The counters in a node's first report are excluded, because they may be
     /// old.
     ended: BTreeMap<FunctionName, Ended>,
+    /// The same for all functions together, including removed ones.
+    pub(crate) overall: Ended,
     looks: VecDeque<(Moment, BTreeMap<FunctionName, u64>)>,
+    /// The value of `overall` at each of the `looks`.
+    overall_looks: VecDeque<Ended>,
 }
 
 impl Rates {
@@ -94,7 +102,9 @@ impl Rates {
             let now = now.unwrap_or(last);
             if is_known {
                 let ended = self.ended.entry(counters.function.clone()).or_default();
-                *ended = ended.with(&now.since(&last), u64::saturating_add);
+                let new = now.since(&last);
+                *ended = ended.with(&new, u64::saturating_add);
+                self.overall = self.overall.with(&new, u64::saturating_add);
             }
             counted.insert(function, now);
         }
@@ -111,9 +121,11 @@ impl Rates {
         }
         let ended = self.ended.iter().map(|(name, ended)| (name.clone(), ended.all));
         self.looks.push_back((now, ended.collect()));
+        self.overall_looks.push_back(self.overall);
         // A sample as old as the window is kept for comparison.
         while self.looks.get(1).is_some_and(|(at, _)| now.since(*at) >= WINDOW) {
             self.looks.pop_front();
+            self.overall_looks.pop_front();
         }
     }
 
@@ -127,6 +139,20 @@ impl Rates {
     /// Returns the calls to `function` that finished under this leader.
     pub(crate) fn ended(&self, function: &FunctionName) -> Ended {
         self.ended.get(function).copied().unwrap_or_default()
+    }
+
+    /// Returns how many calls the gateway of `node` has finished since it started, and how many of them failed. Returns
+    /// `None` without a recent report.
+    pub fn finished_at(&self, node: NodeId, now: Moment) -> Option<(u64, u64)> {
+        let (_, _, counted) = self.heard.get(&node).filter(|(at, ..)| now.since(*at) < WINDOW)?;
+        let sum = |of: fn(&Ended) -> u64| counted.values().map(of).fold(0, u64::saturating_add);
+        Some((sum(|ended| ended.all), sum(|ended| ended.failed)))
+    }
+
+    /// Returns the estimated median duration of the recent calls to all functions, if there were any.
+    pub fn median(&self) -> Option<Duration> {
+        let recent = self.overall_looks.back()?.since(self.overall_looks.front()?);
+        quantile(&recent.durations, 0.5)
     }
 
     /// Returns the recent rate of finished calls to `function`, per second. It is zero until there are two samples to

@@ -2,13 +2,16 @@
 
 mod activity;
 mod events;
+mod history;
 mod live;
 pub(crate) mod metrics;
 pub(crate) mod show;
 
-use api::sync::PROBLEM_PREFIX;
+use api::{history::HISTORY_PREFIX, sync::PROBLEM_PREFIX};
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
+use tokio_util::sync::CancellationToken;
+use transport::Client;
 
 use crate::{
     access::auth::Auth,
@@ -57,7 +60,16 @@ impl Views {
 
     /// Returns the feature's routes on the node-to-node port.
     pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
-        vec![NodeRoute::prefix(PROBLEM_PREFIX, &self.bramble, problem)]
+        vec![
+            NodeRoute::prefix(PROBLEM_PREFIX, &self.bramble, problem),
+            NodeRoute::prefix(HISTORY_PREFIX, &self.bramble, history::serve),
+        ]
+    }
+
+    /// Keeps a copy of the leader's graphs until `stop` is cancelled.
+    pub(crate) async fn run(&self, bulk: &Client, stop: &CancellationToken) {
+        stop.run_until_cancelled(history::follow(&self.bramble, bulk))
+            .await;
     }
 }
 

@@ -49,3 +49,39 @@ fn the_last_hour_of_functions_and_nodes_is_known_and_an_unplugged_node_leaves_a_
         assert_eq!(nodes.ask(leader, "GET", &path, &json!(null)).status, 404);
     }
 }
+
+#[test]
+fn graphs_survive_two_changes_of_leader() {
+    let mut nodes = Nodes::set(3, KEY);
+    nodes.power_on_all();
+    nodes.first_visit(0);
+    nodes.wait_for_up(0, 3);
+    nodes.change(0, "POST", "/system/functions", &env(3));
+    for _ in 0..2 {
+        nodes.wait("a call", |nodes| nodes.invoke(0, "env").then_some(()));
+        nodes.pass(Duration::from_secs(60));
+        let entry = that(&nodes.wait_for_up(0, 3), "leader", true);
+        let leader = nodes.number(&entry);
+        let graphs = [
+            "functions/openfaas-fn/env".to_owned(),
+            format!("nodes/{}", name(&entry)),
+        ];
+        let before = graphs.each_ref().map(|of| samples(&mut nodes, leader, of));
+        nodes.pass(Duration::from_secs(6));
+        nodes.unplug(leader);
+        nodes.pass(Duration::from_secs(12));
+        nodes.power_on(leader);
+        nodes.pass(Duration::from_secs(30));
+        for (of, before) in graphs.iter().zip(before) {
+            let after = samples(&mut nodes, (leader + 1) % 3, of);
+            assert!(
+                before.len() >= 5 && after.starts_with(&before),
+                "{before:?} {after:?}"
+            );
+            assert!(
+                after.len() > before.len() && after.last().unwrap().is_object(),
+                "{after:?}"
+            );
+        }
+    }
+}

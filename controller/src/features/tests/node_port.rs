@@ -42,6 +42,7 @@ async fn requests_reach_their_handler_by_path_alone_and_within_its_body_limit() 
         // The caller is not a controller.
         (Method::POST, "/v1/key", 0, StatusCode::FORBIDDEN),
         (Method::GET, "/v1/queue/", 0, StatusCode::FORBIDDEN),
+        (Method::GET, "/v1/history/0", 0, StatusCode::FORBIDDEN),
         // This controller is not the leader.
         (Method::GET, "/v1/routes", 0, StatusCode::NOT_FOUND),
         (Method::GET, "/v1/problem/figlet", 0, StatusCode::NOT_FOUND),
