@@ -140,4 +140,12 @@ fn draw(demo: &Demo, pictures: &Path) {
         let bytes: u64 = sent.iter().map(|request| request.bytes).sum();
         println!("| {} | {bytes} | {} |", page.name, sent.len());
     }
+
+    browser.open(&format!("{}/ui/show", demo.portal));
+    browser.click("#make-load");
+    // The graphs get a sample every ten seconds.
+    thread::sleep(Duration::from_secs(40));
+    browser.click(".pi:has(.leader[hidden]) .plug");
+    browser.wait("the recovery", "!!document.querySelector('#captions .good')");
+    browser.picture(&pictures.join("projector.png"));
 }

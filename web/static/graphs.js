@@ -22,7 +22,7 @@ export const NODE = [
 ];
 
 /** A path in a drawing of 24 by 24, the newest value at its right; a missing one leaves a gap, and one alone is a short dash. */
-function line(values, top) {
+export function line(values, top) {
   const step = 24 / Math.max(1, values.length - 1);
   return values.map((value, at) => {
     if (value === null) return "";

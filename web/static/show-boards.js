@@ -5,12 +5,13 @@
 import { $, drawing, h, list, notify, say, set } from "./dom.js";
 import { may, send } from "./api.js";
 import { called, look, monogram, paint, status } from "./format.js";
+import { meter } from "./show-meter.js";
 import { t } from "./texts.js";
 
 const CROWN = "M4 18h16M4 18L3 8l5 4 4-7 4 7 5-4-1 10";
 const PLUG = "M9 3v5M15 3v5M6 8h12v3a6 6 0 0 1-12 0zM12 17v4";
 /** The least room that a board needs, in its own em; and the smallest em, below which the boards scroll. */
-const [BOARD_WIDTH, BOARD_HEIGHT, LEAST_EM] = [15, 9.5, 11];
+const [BOARD_WIDTH, BOARD_HEIGHT, LEAST_EM] = [15, 10, 11];
 const FLIGHT_MS = 1400;
 /** A replica that appears within this time after another of its function has gone is taken for that one. */
 const REMEMBERED_MS = 20_000;
@@ -69,11 +70,13 @@ function board(first) {
   const [words, replicas, more, action] = [h("span"), h("ul", { class: "replicas" }), h("b"), h("span")];
   const leader = h("span", { class: "leader" }, drawing(CROWN), t("pi.leader"));
   const plug = hasPlugs && h("button", { type: "button", class: "plug", onclick: movePlug }, drawing(PLUG), action);
+  const load = meter();
   const element = h("li", { class: "pi" },
     h("img", { src: picture.pathname, alt: "", width: 72, height: 48 }),
     h("h2", null, h("bdi", null, first.name)),
     h("p", { class: "how" }, words, leader, more),
     replicas,
+    load.element,
     h("p", { class: "foot" }, h("span", null, first.board.replace("Raspberry ", "")), plug));
   const showDots = list(replicas, (replica) => replica.id, dot);
   const flash = lamp(element);
@@ -103,6 +106,7 @@ function board(first) {
   function update(now) {
     if (pi.calls !== null && now.calls > pi.calls) flash();
     pi = now;
+    load.update(now);
     if (pulled === !isOn(now)) pulled = undefined;
     const [text, kind] = state(now, pulled);
     set(element, "class", isOn(now) && !pulled ? "pi on" : "pi off");
@@ -129,7 +133,7 @@ function fit(count, width, height, shape) {
 /** Sizes boards and replicas, so that the fullest Pi has room for all of its own. */
 function arrange() {
   const most = Math.max(1, ...scene.pis.map((pi) => pi.replicas.length));
-  const { clientWidth: width, clientHeight: height } = grid;
+  const { offsetWidth: width, clientHeight: height } = grid;
   const now = [scene.pis.length, most, width, height].join();
   if (now === arranged) return;
   arranged = now;

@@ -225,7 +225,8 @@ async fn render_while_watched(inner: Arc<Inner>) {
                 inner.scene.send_replace(None);
             } else {
                 let nodes = views::nodes(&seen, &memory);
-                show(&inner.scene, &Scene::of(&seen, &memory, &nodes, &functions));
+                let now = inner.bramble.clock.now();
+                show(&inner.scene, &Scene::of(&seen, &memory, &nodes, &functions, now));
             }
         }
         show(&inner.waiting, &inner.waiting_nodes.list(&seen));

@@ -1,33 +1,17 @@
-// The projector: all Pis on one screen, with counters, the busiest functions and a QR code for the class.
+// The projector: all Pis on one screen, with counters, graphs, captions, the busiest functions and a QR code for the class.
 
 import { $, h, list, say, set } from "../dom.js";
 import { isStill, on } from "../live.js";
-import { called, count, monogram, paint, rate } from "../format.js";
-import { LANGUAGE, t } from "../texts.js";
+import { called, monogram, paint, rate } from "../format.js";
+import { t } from "../texts.js";
 import { isOn, showBoards } from "../show-boards.js";
+import { showCaptions } from "../show-captions.js";
+import { showFigures } from "../show-figures.js";
 import { invite } from "../show-link.js";
+import "../show-load.js";
 
 /** Height of a function's row, and of the line below them, in em. */
 const ROW_EM = 2.2;
-
-const counters = Array.from({ length: 4 }, () => h("li", null, h("b"), " ", h("span")));
-$("counters").append(...counters);
-
-function showCounters({ pis, functions }) {
-  const sum = (of) => Object.values(functions).reduce((all, fn) => all + fn[of], 0);
-  const [up, ready, calls, pace] = [pis.filter(isOn).length, sum("ready"), sum("calls"), sum("rate")];
-  // Only a leader has the counts of all Pis.
-  const counted = (value) => (isStill() ? "–" : value);
-  [
-    [up === pis.length ? count(up) : `${up}/${pis.length}`, t("show.pis", { count: pis.length })],
-    [count(ready), t("show.replicas", { count: ready })],
-    [counted(count(calls)), t("show.calls", { count: calls })],
-    [counted(pace.toLocaleString(LANGUAGE, { maximumFractionDigits: pace < 10 ? 1 : 0 })), t("show.per_second")],
-  ].forEach(([value, words], at) => {
-    say(counters[at].firstChild, value);
-    say(counters[at].lastChild, words);
-  });
-}
 
 const showRows = list($("functions"), ([key]) => key, ([, fn]) => {
   const pace = h("span", { class: "faint" });
@@ -62,7 +46,8 @@ new ResizeObserver(([{ target, contentRect }]) => {
 
 on("scene", (scene) => {
   functions = scene.functions;
-  showCounters(scene);
+  showFigures(scene, !isStill() && scene.pis.some((pi) => pi.leader && isOn(pi)));
+  showCaptions(scene, isStill());
   showFunctions();
   showBoards(scene);
   invite(scene.lessons);

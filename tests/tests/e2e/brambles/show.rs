@@ -44,16 +44,29 @@ fn the_link_shows_only_the_scene_to_a_limited_number_of_viewers_until_it_is_revo
     let pages: Vec<Following> = (0..MOST_GUESTS).map(|_| guest.follow(&stream)).collect();
     let mut events = std::iter::from_fn(|| pages[0].event());
     let (_, scene) = events.find(|(kind, _)| kind == "scene").unwrap();
-    assert_eq!(keys(&scene), ["functions", "lessons", "pis"]);
+    assert_eq!(
+        keys(&scene),
+        ["functions", "lessons", "median_ms", "pis", "samples"]
+    );
     let pi = &scene["pis"][0];
     assert_eq!(
         keys(pi),
-        ["board", "calls", "leader", "more", "name", "phase", "replicas"]
+        [
+            "board",
+            "calls",
+            "cpu_percent",
+            "gateway",
+            "leader",
+            "more",
+            "name",
+            "phase",
+            "replicas"
+        ]
     );
     assert_eq!(keys(&pi["replicas"][0]), ["calls", "function", "id", "phase"]);
     assert_eq!(
         keys(&scene["functions"]["env.openfaas-fn"]),
-        ["calls", "name", "rate", "ready"]
+        ["calls", "name", "rate", "ready", "wanted"]
     );
     assert_eq!(guest.get(&stream).status, 503);
     assert_eq!(

@@ -47,7 +47,7 @@ fn the_projector_shows_calls_and_failover_and_its_link_can_be_revoked() {
     assert_eq!(browser.value("[...new Set(seen.answers)]"), json!([answered]));
     browser.wait(
         "the counter",
-        "document.querySelector('#counters').textContent.includes('1 call')",
+        "document.querySelector('#counters').textContent.includes('1 answered')",
     );
 
     let moves = json!({"features": [{"name": "prefers-reduced-motion", "value": "no-preference"}]});
@@ -79,7 +79,7 @@ fn the_projector_shows_calls_and_failover_and_its_link_can_be_revoked() {
     count(&guest, ".pi.on .dot.ready", 4);
     assert_eq!(guest.text("#invited"), "Schau auf deinem Gerät zu");
     assert_eq!(guest.value(&shows_code), false);
-    count(&guest, ".plug, #share", 0);
+    count(&guest, ".plug, #share, .experiments", 0);
     browser.click("#toggle-link");
     count(&guest, "#closed", 1);
 
@@ -90,4 +90,114 @@ fn the_projector_shows_calls_and_failover_and_its_link_can_be_revoked() {
         "!document.querySelector('#banner').hidden
             && ![...document.querySelectorAll('.status')].some((it) => it.checkVisibility({ visibilityProperty: true }))",
     );
+}
+
+/// Records every caption in `told`, because later ones push it off the screen.
+const LISTEN: &str = "window.told = [];
+    new MutationObserver((changes) => told.push(...changes.flatMap((it) => [...it.addedNodes]).map((it) => it.textContent)))
+        .observe(document.querySelector('#captions'), { childList: true })";
+
+const ANSWERED: &str = r"Number(document.querySelector('#answered').textContent.replace(/\D/g, ''))";
+
+fn caption(browser: &Browser, words: &str) {
+    browser.wait(words, &format!("told.some((it) => it.includes({words:?}))"));
+}
+
+#[test]
+fn load_scales_an_empty_bramble_and_viewers_see_it_survive_the_loss_of_the_leader() {
+    let visit = Visit::of(Demo::builder().nodes(4).controllers(3).engine("process").start());
+    let (browser, demo) = (&visit.browser, &visit.demo);
+    visit.open("/ui/");
+    visit.sign_in();
+    visit.open("/ui/show");
+    let link = demo.client().post("/api/v1/show-link", "").json();
+    let guest = Browser::start();
+    guest.open(&format!(
+        "{}/ui/show?code={}",
+        visit.origin,
+        link["code"].as_str().unwrap()
+    ));
+    count(&guest, ".pi.on", 4);
+    guest.run(LISTEN, vec![]);
+
+    browser.click("#make-load");
+    caption(&guest, "busywork is scaling up to");
+    guest.wait("answered calls", &format!("{ANSWERED} > 20"));
+    guest.wait(
+        "a response time",
+        "document.querySelector('[data-field=median_ms] b').textContent.endsWith(' ms')",
+    );
+    guest.wait(
+        "a Pi's load",
+        "[...document.querySelectorAll('.pi-load b')].some((it) => parseInt(it.textContent) > 0)",
+    );
+    assert_eq!(guest.text("#failed-calls"), "0");
+
+    // This gives the leader a replica, however much load this computer manages.
+    visit.deploy("env", "env");
+    demo.scale("env", 4);
+    count(&guest, ".dot.ready[aria-label^=env]", 4);
+    let leader = demo.leader();
+    browser.click(&format!("[aria-label='Pull the plug: {leader}']"));
+    caption(&guest, &format!("{leader} lost power; its "));
+    caption(&guest, "is the new leader");
+    caption(&guest, &format!("Other Pis have taken over from {leader}"));
+    guest.wait(
+        "more calls",
+        &format!("{ANSWERED} > {} + 20", guest.value(ANSWERED)),
+    );
+    browser.click("#make-load");
+    assert_eq!(browser.text("#make-load"), "Make load");
+    browser.click(&format!("[aria-label='Plug in: {leader}']"));
+    caption(&guest, &format!("{leader} is back"));
+    assert_eq!(guest.barriers(), [""; 0]);
+}
+
+#[test]
+fn load_is_bounded_and_failed_calls_are_counted() {
+    let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
+    let (browser, client) = (&visit.browser, visit.demo.client());
+    visit.open("/ui/");
+    visit.sign_in();
+    // Someone else's function has the name, and always fails.
+    let broken =
+        json!({"service": "busywork", "image": "bramble/sleep:latest", "envVars": {"exec_timeout": "100ms"}});
+    visit.demo.deploy(broken);
+    visit.open("/ui/show");
+    count(browser, ".dot.ready", 1);
+    browser.run(LISTEN, vec![]);
+    browser.click("#make-load");
+    assert!(browser.text(".notice.bad").contains("another function has it"));
+    assert!(client.get("/function/busywork").status.is_server_error());
+    let failed = |calls: u32| {
+        browser.wait(
+            "failed calls",
+            &format!("document.querySelector('#failed-calls').textContent === '{calls}'"),
+        );
+    };
+    failed(1);
+    assert_eq!(browser.value(ANSWERED), 0);
+    let remove = json!({"functionName": "busywork"}).to_string();
+    assert!(
+        client
+            .send("DELETE", "/system/functions", remove)
+            .status
+            .is_success()
+    );
+
+    let hold_calls = "window.held = []; const send = fetch;
+        window.fetch = (path, request) => path.startsWith('/function/') ? new Promise((_, fail) => held.push(fail)) : send(path, request);";
+    browser.run(hold_calls, vec![]);
+    browser.click("#make-load");
+    browser.wait("calls in flight", "held.length >= 4");
+    let later = "new Promise((done) => setTimeout(() => done(held.length), 500))";
+    assert_eq!(browser.value(later), 4);
+    browser.run(
+        "const now = performance.now.bind(performance); performance.now = () => now() + 300_000;",
+        vec![],
+    );
+    caption(browser, "The load has stopped");
+    browser.run("held.forEach((fail) => fail())", vec![]);
+    failed(5);
+    assert_eq!(browser.value(later), 4);
 }
