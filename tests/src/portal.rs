@@ -43,6 +43,7 @@ pub const PAGES: &[Page] = &[
     page("secrets", "/ui/secrets", "!document.querySelector('#none').textContent.endsWith('…')"),
     page("activity", "/ui/activity", "document.querySelectorAll('#events > li').length > 2"),
     page("lessons", "/ui/lessons", "document.querySelector('#code')?.textContent.includes('-') && document.querySelector('#function').length > 5"),
+    page("plan", "/ui/plans/faster-together", "!!document.querySelector('.plan table')"),
     page("join", "/ui/join?code=silver-otter", "!!document.querySelector('#join')"),
     page("people", "/ui/people", "!!document.querySelector('#users > li') && !!document.querySelector('#namespaces > li')"),
     page("settings", "/ui/settings", "!document.querySelector('fieldset:disabled')"),

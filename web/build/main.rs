@@ -7,6 +7,7 @@
 )]
 
 mod pack;
+mod plans;
 mod texts;
 
 use std::{
@@ -48,8 +49,10 @@ fn main() {
 
     fs::write(out.join("files.rs"), pack.into_rust()).expect("OUT_DIR can be written");
     fs::write(out.join("texts.rs"), texts.to_rust()).expect("OUT_DIR can be written");
+    let [english, translations] = ["../docs/teaching/plans", "plans"].map(|folder| here.join(folder));
+    fs::write(out.join("plans.rs"), plans::to_rust(&english, &translations)).expect("OUT_DIR can be written");
     // Watch whole folders, but never a file that this script writes, which would trigger a rebuild every time.
-    for folder in [root, languages, lights] {
+    for folder in [root, languages, lights, english, translations] {
         println!("cargo::rerun-if-changed={}", folder.display());
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Pages (`pages`) are empty askama templates. Their scripts (`assets`) fill them from the public management API and keep them up
 //! to date through its event stream. The other modules cover permissions (`rights`), the content security policy (`policy`),
-//! signing in (`session`, `first_visit`), lessons (`join`, `qr`), the projector (`show`), languages (`texts`), templates for new
+//! signing in (`session`, `first_visit`), lessons (`join`, `qr`, `plans`), the projector (`show`), languages (`texts`), templates for new
 //! functions (`examples`), the frame for HTML responses (`preview`) and the pages of a node without a controller (`meanwhile`).
 //!
 //! This crate changes state only through the [`Controller`]'s sign-in and first-visit methods. API responses belong in
@@ -14,6 +14,7 @@ mod first_visit;
 mod join;
 pub mod meanwhile;
 mod pages;
+mod plans;
 mod policy;
 mod preview;
 mod qr;
@@ -44,6 +45,7 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/secrets", get(pages::secrets))
         .route("/ui/activity", get(pages::activity))
         .route("/ui/lessons", get(pages::lessons))
+        .route("/ui/plans/{name}", get(plans::page))
         .route("/ui/join", get(join::page))
         .route("/ui/show", get(show::page))
         .route("/ui/people", get(pages::people))

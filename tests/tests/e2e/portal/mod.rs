@@ -24,6 +24,7 @@ mod newcomer;
 mod packages;
 mod pages;
 mod people;
+mod plans;
 mod preview;
 mod run;
 mod safety;

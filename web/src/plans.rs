@@ -1,0 +1,83 @@
+//! The printable lesson plans, `/ui/plans/NAME`.
+
+use askama::Template;
+use axum::{extract::Path, response::Response};
+
+use crate::{
+    pages::{Frame, Visit, nothing_here},
+    texts::Language,
+};
+
+/// One plan in one language.
+pub(crate) struct Plan {
+    pub(crate) name: &'static str,
+    language: &'static str,
+    pub(crate) title: &'static str,
+    html: &'static str,
+}
+
+/// The versions of each plan are next to each other, with English last.
+static PLANS: &[Plan] = include!(concat!(env!("OUT_DIR"), "/plans.rs"));
+
+impl Language {
+    /// Returns the plans in teaching order. Those without a translation are in English.
+    pub(crate) fn plans(self) -> impl Iterator<Item = &'static Plan> {
+        let plans = PLANS.chunk_by(|one, other| one.name == other.name);
+        plans.filter_map(move |versions| {
+            let own = versions.iter().find(|plan| plan.language == self.code());
+            own.or(versions.last())
+        })
+    }
+}
+
+#[derive(Template)]
+#[template(path = "plan.html")]
+struct PlanPage {
+    frame: Frame,
+    plan: &'static Plan,
+}
+
+/// Renders one plan.
+pub(crate) async fn page(Path(name): Path<String>, visit: Visit) -> Response {
+    let plan = Language::of(&visit.headers)
+        .plans()
+        .find(|plan| plan.name == name);
+    match plan {
+        Some(plan) => {
+            visit
+                .show("lessons", "plan", |frame| PlanPage { frame, plan })
+                .await
+        }
+        None => nothing_here(visit).await,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use regex_lite::Regex;
+
+    use super::*;
+
+    #[test]
+    fn every_plan_takes_45_minutes() {
+        let step = Regex::new(r"\((\d+) [mM]inute[sn]\)</h").unwrap();
+        for plan in PLANS {
+            let steps = step.captures_iter(plan.html);
+            let minutes: u32 = steps.map(|step| step[1].parse::<u32>().unwrap()).sum();
+            assert_eq!(minutes, 45, "{}", plan.title);
+        }
+    }
+
+    #[test]
+    fn the_german_plans_have_the_same_structure_as_the_english_ones() {
+        let block = Regex::new("<(h2|h3|p|li|tr|pre|a)[ >]").unwrap();
+        let blocks = |plan: &Plan| -> Vec<_> { block.find_iter(plan.html).map(|it| it.as_str()).collect() };
+        for (english, german) in Language::default()
+            .plans()
+            .zip(Language::named("de").unwrap().plans())
+        {
+            assert_eq!(german.language, "de");
+            assert_eq!(blocks(english), blocks(german), "{}", english.name);
+        }
+    }
+}
