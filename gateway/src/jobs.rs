@@ -111,6 +111,8 @@ impl Gateway {
         outgoing.headers.append(JOB, &job.id);
         if let Some(task) = &job.task {
             outgoing.headers.append(TASK, task);
+            // Its absence proves to the watchdog that this is not a client's request from an older gateway.
+            outgoing.headers.remove(&[headers::START_TIME]);
         }
 
         let mut call = Call::begin(entry.counts.clone());

@@ -31,8 +31,12 @@ async fn respond(builtin: &'static Builtin, request: Request<Incoming>) -> Respo
     }
     let started = Instant::now();
     let what = format!("{} {}", request.method(), request.uri().path());
+    // Logs are written to the card, which a job must not do for each item.
+    let is_item = request.headers().contains_key("x-bramble-job");
     let answer = answer(builtin, request).await.unwrap_or_else(Answer::from);
-    log(&what, &answer, started.elapsed());
+    if !is_item {
+        log(&what, &answer, started.elapsed());
+    }
     into_response(answer)
 }
 

@@ -1,6 +1,7 @@
 //! A request, whichever of the two servers has read it.
 
 use std::borrow::Cow;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use http1::name::ESCAPES;
@@ -15,6 +16,8 @@ use crate::upload::Upload;
 pub(crate) struct Request {
     pub(crate) head: Head,
     pub(crate) body: Upload,
+    /// The address at the other end of the connection.
+    pub(crate) peer: Option<IpAddr>,
     /// The caller's connection, once it has switched protocols.
     pub(crate) upgrade: Option<OnUpgrade>,
 }
@@ -32,7 +35,7 @@ pub(crate) struct Head {
 
 impl Request {
     /// An ordinary one, which has arrived whole.
-    pub(crate) fn ordinary(request: http1::server::Request) -> Self {
+    pub(crate) fn ordinary(request: http1::server::Request, peer: Option<IpAddr>) -> Self {
         Self {
             head: Head {
                 method: request.method,
@@ -43,15 +46,21 @@ impl Request {
             },
             body: Upload::whole(request.body),
             upgrade: None,
+            peer,
         }
     }
 
     /// Any other, whose body may pause for `read_timeout`.
-    pub(crate) fn other(request: hyper::Request<Incoming>, read_timeout: Option<Duration>) -> Self {
+    pub(crate) fn other(
+        request: hyper::Request<Incoming>,
+        read_timeout: Option<Duration>,
+        peer: Option<IpAddr>,
+    ) -> Self {
         let (mut head, body) = request.into_parts();
         Self {
             upgrade: head.extensions.remove(),
             head: head.into(),
+            peer,
             body: Upload::new(body, read_timeout),
         }
     }

@@ -6,6 +6,7 @@ use std::cell::Cell;
 use std::convert::Infallible;
 use std::future::{Future, poll_fn};
 use std::io;
+use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Poll, ready};
@@ -94,6 +95,7 @@ impl Server {
     fn admit(&self, stream: TcpStream, service: &Rc<Service>) {
         let connection = Connection {
             service: service.clone(),
+            peer: stream.peer_addr().ok().map(|peer| peer.ip()),
             door: self.door,
             closing: self.closing.subscribe(),
             leaving: self.leaving.clone(),
@@ -122,6 +124,7 @@ impl Server {
 
 struct Connection {
     service: Rc<Service>,
+    peer: Option<IpAddr>,
     door: ListenerKind,
     closing: watch::Receiver<bool>,
     leaving: Rc<Cell<bool>>,
@@ -161,7 +164,7 @@ impl Connection {
     /// Has hyper serve the rest of the connection.
     async fn serve_others(&self, stream: Rewound<TcpStream>) {
         let answering = service_fn(|request| async {
-            let request = Request::other(request, self.read_timeout);
+            let request = Request::other(request, self.read_timeout, self.peer);
             let mut answer = self.service.answer(request, self.door, &self.deadline).await;
             if self.leaving.get() && answer.status != StatusCode::SWITCHING_PROTOCOLS {
                 answer.headers.insert(CONNECTION, "close");
@@ -197,7 +200,7 @@ impl http1::server::Service for &Connection {
 
     fn answer(&self, request: http1::server::Request) -> impl Future<Output = Response<Answer>> {
         self.service
-            .answer(Request::ordinary(request), self.door, &self.deadline)
+            .answer(Request::ordinary(request, self.peer), self.door, &self.deadline)
     }
 
     fn is_leaving(&self) -> bool {

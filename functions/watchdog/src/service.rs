@@ -22,6 +22,8 @@ use crate::upload::Upload;
 
 const ALLOW: Name = Name::new("allow");
 const CALL_ID: Name = Name::new("x-call-id");
+/// Marks the items of a job. They are not logged, because logs are written to the card.
+const JOB: Name = Name::new("x-bramble-job");
 
 /// The listener that a request came through.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,7 +92,14 @@ impl Service {
             },
         };
         let mut call = self.begin(head, permit, metrics, deadline);
-        let response = self.runner.call(request, call.started, &call.permit).await;
+        let response = self
+            .runner
+            .call(request, call.started, &call.permit, deadline)
+            .await;
+        if deadline.next().is_none() {
+            // The limit was lifted while the call waited for a job.
+            deadline.add(Limit::new(Instant::now(), self.write_timeout, Reason::Answer));
+        }
         call.status = response.status;
         call.deadline.add(response.body.limit());
         finish(response, Some(call))
@@ -133,7 +142,7 @@ impl Service {
             target: head.path_and_query().to_owned(),
             started,
             id: id.map(|id| String::from_utf8_lossy(id).into_owned()),
-            logged: !is_probe,
+            logged: !is_probe && !head.headers.contains(JOB),
             status: StatusCode::INTERNAL_SERVER_ERROR,
             failed: false,
             sent: 0,

@@ -33,6 +33,7 @@ pub(crate) use self::streaming::Output;
 use crate::answer::Content;
 use crate::children::Children;
 use crate::config::{Config, Mode};
+use crate::deadline::Deadline;
 use crate::duration::append_seconds;
 use crate::limit::Permit;
 use crate::request::Request;
@@ -89,13 +90,14 @@ impl Runner {
         request: Request,
         started: Instant,
         permit: &Permit,
+        deadline: &Rc<Deadline>,
     ) -> Response<Content> {
         // Boxed where a call costs much anyway, so that the others need no room for those.
         match self {
             Self::Streaming(mode) => Box::pin(mode.call(request, started)).await,
             Self::Serializing(mode) => Box::pin(mode.call(request, started)).await,
             Self::Http(mode) => mode.call(request, started, permit).await,
-            Self::Source(mode) => Box::pin(mode.call(request, started)).await,
+            Self::Source(mode) => Box::pin(mode.call(request, started, deadline)).await,
             Self::Static(mode) => mode.call(&request.head),
         }
     }

@@ -8,6 +8,7 @@
 //!   CALL   ► head: method, address, headers; body        ◄ ANSWER, head: status, headers; body
 //!   STOP   ► body: the limit, such as `10s`              ◄ ANSWER, which says in which line the call was
 //!   ASK    ► whether another call can come               ◄ FREE, as soon as it can
+//!                                                        ◄ JOB, body: `+` or `-`, when a call starts or ends a job
 //! ```
 //!
 //! Output that is not a message is the interpreter's last: Python writes its traceback there when it crashes.
@@ -25,6 +26,7 @@ pub(super) const STOP: u32 = 2;
 pub(super) const ASK: u32 = 3;
 
 const ANSWER: u32 = 1;
+pub(super) const JOB: u32 = 2;
 const CRASH: u32 = u32::MAX;
 
 /// Bytes of the numbers before each head.
@@ -77,7 +79,7 @@ impl Frame {
         let mut numbers = bytes.as_chunks().0.iter().map(|four| u32::from_ne_bytes(*four));
         let mut next = || numbers.next().unwrap_or_default();
         let (kind, call, head_length, body_length) = (next(), next(), next() as usize, next() as usize);
-        if kind > ANSWER {
+        if kind > JOB {
             let mut text = bytes.to_vec();
             // The socket ends with an error if the interpreter has not read all that was sent to it.
             _ = from.take(MOST_HEAD as u64).read_to_end(&mut text).await;

@@ -14,11 +14,11 @@ use rustix::process::Signal;
 use tokio::io::{BufReader, BufWriter};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::sync::{Semaphore, SetOnce, mpsc, oneshot};
+use tokio::sync::{Semaphore, SetOnce, mpsc, oneshot, watch};
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
-use super::frame::{ASK, Frame};
+use super::frame::{ASK, Frame, JOB};
 use crate::children::{Children, Ended, Group};
 use crate::config::{Fprocess, LogFormat};
 use crate::log::log;
@@ -29,6 +29,13 @@ const LAST_MOMENTS: Duration = Duration::from_secs(1);
 
 /// A line of the function's code: its file, and its number.
 pub(super) type Place = (String, String);
+
+/// A call without a response.
+struct Waiting {
+    answer: oneshot::Sender<Frame>,
+    /// The number of its running jobs.
+    jobs: watch::Sender<u32>,
+}
 
 /// A running interpreter. Dropped, it is killed with everything it has started.
 pub(super) struct Interpreter {
@@ -46,7 +53,7 @@ pub(super) struct Interpreter {
     /// The folder of the code.
     folder: String,
     /// Those who wait for answers, by the number of the call.
-    calls: RefCell<HashMap<u32, oneshot::Sender<Frame>>>,
+    calls: RefCell<HashMap<u32, Waiting>>,
     last_call: Cell<u32>,
     outbox: mpsc::UnboundedSender<Frame>,
     /// Gets a permit whenever an interpreter becomes free.
@@ -158,13 +165,21 @@ impl Interpreter {
     }
 
     /// Sends the first message of a call. The answer is lost when the process ends.
-    pub(super) fn begin(&self, kind: u32, head: Vec<u8>, body: Bytes) -> (u32, oneshot::Receiver<Frame>) {
+    pub(super) fn begin(
+        &self,
+        kind: u32,
+        head: Vec<u8>,
+        body: Bytes,
+    ) -> (u32, oneshot::Receiver<Frame>, watch::Receiver<u32>) {
         // 0 is no call.
         let call = self.last_call.get().checked_add(1).unwrap_or(1);
         self.last_call.set(call);
         let (sender, answer) = oneshot::channel();
+        let (jobs, running_jobs) = watch::channel(0);
         if self.ended.get().is_none() {
-            self.calls.borrow_mut().insert(call, sender);
+            self.calls
+                .borrow_mut()
+                .insert(call, Waiting { answer: sender, jobs });
         }
         self.tell(Frame {
             kind,
@@ -172,7 +187,7 @@ impl Interpreter {
             head,
             body,
         });
-        (call, answer)
+        (call, answer, running_jobs)
     }
 
     /// Sends a message. An end of the process is noticed by `listen`.
@@ -187,6 +202,15 @@ impl Interpreter {
             self.crashed_in.replace(place(&text, &self.folder));
             return;
         }
+        if frame.kind == JOB {
+            if let Some(waiting) = self.calls.borrow().get(&frame.call) {
+                let change = if frame.body == "+" { 1 } else { -1 };
+                waiting
+                    .jobs
+                    .send_modify(|jobs| *jobs = jobs.saturating_add_signed(change));
+            }
+            return;
+        }
         if self.started.set(()).is_ok() {
             return;
         }
@@ -194,7 +218,7 @@ impl Interpreter {
         if frame.is_answer() {
             let waiting = self.calls.borrow_mut().remove(&frame.call);
             // The caller may have stopped waiting.
-            _ = waiting.map(|waiting| waiting.send(frame));
+            _ = waiting.map(|waiting| waiting.answer.send(frame));
             // The state of the other calls is unknown.
             if self.calls_under_way() > 0 {
                 return;

@@ -14,13 +14,14 @@
 mod failure;
 mod frame;
 mod interpreter;
+mod jobs;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -36,11 +37,13 @@ use tokio::time::{sleep, timeout};
 use self::failure::Failure;
 use self::frame::{CALL, Frame, LOAD, MOST, STOP};
 use self::interpreter::Interpreter;
+use self::jobs::{Client, TASK};
 use super::http::{START_PATIENCE, keep_end_to_end, time_limit};
 use super::{failed_with, set_duration};
 use crate::answer::Content;
 use crate::children::{Children, Ended};
 use crate::config::{Config, Fprocess, LogFormat};
+use crate::deadline::Deadline;
 use crate::duration::GoDuration;
 use crate::log::log;
 use crate::log_sink::{self, Stream};
@@ -67,6 +70,9 @@ const RUN: Name = Name::new("x-function-run");
 /// How long a caller waits for the version in [`VERSION`].
 const VERSION_PATIENCE: Duration = Duration::from_secs(5);
 
+/// How long the interpreters for items stay without one, at least.
+const WORKER_IDLE: Duration = Duration::from_secs(60);
+
 pub(crate) struct Source {
     fprocess: Fprocess,
     folder: PathBuf,
@@ -81,6 +87,10 @@ pub(crate) struct Source {
     turns: Rc<Semaphore>,
     /// Shared with each call that waits for one.
     line: Rc<()>,
+    /// Separate interpreters for the items of `bramble.map`, while there are any.
+    worker: RefCell<Weak<Self>>,
+    /// Whether an item has arrived since the last check.
+    had_item: Cell<bool>,
 }
 
 impl Source {
@@ -100,17 +110,52 @@ impl Source {
             interpreters: RefCell::default(),
             turns: Rc::new(Semaphore::new(0)),
             line: Rc::default(),
+            worker: RefCell::default(),
+            had_item: Cell::default(),
         })
+    }
+
+    /// Returns the interpreters for items. Because they are separate, an item never waits for the call that sent it.
+    fn worker(self: &Rc<Self>) -> Rc<Self> {
+        self.had_item.set(true);
+        if let Some(worker) = self.worker.borrow().upgrade() {
+            return worker;
+        }
+        let worker = Rc::new(Self {
+            fprocess: self.fprocess.clone(),
+            folder: self.folder.clone(),
+            children: self.children.clone(),
+            version: self.version.clone(),
+            interpreters: RefCell::default(),
+            turns: Rc::new(Semaphore::new(0)),
+            line: Rc::default(),
+            worker: RefCell::default(),
+            had_item: Cell::default(),
+            ..**self
+        });
+        self.worker.replace(Rc::downgrade(&worker));
+        let (source, kept) = (self.clone(), worker.clone());
+        spawn_local(async move {
+            while source.had_item.take() || Rc::strong_count(&kept) > 1 {
+                sleep(WORKER_IDLE).await;
+            }
+        });
+        worker
     }
 
     /// Returns when the code is loaded, or took longer than [`START_PATIENCE`]. If loading failed, the first call reports why.
     pub(crate) async fn started(&self) {
         _ = self
-            .exchange(LOAD, Vec::new(), Bytes::new(), Some(START_PATIENCE))
+            .exchange(LOAD, Vec::new(), Bytes::new(), Some(START_PATIENCE), None)
             .await;
     }
 
-    pub(crate) async fn call(self: &Rc<Self>, request: Request, started: Instant) -> Response<Content> {
+    pub(crate) async fn call(
+        self: &Rc<Self>,
+        request: Request,
+        started: Instant,
+        deadline: &Rc<Deadline>,
+    ) -> Response<Content> {
         let is_run =
             |id: &&str| (8..=32).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_hexdigit());
         let last_line = request
@@ -118,32 +163,51 @@ impl Source {
             .text(RUN)
             .filter(is_run)
             .map(|id| format!("[run {id}]\n"));
-        let mut response = self.answer(request).await.unwrap_or_else(|why| {
-            log!("Function failed: {why}");
-            // The interpreter logs the end of a call itself, unless it gave no response.
-            let has_responded = matches!(why, Failure::InvalidStatus(_) | Failure::InvalidHeader(_));
-            if let Some(line) = last_line.filter(|_| !has_responded) {
-                log_sink::write(Stream::Stderr, line.as_bytes());
-            }
-            response(why.frame()).unwrap_or_else(|_| failed_with(StatusCode::INTERNAL_SERVER_ERROR, why))
-        });
+        let mut response = self
+            .answer(request, deadline.clone())
+            .await
+            .unwrap_or_else(|why| {
+                log!("Function failed: {why}");
+                // The interpreter logs the end of a call itself, unless it gave no response.
+                let has_responded = matches!(why, Failure::InvalidStatus(_) | Failure::InvalidHeader(_));
+                if let Some(line) = last_line.filter(|_| !has_responded) {
+                    log_sink::write(Stream::Stderr, line.as_bytes());
+                }
+                response(why.frame()).unwrap_or_else(|_| failed_with(StatusCode::INTERNAL_SERVER_ERROR, why))
+            });
         set_duration(&mut response.headers, started);
         response
     }
 
-    async fn answer(self: &Rc<Self>, request: Request) -> Result<Response<Content>, Failure> {
-        let Request { head, body, .. } = request;
+    async fn answer(
+        self: &Rc<Self>,
+        request: Request,
+        deadline: Rc<Deadline>,
+    ) -> Result<Response<Content>, Failure> {
+        let Request {
+            mut head, body, peer, ..
+        } = request;
         let limit = time_limit(&head, self.exec_timeout);
         let body = Limited::new(body, MOST).collect().await;
         let body = body.map_err(|why| match why.is::<LengthLimitError>() {
             true => Failure::RequestTooLarge,
             false => Failure::IncompleteRequest,
         })?;
-        self.awaited(&head).await;
-        let source = self.clone();
+        let source = match jobs::verify_item(&mut head, peer) {
+            true => self.worker(),
+            false => self.clone(),
+        };
+        source.awaited(&head).await;
+        let (presence, _until_dropped) = oneshot::channel();
         let exchange = async move {
             source
-                .exchange(CALL, described(head), body.to_bytes(), limit)
+                .exchange(
+                    CALL,
+                    described(head),
+                    body.to_bytes(),
+                    limit,
+                    Some(Client { presence, deadline }),
+                )
                 .await
         };
         // A task of its own: a loop that never ends is stopped also when the caller has left.
@@ -153,7 +217,10 @@ impl Source {
 
     /// Waits for the version of the code that the caller has just saved; not for long, as it may never come.
     async fn awaited(&self, head: &Head) {
-        let wanted = head.text(VERSION).and_then(|value| value.parse().ok());
+        let wanted = head
+            .text(VERSION)
+            .or(head.text(TASK))
+            .and_then(|value| value.parse().ok());
         let wanted: u64 = wanted.unwrap_or(0);
         let is_older = || {
             let known = self.look().is_ok().then(|| self.version.borrow().parse().ok());
@@ -172,6 +239,7 @@ impl Source {
         head: Vec<u8>,
         body: Bytes,
         limit: Option<Duration>,
+        client: Option<Client>,
     ) -> Result<Frame, Failure> {
         self.look().map_err(Failure::NoCode)?;
         // A limit too far away to be represented is no limit.
@@ -188,13 +256,16 @@ impl Source {
             found = self.interpreter() => found?,
             () = &mut late => return Err(Failure::TooSlow(GoDuration(limit), None)),
         };
-        let (call, mut answer) = interpreter.begin(kind, head, body);
+        let (call, mut answer, jobs) = interpreter.begin(kind, head, body);
         let late = async {
             if is_starting || !interpreter.is_up() {
                 _ = timeout(START_PATIENCE, interpreter.started()).await;
                 late.set(sleep(limit));
             }
-            late.await;
+            match client {
+                Some(client) => client.outwait(late, jobs).await,
+                None => late.await,
+            }
         };
         if Rc::strong_count(&self.line) > 1 {
             interpreter.ask();
