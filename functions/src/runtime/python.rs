@@ -36,6 +36,29 @@ const MODULES: &[(&str, &str)] = &[
     ("_bramble.kit", include_str!("python/_bramble/kit.py")),
     ("_bramble.lines", include_str!("python/_bramble/lines.py")),
     ("_bramble.pins", include_str!("python/_bramble/pins.py")),
+    // Jobs.
+    ("_bramble.jobs", include_str!("python/_bramble/jobs/__init__.py")),
+    (
+        "_bramble.jobs.caller",
+        include_str!("python/_bramble/jobs/caller.py"),
+    ),
+    (
+        "_bramble.jobs.connection",
+        include_str!("python/_bramble/jobs/connection.py"),
+    ),
+    (
+        "_bramble.jobs.executor",
+        include_str!("python/_bramble/jobs/executor.py"),
+    ),
+    ("_bramble.jobs.task", include_str!("python/_bramble/jobs/task.py")),
+    (
+        "_bramble.jobs.values",
+        include_str!("python/_bramble/jobs/values.py"),
+    ),
+    (
+        "_bramble.jobs.worker",
+        include_str!("python/_bramble/jobs/worker.py"),
+    ),
     // The runtime.
     ("_bramble", include_str!("python/_bramble/__init__.py")),
     ("_bramble.calls", include_str!("python/_bramble/calls.py")),

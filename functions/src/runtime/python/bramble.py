@@ -1,10 +1,11 @@
-"""Bramble's helpers: `call` calls another function, `publish` sends an MQTT message, and `kv` stores values."""
+"""Bramble's helpers: `call` calls another function, `map` uses all Pis, `publish` sends an MQTT message, and `kv` stores values."""
 
 # The requests are written by hand, because Python's own HTTP client takes 5 MB. `json` is imported only when it is needed.
 
 import _socket
 import os
 
+# `map` is left out, so that `from bramble import *` does not replace the built-in function.
 __all__ = ["Error", "call", "kv", "publish"]
 
 # The start of the error that ends an endless chain of calls. Each caller passes it on without the errors in between.
@@ -47,6 +48,21 @@ def call(name, data=None):
 def publish(topic, data=None):
     """Publishes an MQTT message. Strings and bytes are sent as they are, and other values as JSON."""
     ask("POST", "/system/publish", "?topic=" + quoted(text_argument(topic, "publish")), encoded(data)[1])
+
+
+def map(function, items, *more, chunksize=1, nodes=None, ordered=True, return_exceptions=False):
+    """Calls `function` for each item, on all Pis, and returns the list of results."""
+    from _bramble.jobs.caller import map_all
+
+    return map_all(function, (items, *more), chunksize, nodes, ordered, return_exceptions)
+
+
+def __getattr__(name):
+    if name != "Executor":
+        raise AttributeError(f"module 'bramble' has no attribute '{name}'")
+    from _bramble.jobs.executor import Executor
+
+    return Executor
 
 
 class Store:
@@ -176,14 +192,20 @@ def ask(method, service, rest, body=b""):
     return body
 
 
-def send(method, service, rest, body, kind=None, function=None):
-    """Sends a request to one of the node's services. Its path replaces `/kv` in `kv_url`, which may end with a token."""
+def request_head(method, service, rest, version):
+    """Returns the host and the first lines of a request. The service's path replaces `/kv` in `kv_url`, which may end with a token."""
     url = os.environ.get("kv_url") or "http://gateway:8080/kv"
     host, _, base = url.partition("://")[2].partition("/")
     base = f"/{base}".rstrip("/").replace("/kv", service, 1)
-    head = f"{method} {base}/{rest} HTTP/1.0\r\nHost: {host}\r\nContent-Length: {len(body)}\r\n"
-    for name, value in ("Content-Type", kind), ("X-Bramble-Depth", os.environ.get("Http_X_Bramble_Depth")):
-        head += f"{name}: {value}\r\n" if value else ""
+    head = f"{method} {base}/{rest} HTTP/{version}\r\nHost: {host}\r\n"
+    depth = os.environ.get("Http_X_Bramble_Depth")
+    return host, head + (f"X-Bramble-Depth: {depth}\r\n" if depth else "")
+
+
+def send(method, service, rest, body, kind=None, function=None):
+    """Sends a request to one of the node's services."""
+    host, head = request_head(method, service, rest, "1.0")
+    head += f"Content-Length: {len(body)}\r\n" + (f"Content-Type: {kind}\r\n" if kind else "")
     try:
         # A call may take as long as the caller's own time limit allows.
         head, _, body = exchange(host, f"{head}\r\n".encode() + body, None if function else 15).partition(b"\r\n\r\n")
@@ -192,18 +214,27 @@ def send(method, service, rest, body, kind=None, function=None):
         if not first or len(body) < int(headers.get("content-length", 0)):
             raise OSError("the response is incomplete")
     except OSError as reason:
-        error = Error(f"the connection to the gateway failed: {reason}", 502, function)
-        raise translated(error, "helpers.connection-failed", reason=reason) from None
+        raise connection_failed(reason, function) from None
     return int(first.split()[1]), headers, body
 
 
-def exchange(host, request, timeout):
+def connection_failed(reason, function=None):
+    error = Error(f"the connection to the gateway failed: {reason}", 502, function)
+    return translated(error, "helpers.connection-failed", reason=reason)
+
+
+def connect(host, timeout):
     name, _, port = host.partition(":")
     family, kind, protocol, _, address = _socket.getaddrinfo(name.encode(), port or 80, 0, _socket.SOCK_STREAM)[0]
     connection = _socket.socket(family, kind, protocol)
+    connection.settimeout(timeout)
+    connection.connect(address)
+    return connection
+
+
+def exchange(host, request, timeout):
+    connection = connect(host, timeout)
     try:
-        connection.settimeout(timeout)
-        connection.connect(address)
         try:
             connection.sendall(request)
         except ConnectionError:

@@ -75,8 +75,10 @@ class Log:
 class Call:
     """The state of one call. Its head is empty before the handler runs and after it has returned."""
 
-    def __init__(self, log: Log, head: str = "") -> None:
+    def __init__(self, log: Log, head: str = "", announce_job: "Callable[[bool], object] | None" = None) -> None:
         self.log, self.head = log, head
+        # Tells the watchdog that a job has started or ended, so that it pauses the time limit.
+        self.announce_job = announce_job
         self.parsed: dict[bytes, bytes] | None = None
         # The last picture that the code has shown, and the last chart that it has rendered.
         self.shown: tuple[str, bytes] | None = None

@@ -7,12 +7,16 @@ import posix
 import sys
 
 LOAD, CALL, STOP, ASK = 0, 1, 2, 3
-FREE, ANSWER = 0, 1
+FREE, ANSWER, JOB = 0, 1, 2
+# The start of the header that marks an item of `bramble.map`.
+ITEM = "\nx-bramble-task: "
 
 # With a buffer of one byte, a message that has not been received is still in the socket, where `poll` sees it.
 inbox = io.BufferedReader(io.FileIO(posix.dup(0)), 1)
 outbox = open(posix.dup(0), "wb")
 sending = _thread.allocate_lock()
+# Messages that were received and put back.
+unread: list[tuple[int, int, str, bytes]] = []
 # If the interpreter crashes or is aborted, the watchdog reads here where it was.
 faulthandler.enable(outbox)
 # Handlers, and the programs that they start, find an empty standard input.
@@ -31,6 +35,8 @@ def send(kind: int, number: int, head: str = "", body: "bytes | bytearray" = b""
 
 def receive() -> tuple[int, int, str, bytes]:
     """Returns the next message's kind, call number, head and body. Exits if the watchdog has exited."""
+    if unread:
+        return unread.pop()
     sizes = inbox.read(16)
     if len(sizes) < 16:
         posix._exit(0)

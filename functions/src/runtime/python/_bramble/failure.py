@@ -76,7 +76,7 @@ def failed(error: BaseException, handle: object) -> tuple[str, bytes]:
         sys.__excepthook__(type(error), error.with_traceback(traces[0] if traces else None), traces[0] if traces else None)
         if hasattr(error, "i18n"):
             # The module `bramble` explains its own errors.
-            head, body = explained(500, place, str(error))
+            head, body = explained(500, getattr(error, "place", None) or place, str(error))
             return head + (translation(*error.i18n) if error.i18n else ""), body
         from _bramble.explain import explain
 

@@ -26,14 +26,20 @@ def compile_file() -> "CodeType":
     return compile(read(), FILE, "exec", dont_inherit=True)
 
 
+def package() -> "ModuleType":
+    """Returns the package that contains the function's files."""
+    found = sys.modules.setdefault(PACKAGE, type(sys)(PACKAGE))
+    vars(found).update(__path__=[folder[:-1]], __package__=PACKAGE)
+    return found
+
+
 def run(code: "CodeType", name: str = "") -> "ModuleType":
     """Runs handler.py as a module. Both `import dice` and `from . import dice` find its other files."""
-    package = sys.modules.setdefault(PACKAGE, type(sys)(PACKAGE))
-    vars(package).update(__path__=[folder[:-1]], __package__=PACKAGE)
-    if like_openfaas and "__init__.py" in entries and not hasattr(package, "__file__"):
+    parent = package()
+    if like_openfaas and "__init__.py" in entries and not hasattr(parent, "__file__"):
         from _bramble.layout import initialise
 
-        initialise(package)
+        initialise(parent)
     module = type(sys)(name or (PACKAGE + ".handler" if like_openfaas else "handler"))
     module.__package__, module.__file__ = PACKAGE, FILE
     sys.modules[module.__name__] = sys.modules["handler"] = sys.modules[PACKAGE + ".handler"] = module
@@ -62,6 +68,6 @@ def main() -> None:
         if chosen != "handler":
             from _bramble import processes
 
-            # This returns only if the code turns out to have a handler after all.
+            # This returns only for an item, or if the code turns out to have a handler after all.
             processes.serve(code, is_classic=chosen == "classic")
     threads.serve(code)

@@ -76,6 +76,9 @@ class Run:
                     return True
             elif data := posix.read(descriptor, 1 << 16):
                 collected = self.pipes[descriptor]
+                while collected is self.report and not collected and data.startswith((b"+", b"-")):
+                    channel.send(channel.JOB, self.number, "", data[:1])
+                    data = data[1:]
                 if collected is None:
                     self.log.write(2, data)
                 elif len(collected) <= 2 * MAX_BYTES and not (collected is self.output and len(collected) > MAX_BYTES):
@@ -174,7 +177,7 @@ def capacity() -> int:
 
 
 def serve(code: "CodeType", is_classic: bool) -> None:
-    """Serves calls. Returns only if the code turns out to have a handler, once no call is in progress."""
+    """Serves calls. Returns only for an item or if the code turns out to have a handler, once no call is in progress."""
     preload()
     most = capacity()
     exits, wakeup = posix.pipe2(posix.O_NONBLOCK | posix.O_CLOEXEC)
@@ -184,7 +187,7 @@ def serve(code: "CodeType", is_classic: bool) -> None:
     queued: list[Run] = []
     running: list[Run] = []
     has_handler = False
-    while queued or running or not has_handler:
+    while queued or running or not (has_handler or channel.unread):
         while queued and len(running) < most:
             run = queued.pop(0)
             try:
@@ -230,7 +233,10 @@ def wait(running: list[Run], others: list[int]) -> list[int]:
 
 def take_message(queued: list[Run], running: list[Run]) -> None:
     kind, number, head, body = channel.receive()
-    if kind == channel.CALL:
+    if kind == channel.CALL and channel.ITEM in head:
+        # This interpreter was started for items, which need no process each.
+        channel.unread.append((kind, number, head, body))
+    elif kind == channel.CALL:
         queued.append(Run(number, head, body))
     elif kind == channel.ASK:
         channel.send(channel.FREE, 0)

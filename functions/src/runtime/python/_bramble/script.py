@@ -90,6 +90,8 @@ def run(code: "CodeType", is_classic: bool, head: str, body: bytes, pipes: list[
     for target, descriptor in enumerate(streams):
         posix.dup2(descriptor, target)
         posix.close(descriptor)
+    # These marks precede the report.
+    calls.outside.announce_job = lambda is_start: posix.write(reporting, b"+" if is_start else b"-")
     faulthandler.enable(tracing)
     faulthandler.register(stop_signal, tracing, chain=True)
     sys.stdin = open(0, encoding="utf-8", errors="replace", closefd=False)

@@ -4,7 +4,7 @@ import _thread
 import sys
 
 from _bramble import Mistake, calls, main
-from _bramble.channel import ANSWER, ASK, FREE, LOAD, STOP, receive, send
+from _bramble.channel import ANSWER, ASK, FREE, ITEM, JOB, LOAD, STOP, receive, send
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -54,7 +54,7 @@ def take_calls(stays: bool = False) -> None:
                     start_thread(take_calls, ())
                 except RuntimeError:
                     pass  # There is no room for another thread. This one reads again when it has finished.
-        response = calls.Context().run(work, kind, head, body, log)
+        response = calls.Context().run(work, kind, number, head, body, log)
         # `stop` has already responded if the call took too long.
         if working.pop(number, None):
             log.end()
@@ -62,11 +62,17 @@ def take_calls(stays: bool = False) -> None:
         del body, response
 
 
-def work(kind: int, head: str, body: bytes, log: calls.Log) -> tuple[str, bytes]:
-    handle, call = None, calls.Call(log, head)
+def work(kind: int, number: int, head: str, body: bytes, log: calls.Log) -> tuple[str, bytes]:
+    announce_job = None if kind == LOAD else lambda is_start: send(JOB, number, "", b"+" if is_start else b"-")
+    handle, call = None, calls.Call(log, head, announce_job)
     try:
+        if ITEM in head:
+            from _bramble.jobs.worker import respond
+
+            calls.current.set(call)
+            return respond(head, body)
         # The module outlives this call, so it must not see the request's variables.
-        calls.current.set(calls.Call(log))
+        calls.current.set(calls.Call(log, "", announce_job))
         handle = load()
         if kind == LOAD:
             return "", b""
