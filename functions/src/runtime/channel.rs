@@ -19,6 +19,8 @@ pub(super) const ASK: u32 = 3;
 const FREE: u32 = 0;
 /// An answer: status and headers in the head, a line each.
 const ANSWER: u32 = 1;
+/// A call has started (`+`) or ended (`-`) a job.
+const JOB: u32 = 2;
 
 /// A message of the watchdog.
 #[derive(Debug)]
@@ -86,6 +88,11 @@ impl Outbox {
     /// Answers [`ASK`]: the next call can come, while others are under way.
     pub(super) fn say_free(&self) {
         self.send(FREE, 0, "", b"");
+    }
+
+    /// Pauses or resumes the time limit of a call that waits for a job.
+    pub(super) fn announce_job(&self, call: u32, is_start: bool) {
+        self.send(JOB, call, "", if is_start { b"+" } else { b"-" });
     }
 
     fn send(&self, kind: u32, call: u32, head: &str, body: &[u8]) {

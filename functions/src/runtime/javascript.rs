@@ -133,6 +133,11 @@ fn start<'js>(
         Some(kind) => host.set("isolated", kind)?,
         None => isolated::add_to(&host, &outbox)?,
     }
+    let jobs = outbox.clone();
+    host.set(
+        "announceJob",
+        Func::from(move |call: u32, is_start: bool| jobs.announce_job(call, is_start)),
+    )?;
     let answer = move |call: u32, head: String, body: Content| {
         outbox.answer(call, &head, &body.0);
         halt.is_over.store(is_isolated, Relaxed);

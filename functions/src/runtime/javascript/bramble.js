@@ -1,4 +1,4 @@
-// The `bramble` module: `call` calls another function, `publish` sends an MQTT message, and `kv` stores values.
+// The `bramble` module: `call` calls another function, `map` uses all Pis, `publish` sends an MQTT message, and `kv` stores values.
 const { isBytes, asText, asContent } = require("./node/bytes.js");
 const hooks = require("./node/hooks.js");
 const host = require("./node/host.js");
@@ -70,13 +70,14 @@ function encoded(data) {
 /**
  * Sends a request to one of the node's services. Its path replaces `/kv` in `kv_url`, which may end with a token.
  * @param {string} method @param {string} service @param {string} rest @param {[host.Content, string?]} content @param {string} [name]
+ * @param {string[]} more Further header names and values.
  * @returns {Promise<Reply>}
  */
-function send(method, service, rest, [body, type] = [""], name) {
+function send(method, service, rest, [body, type] = [""], name, more = []) {
   const store = host.environment.find(([variable]) => variable === "kv_url")?.[1] || "http://gateway:8080/kv";
   const url = `${store.replace(/\/kv(\/~[^/]*)?\/?$/, `${service}$1`)}/${rest}`;
   const depth = hooks.header("x-bramble-depth");
-  const headers = [...(type ? ["content-type", type] : []), ...(depth ? ["x-bramble-depth", depth] : [])];
+  const headers = [...(type ? ["content-type", type] : []), ...(depth ? ["x-bramble-depth", depth] : []), ...more];
   return new Promise((resolve, reject) => {
     const done = hooks.bind((/** @type {host.Finished} */ { failure: reason, ...reply }) => {
       holds.delete(done);
@@ -157,4 +158,7 @@ const kv = {
   keys: located(async (prefix = "") => JSON.parse((await ask("GET", "/kv", `?prefix=${quoted(prefix)}`)) ?? "[]")),
 };
 
-module.exports = { call: located(call), publish: located(publish), kv, Error: HelperError };
+/** Calls `work` for each item, on all Pis. @param {Function} work @param {Iterable<unknown>} items @param {object} [options] */
+const map = (work, items, options) => require("./jobs/caller.js").map({ send, refusal, translated, HelperError }, work, items, options);
+
+module.exports = { call: located(call), map: located(map), publish: located(publish), kv, Error: HelperError };

@@ -22,6 +22,7 @@ const current = () => (host.isolated ? [...Call.open.values()][0] : owner.call?.
 const background = new Log();
 hooks.write = (content, isError) => (current()?.log ?? background).write(content, isError);
 hooks.header = (wanted) => (current() ?? owner.call)?.request.headers.find(([name]) => name === wanted)?.[1];
+hooks.callNumber = () => current()?.number;
 hooks.uncaught = (error) => uncaught(error, owner.call, "uncaughtException");
 hooks.exit = () => {
   throw mistake("exit-in-handler");
@@ -79,6 +80,10 @@ function load(next = () => {}) {
 // Calls
 
 function call(number, head, content) {
+  if (head.includes("\nx-bramble-task: ")) {
+    hooks.isWorker = true;
+    return require("./jobs/worker.js").respond((owner.call = new Call(number, head, content)));
+  }
   if (kind === "script" || kind === "classic") return host.isolate(kind, number, head, content);
   const one = (owner.call = new Call(number, head, content));
   const next = () => {

@@ -5,6 +5,7 @@ mod contract;
 mod demo_command;
 mod log_floods;
 pub(crate) mod packages;
+mod parallel;
 mod sandboxes;
 mod streaming;
 mod updates;

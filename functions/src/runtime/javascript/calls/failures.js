@@ -73,4 +73,4 @@ function timedOut(limit, running, waiting) {
   return failure(504, new Mistake("still-waiting", { limit }), placeIn(waiting));
 }
 
-module.exports = { shown, failure, explained, timedOut };
+module.exports = { placeIn, shown, failure, explained, timedOut };

@@ -14,6 +14,12 @@ module.exports = {
   /** Returns a request header of the current call. @type {(name: string) => string | undefined} */
   header: () => undefined,
 
+  /** Returns the number of the current call. @type {() => number | undefined} */
+  callNumber: () => undefined,
+
+  /** Whether this engine runs the items of `bramble.map`. */
+  isWorker: false,
+
   /** Receives an error that a timer, a listener or another callback has thrown. @type {(error: unknown) => void} */
   uncaught(error) {
     throw error;

@@ -30,6 +30,8 @@ export function isolate(kind: "script" | "classic", call: number, head: string, 
 /** Stops such a call. Returns its head if it has not started. */
 export function stopIsolated(call: number, limit: string): string | undefined;
 /** Runs a script and returns its value. */
+/** Pauses or resumes the time limit of a call that waits for a job. */
+export function announceJob(call: number, isStart: boolean): void;
 export function compile(file: string, text: string): any;
 export function encode(text: string): Uint8Array<ArrayBuffer>;
 export function decode(bytes: Uint8Array, isStrict: false): string;

@@ -7,6 +7,8 @@ const { builtIn } = require("./registry.js");
 
 /** The text of each file that has been compiled, by its name in stack traces. @type {Map<string, string>} */
 const sources = new Map();
+/** Reads the top-level variables of each file, if the program may use `bramble.map`. @type {Map<string, (name: string) => unknown>} */
+const scopes = new Map();
 /** The modules by their absolute path. @type {Record<string, Module>} */
 const cache = Object.create(null);
 /** @type {Module | undefined} */
@@ -141,7 +143,14 @@ function importer(module) {
   const urlOf = (/** @type {string} */ path) => `file://${encodeURI(path).replace(/[?#]/g, encodeURIComponent)}`;
   const locate = (/** @type {string} */ name) => (isBuiltin(name) ? name.replace(/^(node:)?/, "node:") : urlOf(absolute(module.path, name)));
   const meta = { dirname: module.path, filename: module.filename, main: module === main, resolve: locate, url: urlOf(module.filename) };
-  return Object.assign(load, { meta });
+  return Object.assign(load, { meta, share: scopes.set.bind(scopes, shortName(module.filename)) });
+}
+
+/** Returns the statement that adds a file to `scopes`, if that is needed. @param {string} text */
+function sharing(text) {
+  if (![...sources.values()].some((source) => source.includes("bramble") && /\bmap\b/.test(source))) return "";
+  const code = text.slice(require("../calls/source.js").codeOf(text).search(/\S/));
+  return `${/^["']use strict["']/.exec(code) ?? ""}; $mport.share(($name) => eval($name));`;
 }
 
 /**
@@ -163,7 +172,7 @@ function compile(file, text, wrap) {
 
 /** @param {Module} module @param {string} file @param {string} text */
 function compileCommon(module, file, text) {
-  const { run, isAsync } = compile(file, text, (keyword, body) => `(function ($mport) { return ${keyword}function (exports, require, module, __filename, __dirname) {${body}\n}})`);
+  const { run, isAsync } = compile(file, text, (keyword, body) => `(function ($mport) { return ${keyword}function (exports, require, module, __filename, __dirname) {${sharing(text)}${body}\n}})`);
   return () => {
     const result = run(importer(module)).call(module.exports, module.exports, requirer(module.path), module, module.filename, module.path);
     return isAsync ? result : undefined;
@@ -177,7 +186,7 @@ function compileCommon(module, file, text) {
 function runModule(module, file, { text, requests, exports, hasExports }) {
   const getters = exports.map(([variable]) => `() => ${variable}`).join();
   const wrap = (/** @type {string} */ keyword, /** @type {string} */ body) =>
-    `(function ($mport, $export, $value) { with (this) return ${keyword}function* () {"use strict"; $export(${getters}); yield; ${body}\n}})`;
+    `(function ($mport, $export, $value) { with (this) return ${keyword}function* () {"use strict"; $export(${getters}); yield; ${sharing(text)}${body}\n}})`;
   const { run, isAsync } = compile(file, text, wrap);
   const namespace = newNamespace();
   const scope = Object.create(null);
@@ -291,4 +300,4 @@ const moduleApi = {
   createRequire: (/** @type {unknown} */ file) => requirer(absolute(host.folder, `${host.unescape(String(file).replace(/^file:\/\//, ""))}x/..`)),
 };
 
-module.exports = { open, sources, moduleApi };
+module.exports = { open, sources, scopes, moduleApi };
