@@ -34,6 +34,9 @@ const PATIENCE: Duration = Duration::from_secs(70);
 /// Connection timeout.
 const CONNECT_LIMIT: Duration = Duration::from_secs(8);
 
+/// The interval between TCP probes. Without them, a request with no timeout would wait forever for a Pi that lost power.
+const KEEPALIVE: Duration = Duration::from_secs(5);
+
 /// The `User-Agent` of this program.
 const USER_AGENT: HeaderValue = HeaderValue::from_static(concat!("bramble/", env!("CARGO_PKG_VERSION")));
 
@@ -188,6 +191,8 @@ impl ApiClient {
         tcp.enforce_http(false);
         tcp.set_connect_timeout(Some(CONNECT_LIMIT));
         tcp.set_nodelay(true);
+        tcp.set_keepalive(Some(KEEPALIVE));
+        tcp.set_keepalive_interval(Some(KEEPALIVE));
         let connector = hyper_rustls::HttpsConnectorBuilder::new()
             .with_tls_config(tls::config(base.starts_with("https:"), trust)?)
             .https_or_http()

@@ -27,6 +27,7 @@ mod gateway_settings;
 mod human;
 mod image;
 mod invoke;
+mod jobs;
 mod lights;
 mod list;
 mod login;
@@ -123,6 +124,11 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     Deploy(Box<deploy::DeployArgs>),
     /// Invoke a function
     Invoke(Box<invoke::InvokeArgs>),
+    /// Call a function for each of many items, using all nodes
+    Map(jobs::map::MapArgs),
+    /// List and cancel jobs, and set their limits
+    #[command(subcommand)]
+    Job(jobs::JobCommand),
     /// Manage queued calls and dead letters
     #[command(subcommand)]
     Calls(calls::CallsCommand),
@@ -204,6 +210,8 @@ async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result
         Command::Up(args) => up::up(*args, out).await,
         Command::Deploy(args) => deploy::deploy(*args, out).await,
         Command::Invoke(args) => invoke::invoke(*args, out).await,
+        Command::Map(args) => jobs::map::map(args, out).await,
+        Command::Job(command) => jobs::run(command, out).await,
         Command::Calls(command) => calls::run(command, out).await,
         Command::Logs(args) => logs::logs(args, out).await,
         Command::Scale(args) => change::scale(args, out).await,

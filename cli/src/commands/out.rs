@@ -93,8 +93,11 @@ impl Out {
     /// Shows a progress line, which the next one replaces. Only on a terminal.
     pub(crate) fn progress(&self, text: &str) {
         if self.watched {
-            let columns =
-                rustix::termios::tcgetwinsize(io::stderr()).map_or(80, |size| usize::from(size.ws_col));
+            // A serial console reports no columns.
+            let size = rustix::termios::tcgetwinsize(io::stderr()).ok();
+            let columns = size
+                .filter(|size| size.ws_col > 0)
+                .map_or(80, |size| usize::from(size.ws_col));
             let text = super::table::shorten(text, columns.saturating_sub(1));
             _ = write!(io::stderr().lock(), "\r\x1b[K{text}");
         }

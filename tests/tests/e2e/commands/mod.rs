@@ -4,6 +4,7 @@ mod calls;
 mod devices;
 mod doctor;
 mod failures;
+mod jobs;
 mod lights;
 mod nodes;
 mod operator;
@@ -459,6 +460,9 @@ fn every_command_has_help_with_examples_and_shells_complete_them() {
         "calls show",
         "calls retry",
         "calls delete",
+        "job list",
+        "job cancel",
+        "job limits",
         "nodes replace",
         "nodes remove",
         "nodes rename",
@@ -476,6 +480,7 @@ fn every_command_has_help_with_examples_and_shells_complete_them() {
         "image",
         "package",
         "calls",
+        "job",
         "user",
         "token",
         "namespace",

@@ -1,0 +1,185 @@
+//! `bramble map` and `bramble job`.
+
+use std::{
+    io::{BufRead, BufReader, Read, Write},
+    process::{Child, Command, Stdio},
+};
+
+use serde_json::{Value, json};
+use tests::{
+    classroom::{change, python},
+    demo::{Client, Demo, program},
+    reserved::Reserved,
+};
+
+use super::operator::{Done, Operator, two_nodes};
+
+/// Repeats its input. The item `bad` fails, and `slow` waits until the function has received `go`.
+const HANDLER: &str = r#"
+import bramble, time
+
+def handle(event, context):
+    if event.body == b"go":
+        bramble.kv.add("go")
+    while event.body == b"slow" and not bramble.kv.get("go"):
+        time.sleep(0.05)
+    return {"statusCode": 500 if event.body == b"bad" else 200, "body": event.body.decode()}
+"#;
+
+fn start() -> (Demo, Operator) {
+    let (demo, operator) = (two_nodes(), Operator::new());
+    operator.logs_in(&demo);
+    let mut function = python("repeat", "openfaas-fn", HANDLER);
+    function["labels"] = json!({"bramble.public": "true"});
+    function["envVars"] = json!({"exec_timeout": "55s"});
+    demo.deploy(function);
+    (demo, operator)
+}
+
+fn column(done: &Done, field: &str) -> Vec<Value> {
+    done.out
+        .lines()
+        .map(|line| serde_json::from_str::<Value>(line).unwrap()[field].take())
+        .collect()
+}
+
+/// A job whose input stays open.
+struct OpenJob(Child);
+
+impl OpenJob {
+    fn start(operator: &Operator) -> Self {
+        let mut command = operator.command(&["map", "repeat", "--input=text", "--unordered"]);
+        Self(
+            command
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .stderr(Stdio::piped())
+                .spawn()
+                .unwrap(),
+        )
+    }
+
+    /// Sends `items`, and returns the next result.
+    fn send(&mut self, items: &str) -> Value {
+        writeln!(self.0.stdin.as_mut().unwrap(), "{items}").unwrap();
+        let line = BufReader::new(self.0.stdout.as_mut().unwrap()).lines().next();
+        serde_json::from_str::<Value>(&line.unwrap().unwrap()).unwrap()["result"].take()
+    }
+
+    fn fails_with(mut self, code: i32, message: &str) {
+        let mut error = String::new();
+        self.0.stderr.take().unwrap().read_to_string(&mut error).unwrap();
+        assert!(error.contains(message), "{error}");
+        assert_eq!(self.0.wait().unwrap().code(), Some(code));
+    }
+}
+
+#[test]
+fn map_reads_each_format_and_reports_failures() {
+    let (demo, operator) = start();
+    let check = |format, input: &[u8], results: &[&str], error: &str| {
+        let done = operator.type_in(&["map", "repeat", "-n", "openfaas-fn", "--input", format], input);
+        assert_eq!(column(&done, "result"), results, "{done:?}");
+        assert_eq!(done.code, i32::from(!error.is_empty()), "{done:?}");
+        assert!(
+            done.err.contains(error) && done.err.is_empty() == error.is_empty(),
+            "{done:?}"
+        );
+    };
+    check("json", b"", &[], "");
+    check("json", b"[\"a\",\n2]", &["a", "2"], "");
+    check("json", b"[1]\n[2]\n", &["[1]", "[2]"], "");
+    check("json-lines", b"[1,2]\n", &["[1,2]"], "");
+    check("text", "\u{feff}\"süß\r\n\nz".as_bytes(), &["\"süß", "", "z"], "");
+    check("text", b"bad\ngood\n", &["bad", "good"], "1 of 2 items failed");
+    check("text", b"a\n\xff\nb\n", &["a"], "line 2 is not valid UTF-8");
+    check("text", &vec![b'a'; 2 << 20], &[], "line 1 is longer than 1 MiB");
+    check("json", b"1\noops\n", &["1"], "item 1 is not valid JSON");
+
+    // This is more than the coordinator and the sockets can buffer.
+    let large = format!("\"{}\"\n", "x".repeat(200_000)).repeat(150);
+    let done = operator.type_in(&["map", "repeat", "--nodes=1"], large.clone());
+    assert_eq!(
+        column(&done, "index"),
+        (0..150).collect::<Vec<_>>(),
+        "{}",
+        done.err
+    );
+    assert!(column(&done, "node").windows(2).all(|pair| pair[0] == pair[1]));
+    let done = operator.type_in(&["map", "repaet"], large.clone());
+    assert!(
+        done.code == 5 && done.err.contains("Did you mean repeat?"),
+        "{done:?}"
+    );
+    let done = Operator::new().type_in(&["map", "repeat", "-g", &demo.portal], large);
+    assert_eq!(done.code, 4, "{done:?}");
+
+    let on_terminal = Command::new("python3")
+        .args([
+            "-c",
+            "import pty; pty.spawn(['sh', '-c', 'seq 3 | \"$BRAMBLE\" map repeat'])",
+        ])
+        .env("BRAMBLE", program())
+        .env("OPENFAAS_CONFIG", operator.home.path().join("logins"))
+        .envs([("TERM", "xterm"), ("OPENFAAS_URL", &demo.portal)])
+        .output();
+    let screen = String::from_utf8(on_terminal.unwrap().stdout).unwrap();
+    assert!(screen.contains("###] 3 of 3 done"), "{screen:?}");
+}
+
+#[test]
+fn a_job_streams_until_it_is_cancelled_or_loses_its_coordinator() {
+    let (demo, operator) = start();
+    operator.succeeds("job limits --time 30m");
+    operator.succeeds("job limits --borrowed-workers 8");
+    assert_eq!(operator.does("job limits --time 48h").code, 1);
+    assert_eq!(
+        operator.succeeds("job limits"),
+        "Time limit: 30 min\nWorkers beyond a quota: 8\n"
+    );
+
+    let mut job = OpenJob::start(&operator);
+    assert_eq!(job.send("slow\nquick"), "quick");
+    let list = operator.succeeds("job list");
+    let row: Vec<_> = list.lines().nth(1).unwrap().split_whitespace().collect();
+    assert_eq!(row[1..4], ["repeat", "admin", "running"]);
+    let cancel = format!("job cancel {}", row[0]);
+    operator.succeeds(&cancel);
+    job.fails_with(1, "cancelled by admin");
+    operator.succeeds("invoke repeat --body go");
+    assert!(operator.succeeds(&cancel).contains("already ended"));
+    assert_eq!(operator.does("job cancel unknown").code, 5);
+
+    let mut job = OpenJob::start(&operator);
+    assert_eq!(job.send("first"), "first");
+    let jobs: Value = serde_json::from_str(&operator.succeeds("job list --json")).unwrap();
+    demo.plug("unplug", jobs[0]["coordinator"].as_str().unwrap());
+    job.fails_with(3, "the connection broke");
+}
+
+#[test]
+fn the_public_port_does_not_serve_jobs() {
+    let (demo, _) = start();
+    let port = Reserved::new();
+    change(
+        &demo.client(),
+        "PUT",
+        "/api/v1/gateway",
+        &json!({"public_port": port.address.port()}),
+    );
+    let visitor = Client::new(&format!("http://{}", port.address));
+    demo.wait("the public port", || {
+        visitor
+            .try_send("POST", "/function/repeat", "1")
+            .filter(|answer| answer.status == 200)
+    });
+    assert_eq!(visitor.post("/map/repeat", "[1]").status, 404);
+    assert_eq!(
+        visitor
+            .signed_in("admin", &demo.password)
+            .post("/map/repeat", "[1]")
+            .status,
+        404
+    );
+    assert_eq!(demo.client().get("/api/v1/jobs").json(), json!([]));
+}
