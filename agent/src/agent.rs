@@ -15,8 +15,9 @@ use crate::{
     doctor::{self, Doctor},
     engine::{
         Engine,
+        cpu_group::CpuGroup,
         docker::{DockerConfig, DockerEngine, DockerImageBuilder, DockerImageStore},
-        process::{ProcessConfig, ProcessEngine},
+        process::{ProcessConfig, ProcessEngine, sandbox},
     },
     files::{
         packages::{self, Installer},
@@ -332,7 +333,7 @@ impl Agent {
                     packages_dir: packages::home(&config.state_dir),
                     mock_pins: config.virtual_board.is_some(),
                     run_dir: config.state_dir.join("run"),
-                    sandbox: sandbox.clone(),
+                    sandbox: sandbox::within(&CpuGroup::of(config.node), sandbox),
                 });
                 self.run_with(engine, stop).await;
             }

@@ -4,6 +4,7 @@
 //! simulations. An engine is thin and idempotent: it executes one [`Step`] at a time and lists what exists.
 //! [`crate::replicas`] decides which steps to run and when to retry them.
 
+pub mod cpu_group;
 pub mod docker;
 pub mod fake;
 mod last_output;

@@ -6,19 +6,18 @@
 use std::{
     collections::{BTreeMap, HashMap},
     net::IpAddr,
-    path::{Path, PathBuf},
     sync::Mutex,
 };
 
 use api::{FunctionName, ReplicaId};
 
-use super::usage;
+use super::usage::{self, Cgroups};
 use crate::engine::{Seen, State};
 
 /// The containers from the latest listing, by address.
 #[derive(Debug)]
 pub(super) struct Callers {
-    cgroups: PathBuf,
+    cgroups: Cgroups,
     known: Mutex<Known>,
 }
 
@@ -31,10 +30,10 @@ struct Known {
 }
 
 impl Callers {
-    /// Creates an empty table. `cgroups` is the root of the control groups.
-    pub(super) fn new(cgroups: &Path) -> Self {
+    /// Creates an empty table.
+    pub(super) fn new(cgroups: Cgroups) -> Self {
         Self {
-            cgroups: cgroups.to_owned(),
+            cgroups,
             known: Mutex::default(),
         }
     }
@@ -106,7 +105,7 @@ mod tests {
         let cgroups = tempfile::tempdir().unwrap();
         let group = cgroups.path().join("system.slice/docker-id-1.scope");
         fs::create_dir_all(&group).unwrap();
-        let callers = Callers::new(cgroups.path());
+        let callers = Callers::new(Cgroups::new(cgroups.path()));
         callers.renew(&[running(1, "a")].into());
         assert_eq!(callers.at(ADDRESS.into()), "a".parse().ok());
         assert_eq!(callers.at([172, 20, 0, 3].into()), None);
@@ -127,7 +126,7 @@ mod tests {
     #[test]
     fn the_listing_is_trusted_if_no_control_groups_are_found() {
         let cgroups = tempfile::tempdir().unwrap();
-        let callers = Callers::new(cgroups.path());
+        let callers = Callers::new(Cgroups::new(cgroups.path()));
         callers.renew(&[running(1, "a")].into());
         assert_eq!(callers.at(ADDRESS.into()), "a".parse().ok());
     }

@@ -36,6 +36,10 @@ pub(super) struct Capabilities {
     pub(super) log_local: bool,
     /// Whether it can limit CPU time.
     pub(super) cpu_quota: bool,
+    /// The control group that all containers of a virtual Pi share, in Docker's notation.
+    pub(super) cgroup_parent: Option<String>,
+    /// The cap on that group.
+    pub(super) cpu_cap: Option<Cpu>,
     /// The node's cores: Docker refuses a higher limit.
     pub(super) cores: u32,
     /// The node's memory for replicas; `None` where the kernel does not limit memory.
@@ -219,6 +223,8 @@ fn host_config(
     let bytes = |memory: Memory| i64::try_from(memory.bytes()).unwrap_or(i64::MAX);
     let nano_cpus = cpu_limit
         .filter(|cpu| can.cpu_quota && cpu.millis() > 0)
+        // A limit above the cap would have no effect, and cgroup v1 refuses it.
+        .filter(|cpu| can.cpu_cap.is_none_or(|cap| *cpu < cap))
         .map(|cpu| {
             // Docker accepts at least a hundredth of a core, and at most the node's cores.
             i64::from(cpu.millis().clamp(10, can.cores.max(1).saturating_mul(1000))) * 1_000_000
@@ -230,6 +236,7 @@ fn host_config(
         memory_swap: memory.map(|memory| bytes(memory.saturating_add(swap))),
         oom_score_adj: Some(OOM_SCORE.into()),
         nano_cpus,
+        cgroup_parent: can.cgroup_parent.clone(),
         pids_limit: Some(PIDS),
         cap_drop: Some(vec!["ALL".to_owned()]),
         security_opt: Some(vec!["no-new-privileges".to_owned()]),
@@ -292,6 +299,7 @@ mod tests {
             cpu_quota: true,
             cores: 4,
             memory,
+            ..Capabilities::default()
         };
         let gateway = Some(IpAddr::from([172, 20, 0, 1]));
         body(

@@ -3,33 +3,29 @@
 //! `docker pause` and `docker unpause` write the same files, but start a process to do so, which would delay calls.
 //! Docker still reports a container that is frozen this way as running.
 
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-};
+use std::{fs, io, path::PathBuf};
 
 use tokio::task::spawn_blocking;
 
-use super::usage::groups;
+use super::usage::Cgroups;
 
 /// The file's contents for a running container and for a frozen one.
 type StateValues = [&'static str; 2];
 
-/// Freezes the containers whose control groups are below this folder.
+/// Freezes the containers whose control groups are in this location.
 #[derive(Debug)]
-pub(super) struct Freezer(PathBuf);
+pub(super) struct Freezer(Cgroups);
 
 impl Freezer {
-    /// `cgroups` is the folder of the control groups.
-    pub(super) fn new(cgroups: &Path) -> Self {
-        Self(cgroups.to_owned())
+    pub(super) fn new(cgroups: Cgroups) -> Self {
+        Self(cgroups)
     }
 
     /// Returns the file that freezes the container `id`.
     fn file(&self, id: &str) -> Option<(PathBuf, StateValues)> {
-        let mut files = groups(id).into_iter().flat_map(|group| {
-            let file = self.0.join(&group).join("cgroup.freeze");
-            let in_version_1 = self.0.join("freezer").join(group).join("freezer.state");
+        let mut files = self.0.names(id).flat_map(|group| {
+            let file = self.0.root.join(&group).join("cgroup.freeze");
+            let in_version_1 = self.0.root.join("freezer").join(group).join("freezer.state");
             [(file, ["0", "1"]), (in_version_1, ["THAWED", "FROZEN"])]
         });
         files.find(|(file, _)| file.exists())
@@ -74,7 +70,7 @@ mod tests {
     async fn freezing_and_resuming_work_with_cgroup_v1_and_v2() {
         for (file, awake, frozen) in [(V2, "0", "1"), (V1, "THAWED", "FROZEN")] {
             let root = cgroups(file, &format!("{awake}\n"));
-            let freezer = Freezer::new(root.path());
+            let freezer = Freezer::new(Cgroups::new(root.path()));
             assert!(!freezer.is_frozen("c0ffee"));
             for (freeze, word) in [(true, frozen), (false, awake)] {
                 freezer.set("c0ffee", freeze).await.unwrap();
@@ -87,13 +83,13 @@ mod tests {
     #[test]
     fn a_container_that_is_still_freezing_is_reported_as_frozen() {
         let root = cgroups(V1, "FREEZING\n");
-        assert!(Freezer::new(root.path()).is_frozen("c0ffee"));
+        assert!(Freezer::new(Cgroups::new(root.path())).is_frozen("c0ffee"));
     }
 
     #[tokio::test]
     async fn a_container_with_an_unknown_control_group_is_left_to_docker() {
         let root = cgroups(V2, "1\n");
-        let freezer = Freezer::new(root.path());
+        let freezer = Freezer::new(Cgroups::new(root.path()));
         assert!(!freezer.is_frozen("another"));
         let refused = freezer.set("another", true).await.unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::NotFound);

@@ -51,14 +51,19 @@ use api::{
     FunctionName, Memory, Message, NodeId, Platform, ReplicaId, images::HeldImage, message,
     namespaces::Egress, node::memory_for_replicas, sync::DesiredReplica,
 };
-use bollard::{Docker, errors::Error, query_parameters::ContainerArchiveInfoOptionsBuilder};
+use bollard::{
+    Docker, errors::Error, models::SystemInfoCgroupDriverEnum,
+    query_parameters::ContainerArchiveInfoOptionsBuilder,
+};
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use tokio::sync::{Mutex as AsyncMutex, Notify};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     CallerIdentity, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, StartPolicy,
-    Step, Written, platforms::node_platforms,
+    Step, Written,
+    cpu_group::{CGROUPS, CpuGroup},
+    platforms::node_platforms,
 };
 use crate::images::Sources;
 use callers::Callers;
@@ -76,12 +81,10 @@ use network::{ClosedInterfaces, Networks};
 use sandboxes::Sandboxes;
 pub(crate) use sandboxes::write_through;
 use turns::Turns;
+use usage::Cgroups;
 
 /// The port that every function listens on (docs/reference/openfaas.md).
 const FUNCTION_PORT: u16 = 8080;
-
-/// The root of the control group hierarchy.
-const CGROUPS: &str = "/sys/fs/cgroup";
 
 /// The configuration of the Docker engine.
 #[derive(Clone, Debug)]
@@ -121,6 +124,7 @@ pub struct DockerEngine {
     endings: Endings,
     turns: Turns,
     sandboxes: Sandboxes,
+    cgroups: Cgroups,
     freezer: Freezer,
     /// The containers that this engine froze. Their ids are cached, because a call waits while one is resumed.
     frozen: Mutex<BTreeMap<ReplicaId, String>>,
@@ -148,6 +152,11 @@ impl DockerEngine {
     /// Creates an engine that is not connected yet.
     pub fn new(config: DockerConfig) -> Self {
         let closed = ClosedInterfaces::default();
+        let group = CpuGroup::of(config.node);
+        let cgroups = Cgroups {
+            parent: group.cap().map(|_| group.name().to_owned()),
+            ..Cgroups::new(Path::new(CGROUPS))
+        };
         Self {
             images: Images::new(
                 config.builtin_dir.clone(),
@@ -161,9 +170,10 @@ impl DockerEngine {
             open: Mutex::default(),
             endings: Endings::default(),
             turns: Turns::new(),
-            freezer: Freezer::new(Path::new(CGROUPS)),
+            freezer: Freezer::new(cgroups.clone()),
             frozen: Mutex::default(),
-            callers: Callers::new(Path::new(CGROUPS)),
+            callers: Callers::new(cgroups.clone()),
+            cgroups,
             log_shares: LogShares::default(),
             changed: Arc::default(),
             images_changed: Arc::default(),
@@ -209,6 +219,11 @@ impl Engine for DockerEngine {
         let can = Capabilities {
             log_local: logs.iter().any(|driver| driver == "local"),
             cpu_quota: info.cpu_cfs_quota != Some(false),
+            cgroup_parent: self.cgroups.parent.as_ref().map(|name| match info.cgroup_driver {
+                Some(SystemInfoCgroupDriverEnum::SYSTEMD) => name.clone(),
+                _ => format!("/{name}"),
+            }),
+            cpu_cap: CpuGroup::of(self.config.node).cap(),
             cores: info.ncpu.and_then(|n| u32::try_from(n).ok()).unwrap_or(1),
             memory: info
                 .mem_total
@@ -377,8 +392,7 @@ impl Engine for DockerEngine {
     }
 
     fn measure(&self, runs: &BTreeMap<ReplicaId, String>) -> BTreeMap<ReplicaId, Measured> {
-        let cgroups = Path::new(CGROUPS);
-        let measured = |(replica, id): (&ReplicaId, &String)| Some((*replica, usage::of(cgroups, id)?));
+        let measured = |(replica, id): (&ReplicaId, &String)| Some((*replica, usage::of(&self.cgroups, id)?));
         runs.iter().filter_map(measured).collect()
     }
 }

@@ -1,32 +1,58 @@
 //! Reads a container's resource usage from the control group that is named after its id.
 //!
-//! Containers with control groups in other locations (`cgroup-parent`, rootless Docker) are not measured.
+//! Containers with control groups in other locations (the daemon's `cgroup-parent`, rootless Docker) are not measured.
 
-use std::{fs, path::Path, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use api::Memory;
 
 use crate::engine::Measured;
 
-/// Returns the names of the container's control group, with and without systemd.
-pub(super) fn groups(id: &str) -> [String; 2] {
-    [format!("system.slice/docker-{id}.scope"), format!("docker/{id}")]
+/// The location of the containers' control groups.
+#[derive(Clone, Debug)]
+pub(super) struct Cgroups {
+    /// The root of the hierarchy.
+    pub(super) root: PathBuf,
+    /// The group that the node's containers share, if they have one.
+    pub(super) parent: Option<String>,
 }
 
-/// Whether the container `id` has a control group below `cgroups`.
-pub(super) fn has_group(cgroups: &Path, id: &str) -> bool {
-    let trees = [cgroups.to_owned(), cgroups.join("cpuacct")];
-    let mut groups = trees
-        .iter()
-        .flat_map(|tree| groups(id).map(|group| tree.join(group)));
-    groups.any(|group| group.exists())
+impl Cgroups {
+    /// Returns Docker's default location below `root`.
+    pub(super) fn new(root: &Path) -> Self {
+        Self {
+            root: root.to_owned(),
+            parent: None,
+        }
+    }
+
+    /// Returns the possible names of the container's control group, with and without systemd.
+    pub(super) fn names(&self, id: &str) -> impl Iterator<Item = String> {
+        let shared = self.parent.as_deref().map(|parent| (parent, parent));
+        let parents = shared.into_iter().chain([("system.slice", "docker")]);
+        parents
+            .flat_map(move |(slice, folder)| [format!("{slice}/docker-{id}.scope"), format!("{folder}/{id}")])
+    }
 }
 
-/// Returns the usage of container `id`, or `None` if its control group is not found under `cgroups`.
-pub(super) fn of(cgroups: &Path, id: &str) -> Option<Measured> {
-    groups(id)
-        .iter()
-        .find_map(|group| in_one_tree(&cgroups.join(group)).or_else(|| in_several_trees(cgroups, group)))
+/// Whether the container `id` has a control group in `cgroups`.
+pub(super) fn has_group(cgroups: &Cgroups, id: &str) -> bool {
+    let trees = [cgroups.root.clone(), cgroups.root.join("cpuacct")];
+    cgroups
+        .names(id)
+        .any(|group| trees.iter().any(|tree| tree.join(&group).exists()))
+}
+
+/// Returns the usage of container `id`, or `None` if its control group is not found in `cgroups`.
+pub(super) fn of(cgroups: &Cgroups, id: &str) -> Option<Measured> {
+    let root = &cgroups.root;
+    cgroups
+        .names(id)
+        .find_map(|group| in_one_tree(&root.join(&group)).or_else(|| in_several_trees(root, &group)))
 }
 
 /// Reads cgroup v2, which has a single hierarchy.
@@ -80,7 +106,11 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        let measured = of(root.path(), "c0ffee")?;
+        let cgroups = Cgroups {
+            parent: Some("pi.slice".into()),
+            ..Cgroups::new(root.path())
+        };
+        let measured = of(&cgroups, "c0ffee")?;
         Some((
             u64::try_from(measured.cpu_time.as_millis()).unwrap(),
             measured.memory.bytes(),
@@ -110,6 +140,16 @@ mod tests {
             ),
         ];
         assert_eq!(measured(&trees), Some((2500, 8000)));
+    }
+
+    #[test]
+    fn containers_are_found_in_the_group_of_their_node() {
+        for file in [
+            ("pi.slice/docker-c0ffee.scope/cpu.stat", "usage_usec 1000"),
+            ("cpuacct/pi.slice/c0ffee/cpuacct.usage", "1000000"),
+        ] {
+            assert_eq!(measured(&[file]), Some((1, 0)));
+        }
     }
 
     #[test]

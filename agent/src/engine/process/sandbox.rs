@@ -21,7 +21,7 @@ use rustix::{
     thread::UnshareFlags,
 };
 
-use crate::engine::OOM_SCORE;
+use crate::engine::{OOM_SCORE, cpu_group::CpuGroup};
 
 /// Devices that programs expect.
 pub(super) const DEVICES: [&str; 4] = ["null", "zero", "random", "urandom"];
@@ -46,6 +46,8 @@ const PROCESSES: u64 = 4096;
 /// The settings of the sandbox.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Settings {
+    /// The folder of the control group that it joins.
+    pub(super) cgroup: Option<PathBuf>,
     /// The memory limit per process, in bytes.
     pub(super) memory: Option<u64>,
     /// The limit on open files per process.
@@ -77,6 +79,7 @@ impl Settings {
     pub(super) fn arguments(&self) -> Vec<OsString> {
         let text = |value: &dyn ToString| OsString::from(value.to_string());
         let options = [
+            ("--cgroup", self.cgroup.clone().map(PathBuf::into_os_string)),
             ("--memory", self.memory.as_ref().map(|v| text(v))),
             ("--files", self.files.as_ref().map(|v| text(v))),
             ("--root", self.root.as_ref().map(|v| v.clone().into_os_string())),
@@ -125,6 +128,7 @@ impl Settings {
             match name.to_str() {
                 Some("--memory") => settings.memory = Some(text?.parse().map_err(|_| wrong(&value))?),
                 Some("--files") => settings.files = Some(text?.parse().map_err(|_| wrong(&value))?),
+                Some("--cgroup") => settings.cgroup = Some(value.into()),
                 Some("--root") => settings.root = Some(value.into()),
                 Some("--tmp") => settings.tmp = Some(value.into()),
                 Some("--secrets") => settings.secrets = Some(value.into()),
@@ -147,6 +151,16 @@ impl Settings {
     }
 }
 
+/// Extends the sandbox `command` so that every replica joins `group`, if that has a cap.
+pub(crate) fn within(group: &CpuGroup, command: &[OsString]) -> Vec<OsString> {
+    let option = group.cap().map(|_| ["--cgroup".into(), group.folder().into()]);
+    command
+        .iter()
+        .cloned()
+        .chain(option.into_iter().flatten())
+        .collect()
+}
+
 /// Confines this process, and executes the program in `arguments`. Returns only on failure.
 pub fn exec(arguments: impl IntoIterator<Item = OsString>) -> io::Error {
     match Settings::parse(arguments).and_then(|settings| confine(&settings).map(|()| settings)) {
@@ -161,6 +175,9 @@ fn confine(settings: &Settings) -> io::Result<()> {
     // Replaces the score inherited from the node, which must outlive it. The other limits still apply if this is
     // denied.
     _ = fs::write("/proc/self/oom_score_adj", OOM_SCORE.to_string());
+    if let Some(cgroup) = &settings.cgroup {
+        fs::write(cgroup.join("cgroup.procs"), "0").map_err(during("join the node's control group"))?;
+    }
     if let Some(root) = &settings.root {
         isolate(root, settings).map_err(during("isolate the replica"))?;
     }
@@ -309,6 +326,7 @@ mod tests {
     #[test]
     fn settings_round_trip_through_arguments() {
         let settings = Settings {
+            cgroup: Some("/sys/fs/cgroup/pi.slice".into()),
             memory: Some(64 << 20),
             files: Some(1024),
             root: Some("/run/root".into()),
