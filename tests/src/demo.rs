@@ -94,9 +94,16 @@ pub struct DemoBuilder {
     engine: Option<&'static str>,
     program: Option<PathBuf>,
     controllers: Option<u8>,
+    cpu: Option<String>,
 }
 
 impl DemoBuilder {
+    /// Sets the nodes' shares of the CPU, as `--cpu` does. The default is `off`.
+    pub fn cpu(mut self, shares: &str) -> Self {
+        self.cpu = Some(shares.to_owned());
+        self
+    }
+
     /// Sets the number of controllers. The default is one.
     pub fn controllers(mut self, controllers: u8) -> Self {
         self.controllers = Some(controllers);
@@ -157,6 +164,8 @@ impl DemoBuilder {
             .args(["--controllers", &self.controllers.unwrap_or(1).to_string()])
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
+            // Not a flag, which released programs would refuse.
+            .env("BRAMBLE_CPU_SHARES", self.cpu.as_deref().unwrap_or("off"))
             .env_remove("BRAMBLE_ADMIN_PASSWORD");
         if let Some(password) = &self.password {
             command.env("BRAMBLE_ADMIN_PASSWORD", password);

@@ -3,11 +3,13 @@
 //! This module runs the command. [`boards`] lists the boards, [`layout`] describes the folder, [`mint`]
 //! creates keys and settings, [`supervisor`] runs the processes, [`plugs`] has the plug commands, [`power`]
 //! simulates a pulled plug, [`notice`] lists running demos, [`front`] replaces `bramble.local`, and [`tour`]
-//! is the guided tour.
+//! is the guided tour. [`cpu_shares`] divides the CPU among the Pis, and [`cpu_caps`] enforces the shares.
 
 #![expect(clippy::print_stdout, reason = "the demo's purpose is to print")]
 
 mod boards;
+mod cpu_caps;
+mod cpu_shares;
 mod front;
 mod layout;
 mod mint;
@@ -26,6 +28,8 @@ use tokio::{net::TcpListener, signal::unix::SignalKind, task::JoinSet, time::Ins
 use tokio_util::sync::CancellationToken;
 
 use crate::client::ApiClient;
+use cpu_caps::CpuCaps;
+use cpu_shares::CpuShares;
 use layout::Layout;
 pub(crate) use plugs::plugs_in;
 use power::PowerStrip;
@@ -72,6 +76,16 @@ pub(crate) struct DemoArgs {
     /// Engine that runs the replicas
     #[arg(long, value_enum, default_value_t = EngineChoice::Auto)]
     engine: EngineChoice,
+
+    /// Cores for each Pi's replicas: auto (equal shares if possible), off, a number such as 0.5, or one number
+    /// per Pi, such as 1,0.5,0.5,0.25. Capping needs root
+    #[arg(
+        long,
+        value_name = "SHARES",
+        default_value = "auto",
+        env = "BRAMBLE_CPU_SHARES"
+    )]
+    cpu: CpuShares,
 
     /// Take a guided tour: deploy, invoke, scale, unplug a Pi, invoke again
     #[arg(long)]
@@ -162,10 +176,23 @@ async fn start(args: DemoArgs) -> Result<()> {
     let password = mint::password(&layout)?;
     let (nodes, _reserved) = mint::nodes(&layout, usize::from(args.nodes), engine, docker_socket.as_deref())?;
 
+    let caps = match CpuCaps::apply(&args.cpu, &nodes, engine, docker_socket.as_deref()).await {
+        Err(error) if matches!(args.cpu, CpuShares::Given(_)) => {
+            return Err(error.context("cannot cap the CPU"));
+        }
+        caps => caps,
+    };
+
     println!("Portal: {portal}");
     println!("User: {USER}");
     println!("Password: {password}");
     println!("Engine: {words}");
+    match &caps {
+        Ok(caps) => println!("CPU: {}", cpu_shares::describe(&caps.shares)),
+        Err(reason) => {
+            println!("CPU: not capped, so jobs will not speed up as they do on real Pis ({reason:#})")
+        }
+    }
     // Only a convenience: `--data` always works.
     let notice = notice::Notice::put_up(layout.path());
 
@@ -174,6 +201,7 @@ async fn start(args: DemoArgs) -> Result<()> {
         demo: layout.path().to_owned(),
         power: power.clone(),
         password: password.clone(),
+        is_capped: caps.is_ok(),
     };
     let mut running = JoinSet::new();
     for node in nodes.clone() {

@@ -75,6 +75,8 @@ pub(super) struct Wiring {
     pub(super) power: PowerStrip,
     /// Passed to all nodes. The leader sets it as the admin password.
     pub(super) password: String,
+    /// Whether each node has a capped share of the CPU. The portal mentions this in a race.
+    pub(super) is_capped: bool,
 }
 
 /// Runs `pi` until `stop`, then stops it gracefully.
@@ -218,6 +220,10 @@ fn start(pi: &VirtualPi, wiring: &Wiring) -> Result<Child> {
         command.env("BRAMBLE_HTTPS_PORT", address.port().to_string());
     }
     command.envs(ALLOCATOR);
+    match wiring.is_capped {
+        true => command.env("BRAMBLE_DEMO_CPU", "capped"),
+        false => command.env_remove("BRAMBLE_DEMO_CPU"),
+    };
     let machine = pi.folder.file("machine");
     if machine.is_dir() {
         command.arg("--root").arg(machine);

@@ -3,6 +3,7 @@
 mod callbacks;
 mod contract;
 mod demo_command;
+mod demo_cpu;
 mod log_floods;
 pub(crate) mod packages;
 mod parallel;
