@@ -1,6 +1,9 @@
 //! Shares the cores among the running jobs.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use api::{FunctionName, NodeId};
 
@@ -19,6 +22,7 @@ pub(super) struct Claim<'a> {
     /// The most workers that the function can have on each node.
     pub(super) possible: Cores,
     pub(super) max_nodes: usize,
+    pub(super) max_for_job: u32,
     pub(super) max_for_function: u32,
     pub(super) max_for_account: u32,
 }
@@ -33,6 +37,8 @@ pub(super) fn share(mut free: Cores, claims: &[Claim<'_>]) -> Vec<Cores> {
     let mut shares = vec![Cores::new(); claims.len()];
     let mut by_account: BTreeMap<&str, u32> = claims.iter().map(|claim| (&*claim.account, 0)).collect();
     let mut by_function: BTreeMap<&FunctionName, Cores> = BTreeMap::new();
+    // Jobs that cannot use all nodes avoid each other.
+    let (nodes, mut confined) = (free.len(), BTreeSet::new());
     let mut open: Vec<usize> = (0..claims.len()).collect();
     while let Some(&next) = open
         .iter()
@@ -41,7 +47,10 @@ pub(super) fn share(mut free: Cores, claims: &[Claim<'_>]) -> Vec<Cores> {
         let (claim, own) = (&claims[next], &mut shares[next]);
         let account = by_account.entry(&claim.account).or_default();
         let function = by_function.entry(claim.function).or_default();
-        let may_grow = *account < claim.max_for_account && total(function) < claim.max_for_function;
+        let may_grow = total(own) < claim.max_for_job
+            && *account < claim.max_for_account
+            && total(function) < claim.max_for_function;
+        let is_confined = claim.max_nodes < nodes;
         let best = free
             .iter_mut()
             .filter(|(node, free)| may_grow && **free > 0 && on(function, node) < on(&claim.possible, node))
@@ -49,12 +58,14 @@ pub(super) fn share(mut free: Cores, claims: &[Claim<'_>]) -> Vec<Cores> {
             .min_by_key(|(node, free)| {
                 let is_move = on(own, node) >= on(claim.current, node);
                 let is_start = on(function, node) >= on(&claim.existing, node);
-                (is_move, is_start, on(own, node), Reverse(**free))
+                let is_crowded = is_confined && confined.contains(*node) && !own.contains_key(node);
+                (is_move, is_crowded, is_start, on(own, node), Reverse(**free))
             });
         let Some((node, free)) = best else {
             open.retain(|at| *at != next);
             continue;
         };
+        confined.extend(is_confined.then_some(*node));
         *free -= 1;
         *account += 1;
         *function.entry(*node).or_default() += 1;

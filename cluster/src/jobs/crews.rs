@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use api::{FunctionName, ids::DEFAULT_NAMESPACE, jobs::JobLimits, sync::Phase};
+use api::{FunctionName, FunctionSpec, NodeId, ids::DEFAULT_NAMESPACE, jobs::JobLimits, sync::Phase};
 
 use super::{
     Entry,
@@ -16,7 +16,9 @@ use crate::{
     functions::Function,
     nodes::NodePhase,
     placement::{
+        Replica, capacity,
         schedule::{Draft, PlacementRequest},
+        sleep::free,
         workers::most_workers,
     },
     state::State,
@@ -104,11 +106,20 @@ impl Crews {
         self.all.is_empty()
     }
 
+    /// Whether `node` has workers, and would have room for a replica of `spec` without them.
+    pub(crate) fn are_in_the_way(&self, state: &State, node: NodeId, spec: &FunctionSpec) -> bool {
+        let is_worker = |replica: &Replica| {
+            self.all
+                .get(&replica.function)
+                .is_some_and(|crew| crew.cores.contains_key(&node))
+        };
+        state.replicas_on(node).any(|(_, replica)| is_worker(replica))
+            && capacity::request(spec).fits(free(state, node, |replica| !is_worker(replica)))
+    }
+
     /// Gives up the extra workers for a while, because an ordinary call needs their memory.
     pub fn give_way(&mut self, now: Moment) {
-        if !self.is_empty() {
-            self.yields_until = now.after(YIELD);
-        }
+        self.yields_until = now.after(YIELD);
     }
 
     /// Shares the cores among the `running` jobs, and adjusts the crews to match.
@@ -192,6 +203,11 @@ fn claim<'a>(draft: &Draft<'_>, cores: &Cores, job: &'a Entry) -> Option<Claim<'
         possible: possible.collect(),
         existing,
         max_nodes: ticket.nodes.map_or(usize::MAX, |nodes| nodes as usize),
+        max_for_job: job
+            .progress
+            .total
+            .and_then(|items| items.max(1).try_into().ok())
+            .unwrap_or(u32::MAX),
         max_for_function: most_workers(function),
         max_for_account: most_for_account(state, &ticket.starter, function),
     })

@@ -12,6 +12,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use api::{
     FunctionName, NodeId,
+    ids::DEFAULT_NAMESPACE,
     jobs::{
         Job, JobFailure, JobProgress, JobSpan, JobState,
         protocol::{Grant, Report, Starter, Ticket, Worker},
@@ -34,6 +35,9 @@ pub const MAX_SPANS: usize = 2048;
 
 const MAX_RUNNING: usize = 48;
 const MAX_RUNNING_PER_ACCOUNT: usize = 4;
+
+/// A whole class may be calling a function in the default namespace.
+const MAX_RUNNING_BY_DEFAULT_NAMESPACE: usize = 32;
 
 /// The number of ended jobs that are remembered.
 const RECENT: usize = 32;
@@ -141,16 +145,20 @@ impl Jobs {
             return Err(obstacle);
         }
         let account = |ticket: &Ticket| rights::account(state, &ticket.starter);
+        let max = match account(ticket) == DEFAULT_NAMESPACE {
+            true => MAX_RUNNING_BY_DEFAULT_NAMESPACE,
+            false => MAX_RUNNING_PER_ACCOUNT,
+        };
         let others = || self.running().filter(|job| job.ticket.id != ticket.id);
         if others()
             .filter(|job| account(&job.ticket) == account(ticket))
             .count()
-            >= MAX_RUNNING_PER_ACCOUNT
+            >= max
         {
             let message = message!(
                 "jobs.too-many-own",
                 "you already have {max} running jobs; wait for one to finish, or cancel it",
-                max = MAX_RUNNING_PER_ACCOUNT
+                max
             );
             return Err(JobFailure::new(429, message));
         }

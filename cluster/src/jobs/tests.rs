@@ -207,6 +207,30 @@ fn workers_give_way_to_a_waiting_call() {
 }
 
 #[test]
+fn workers_stay_if_the_waiting_call_would_not_fit_without_them() {
+    let world = four_nodes()
+        .deployed(r#"env,"requests":{"memory":"400Mi"}"#)
+        .scaled("env", 4)
+        .deployed("python");
+    let world = world
+        .deployed(r#"cows,"requests":{"memory":"500Mi"}"#)
+        .scaled("cows", 0);
+    let mut class = Class::new(world).start("python", None);
+    let before = class.workers();
+    class.called = Some("cows");
+    assert_eq!(class.pass(3).workers(), before);
+}
+
+#[test]
+fn jobs_on_one_node_avoid_each_other() {
+    let class = Class::new(four_nodes().deployed("python"));
+    assert_eq!(
+        class.start("python", Some(1)).start("python", Some(1)).workers(),
+        [4, 4]
+    );
+}
+
+#[test]
 fn a_new_leader_keeps_the_workers() {
     let mut class = Class::new(four_nodes().deployed("python")).start("python", None);
     let before = class.grants.clone();
@@ -252,6 +276,7 @@ fn shares_are_even_and_stable_and_use_each_core_once() {
                 existing: Cores::new(),
                 possible: free.clone(),
                 max_nodes: usize::MAX,
+                max_for_job: u32::MAX,
                 max_for_function: u32::MAX,
                 max_for_account: u32::MAX,
             })

@@ -34,7 +34,7 @@ use crate::{
     },
     placement::{
         FunctionPrecondition,
-        autoscale::{Autoscaler, Load},
+        autoscale::{Autoscaler, Load, decision},
         occupancy::{OccupancyRecord, occupancy},
         plan::{Rebalancer, plan},
         sandboxes::pools,
@@ -73,7 +73,7 @@ pub struct LeaderMemory {
     pub usage: UsageTotals,
     /// The last hour of functions and nodes.
     pub history: History,
-    /// How often the leader scaled each function, by the kind of [`decision`](crate::placement::autoscale::decision).
+    /// How often the leader scaled each function, by the kind of [`decision`].
     pub decisions: BTreeMap<(FunctionName, &'static str), u64>,
     /// The running and recent jobs.
     pub jobs: Jobs,
@@ -223,9 +223,16 @@ impl LeaderMemory {
         };
         let plan = plan(state, &observed);
         let is_starved = |(name, since): (&FunctionName, &Moment)| {
-            let mut reasons = plan.refusals.get(name).into_iter().flat_map(BTreeMap::values);
+            let mut reasons = plan.refusals.get(name).into_iter().flatten();
+            let would_help = |node| {
+                state
+                    .function(name)
+                    .is_some_and(|function| self.jobs.crews.are_in_the_way(state, node, &function.spec))
+            };
             now.since(*since) >= BEFORE_WORKERS_YIELD
-                && reasons.any(|reason| reason.is_temporary() || *reason == Reason::ShortOfMemory)
+                && reasons.any(|(node, reason)| {
+                    (reason.is_temporary() || *reason == Reason::ShortOfMemory) && would_help(*node)
+                })
         };
         if observed.waiting.iter().any(is_starved) {
             self.jobs.crews.give_way(now);
@@ -236,10 +243,18 @@ impl LeaderMemory {
         let is_due = self.autoscaler.is_due(state, now);
         if is_due {
             let mut loads = self.loads(state);
-            // Items are not a reason to scale, because their job has chosen its workers.
+            // Items look like any other load, so autoscaling pauses while a function has workers.
             loads.retain(|name, _| !self.jobs.crews.contains(name));
             let draft = Draft::from_reports(state, &self.reports);
-            actions.extend(self.autoscaler.decide(draft, &loads, now));
+            let has_no_crew = |action: &Action| {
+                decision(state, action).is_none_or(|(name, _)| !self.jobs.crews.contains(&name))
+            };
+            actions.extend(
+                self.autoscaler
+                    .decide(draft, &loads, now)
+                    .into_iter()
+                    .filter(has_no_crew),
+            );
             if self.pools.0 != state.revision() {
                 self.pools = (state.revision(), pools(state));
             }

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use api::{FunctionName, FunctionSpec, message, spec::IDLE_LIMIT, sync::Phase};
 
-pub(crate) use eviction::can_make_room;
+pub(crate) use eviction::{can_make_room, free};
 
 use crate::{
     PlacementAction,

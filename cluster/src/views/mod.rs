@@ -215,10 +215,12 @@ pub fn problem(
         let refused = unplaceable(state, memory, name, function);
         let mut all = state.replicas().values();
         let gets_room = all.any(|replica| replica.is_draining() && is_up(replica.node))
-            || !memory.jobs.crews.is_empty()
             || wall.since(function.updated) < UPDATES;
         let is_soon = refused.iter().any(|(node, reason)| {
-            reason.is_temporary() && (gets_room || can_make_room(state, *node, &function.spec))
+            reason.is_temporary()
+                && (gets_room
+                    || can_make_room(state, *node, &function.spec)
+                    || memory.jobs.crews.are_in_the_way(state, *node, &function.spec))
         });
         if is_looked_up || refused.is_empty() || is_soon {
             return None;

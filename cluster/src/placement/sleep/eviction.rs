@@ -43,7 +43,7 @@ pub(crate) fn can_make_room(state: &State, node: NodeId, spec: &FunctionSpec) ->
 }
 
 /// Returns the capacity of `node` that is left by the replicas that stay.
-fn free(state: &State, node: NodeId, stays: impl Fn(&Replica) -> bool) -> Amounts {
+pub(crate) fn free(state: &State, node: NodeId, stays: impl Fn(&Replica) -> bool) -> Amounts {
     let room = state.node(node).map(|node| capacity::for_replicas(&node.facts));
     let staying = state
         .replicas_on(node)
