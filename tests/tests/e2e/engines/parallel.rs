@@ -88,6 +88,10 @@ fn a_pupils_five_lines_use_all_four_nodes() {
 
 const PYTHON: &[(&str, &str)] = &[
     (
+        "import random\nrng = random.Random()\nbramble.map(lambda _: rng.random(), [1])",
+        "would give the same numbers",
+    ),
+    (
         "k = int(input())\nprint(bramble.map(lambda a, b: a * k + b, range(5), iter(range(9)), chunksize=2), bramble.kv.add('runs'))",
         "[0, 4, 8, 12, 16] 1",
     ),
@@ -153,6 +157,19 @@ const PYTHON: &[(&str, &str)] = &[
 fn python_maps_functions_with_their_variables_and_explains_mistakes() {
     let editor = Editor::new("python", "handler.py");
     editor.check("import bramble, time", PYTHON);
+    editor.check(
+        "import bramble",
+        &[("print(sum(bramble.map(abs, range(int(input())))))", "3")],
+    );
+    assert_eq!(
+        editor.demo.client().post("/map/work", "[5]").json()["result"],
+        "10\n"
+    );
+    assert_eq!(
+        newest_job(&editor.demo)["started_by"],
+        "admin",
+        "an item maps on its own worker"
+    );
     assert_eq!(
         editor.run("import bramble, time\nbramble.map(time.sleep, [1] * 500)", 8),
         None
@@ -161,6 +178,10 @@ fn python_maps_functions_with_their_variables_and_explains_mistakes() {
 }
 
 const JAVASCRIPT: &[(&str, &str)] = &[
+    (
+        "const N = 3;\nmodule.exports = async () => {\n const all = Array.of(0, N);\n for (let i = 1; i < N; i++) { all.push(i); }\n return (await bramble.map((n) => n * N, all)).join();\n};",
+        "0,9,3,6",
+    ),
     (
         "const k = Number(input());\nfunction times(n) { return n * k; }\nconst all = await bramble.map((n) => times(n) + 1, [1, 2, 3], {chunkSize: 2});\nconsole.log(all.join(), await bramble.kv.add('runs'));",
         "4,7,10 1",

@@ -51,8 +51,8 @@ async function map(helpers, work, iterable, options = {}) {
   }
   const { chunkSize = 1, returnErrors = false } = options;
   const results = [];
-  if (hooks.isWorker) {
-    // The other cores are already busy with the outer map.
+  if (hooks.isWorker || hooks.header("x-bramble-job")) {
+    // The other cores are already busy with the outer job.
     for (const item of iterable) results.push(await (async () => work(item))().catch((error) => (returnErrors ? error : Promise.reject(error))));
     return results;
   }

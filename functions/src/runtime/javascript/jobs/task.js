@@ -28,9 +28,9 @@ function builtInValues() {
  */
 function mayBeLocal(name, before) {
   const outermost = brackets(before).open[0] ?? before.length;
-  const enclosing = before.slice(before.lastIndexOf("\n", outermost) + 1);
+  const enclosing = before.slice(before.lastIndexOf("\n", outermost) + 1).replace(/\b(if|while|switch)\s*\([^()]*\)|;[^;()]*;[^;()]*\)/g, ";");
   const word = `(?<![\\w$.])${name.replaceAll("$", "\\$")}(?![\\w$])`;
-  return new RegExp(`[({][^]*\\b(const|let|var|function|class)\\b([^=;(]*|.*,\\s*)${word}|${word}\\s*=>|${word}[^()]*\\)\\s*(=>|\\{)`).test(enclosing);
+  return new RegExp(`[({][^]*\\b(const|let|var|function|class)\\b([^=;(]*${word}|.*,\\s*${word}\\s*[=;])|${word}\\s*=>|${word}[^()]*\\)\\s*(=>|\\{)`).test(enclosing);
 }
 
 /** @param {unknown} main */

@@ -3,6 +3,7 @@
 import builtins
 import functools
 import itertools
+import os
 
 from _bramble import Mistake, jobs
 from _bramble.jobs import connection, explained, task, worker
@@ -23,13 +24,14 @@ def check_count(name: str, value: object) -> None:
         raise explained(ValueError, Mistake("map-option", name=name))
 
 
-def chunk(packed: str, calls: "Iterable[object]") -> bytes:
-    return encoder.encode({"task": packed, "calls": plain(list(calls))}).encode()
+def chunk(packed: str, calls: object) -> bytes:
+    return encoder.encode({"task": packed, "calls": calls}).encode()
 
 
 def run(chunks: "Iterator[bytes]", nodes: "int | None", total: "int | None") -> "Generator[Any, None, None]":
-    if jobs.is_worker:
-        return ({"index": index, "status": 200, "result": parse(worker.run(body, ""))} for index, body in enumerate(chunks))
+    if jobs.is_worker or "Http_X_Bramble_Job" in os.environ:
+        job = os.urandom(8).hex()
+        return ({"index": index, "status": 200, "result": parse(worker.run(body, job))} for index, body in enumerate(chunks))
     return connection.run(chunks, nodes, total)
 
 
@@ -61,7 +63,7 @@ def map_all(
     check_count("chunksize", chunksize)
     check_count("nodes", 1 if nodes is None else nodes)
     packed = task.pack(function)
-    calls = zip(zip(*iterables), itertools.repeat(dict[str, object]()))
+    calls = zip(zip(*iterables), itertools.repeat(dict[str, object]()))  # noqa: B905 - Python 3.9 has no `strict`.
     total = min(map(len, iterables)) if all(hasattr(items, "__len__") for items in iterables) else None
     sent = 0
 
@@ -69,7 +71,7 @@ def map_all(
         nonlocal sent
         while batch := list(itertools.islice(calls, chunksize)):
             sent += len(batch)
-            yield chunk(packed, batch)
+            yield chunk(packed, plain(batch))
 
     if total == 0:
         return []

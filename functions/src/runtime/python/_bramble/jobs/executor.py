@@ -5,6 +5,7 @@ import concurrent.futures
 import threading
 
 from _bramble.jobs import caller, task
+from _bramble.jobs.values import plain
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,12 +25,16 @@ class Executor(concurrent.futures.Executor):
         caller.check_count("max_workers", self._most)
         caller.check_count("nodes", 1 if nodes is None else nodes)
         self._changed = threading.Condition()
-        self._queue: collections.deque[tuple[int, Future[Any], bytes]] = collections.deque()
+        self._queue: collections.deque[tuple[int, Future[Any], tuple[str, object]]] = collections.deque()
         self._submitted = 0
+        self._task = ""
         self._is_active = self._is_shut_down = False
 
     def submit(self, function: "Callable[..., Any]", /, *arguments: object, **keywords: object) -> "Future[Any]":
-        body = caller.chunk(task.pack(function), [(arguments, keywords)])
+        packed = task.pack(function)
+        # Consecutive calls of one function share its task, which may be large.
+        self._task = packed = last if (last := self._task) == packed else packed
+        body = packed, plain([(arguments, keywords)])
         future: Future[Any] = concurrent.futures.Future()
         with self._changed:
             if self._is_shut_down:
@@ -74,7 +79,7 @@ class Executor(concurrent.futures.Executor):
                         continue
                     running[index] = number, future
                 index += 1
-                yield body
+                yield caller.chunk(*body)
 
         try:
             for line in caller.run(chunks(), self._nodes, None):
@@ -91,5 +96,6 @@ class Executor(concurrent.futures.Executor):
                 has_failed = True
                 queued = [future for _, future, _ in self._queue if future.set_running_or_notify_cancel()]
                 self._queue.clear()
+                self._changed.notify_all()
             for future in [future for _, future in running.values()] + queued:
                 future.set_exception(error)

@@ -100,6 +100,8 @@ class Packer(pickle.Pickler):
         kind: Any = type(value)
         if id(value) in self.singletons:
             return getattr, self.singletons[id(value)]
+        if kind.__name__ in ("Random", "Generator", "RandomState") and "random" in kind.__module__:
+            raise TypeError("each copy of a random generator would give the same numbers")
         if kind is ModuleType and value is not sys.modules.get("handler"):
             return importlib.import_module, (value.__name__,)
         if kind is CellType:
