@@ -33,13 +33,15 @@ const CORES: usize = 4;
 const CPU_BOUND_ITEMS: u32 = 200;
 const ROUNDS: usize = 3;
 
-/// Does a fixed amount of work, and returns the CPU time that it took.
+/// Computes for 40 ms of CPU time. A fixed amount of work would exaggerate the speed-up on computers that run more
+/// slowly while they are mostly idle.
 const WORK: &str = "
 import time
 
 def handle(event, context):
     began = time.thread_time()
-    sum(n * n % 7 for n in range(600_000))
+    while time.thread_time() - began < 0.04:
+        sum(n * n % 7 for n in range(1000))
     return {'body': {'cpu': time.thread_time() - began}}
 ";
 
@@ -76,7 +78,7 @@ fn result(line: &str) -> Value {
 struct Run {
     items: f64,
     seconds: f64,
-    /// The CPU time that the items report. It reveals whether the computer's speed changed between runs.
+    /// The CPU time that the items report.
     cpu_seconds: f64,
 }
 
@@ -97,11 +99,6 @@ impl Run {
 
     fn rate(&self) -> f64 {
         self.items / self.seconds
-    }
-
-    /// The average number of cores that the items used.
-    fn cores(&self) -> f64 {
-        self.cpu_seconds / self.seconds
     }
 
     fn print(&self, name: &str) {
@@ -139,11 +136,7 @@ fn equal() {
     let one = Run::of(&demo, "work?nodes=1", CPU_BOUND_ITEMS);
     one.print("one node");
     four.print("four nodes");
-    println!(
-        "  speed-up: {:.2} (aim: 3.7), or {:.2} at equal CPU time per item",
-        four.rate() / one.rate(),
-        four.cores() / one.cores()
-    );
+    println!("  speed-up: {:.2} (aim: 3.7)", four.rate() / one.rate());
 }
 
 fn unequal() {
@@ -154,19 +147,17 @@ fn unequal() {
     let nodes = fs::read_to_string(demo.data.join("nodes.list")).expect("the demo lists its nodes");
     prepare(&demo, "work", WORK, None);
     let all = Run::of(&demo, "work", CPU_BOUND_ITEMS);
-    let (mut rates, mut cores) = (0.0, 0.0);
+    let mut rates = 0.0;
     for (node, percent) in nodes.lines().zip(percentages) {
         prepare(&demo, node, WORK, Some(node));
         let alone = Run::of(&demo, node, percent * 4 / 5);
         alone.print(&format!("0.{percent} cores alone"));
         rates += alone.rate();
-        cores += alone.cores();
     }
     all.print("together");
     println!(
-        "  share of the summed rates: {:.0}% (aim: 90%), or {:.0}% at equal CPU time per item",
-        all.rate() / rates * 100.0,
-        all.cores() / cores * 100.0
+        "  share of the summed rates: {:.0}% (aim: 90%)",
+        all.rate() / rates * 100.0
     );
 }
 
