@@ -28,7 +28,8 @@ macro_rules! examples {
 
 /// All examples, in display order.
 const EXAMPLES: &[(Runtime, &str, &str)] = examples! {
-    Python in "python", ".py": "hello" "drawing" "dice" "picture" "chart" "page" "form" "counter" "weather" "letters" "light";
+    Python in "python", ".py": "hello" "drawing" "dice" "picture" "chart" "page" "form" "counter" "weather" "letters" "light"
+        "mandelbrot" "pi" "primes" "password" "amdahl";
     JavaScript in "javascript", ".js": "hello" "dice" "picture" "chart" "page" "form" "counter" "weather" "letters" "light";
     Shell in "shell", ".sh": "hello" "picture" "letters";
 };

@@ -310,11 +310,15 @@ fn every_example_responds() {
             Some("page") => "<h1>Hello",
             Some("form") => "<form",
             Some("counter") => "visitor number 1.",
+            Some("pi") => "about 3.14",
+            Some("primes") => "60238 primes",
+            Some("password") => "is: secret",
+            Some("amdahl") => "24 biscuits",
             Some("letters") => "_",
             Some("light") => "GPIO 17",
             _ => "",
         };
-        if let Some("drawing" | "picture" | "chart") = example["name"].as_str() {
+        if let Some("drawing" | "picture" | "chart" | "mandelbrot") = example["name"].as_str() {
             assert!(answer.header("content-type").starts_with("image/"), "{name}");
             continue;
         }
