@@ -141,6 +141,14 @@ fn draw(demo: &Demo, pictures: &Path) {
         println!("| {} | {bytes} | {} |", page.name, sent.len());
     }
 
+    browser.open(&format!("{}/ui/race", demo.portal));
+    browser.click("#race:enabled");
+    for round in 0..3 {
+        let has_result = format!("!!document.querySelectorAll('.factor')[{round}].textContent");
+        browser.wait("a round of the race", &has_result);
+    }
+    browser.picture(&pictures.join("pages/race.png"));
+
     browser.open(&format!("{}/ui/show", demo.portal));
     browser.click("#make-load");
     // The graphs get a sample every ten seconds.

@@ -48,6 +48,7 @@ pub const PAGES: &[Page] = &[
     page("people", "/ui/people", "!!document.querySelector('#users > li') && !!document.querySelector('#namespaces > li')"),
     page("settings", "/ui/settings", "!document.querySelector('fieldset:disabled')"),
     page("projector", "/ui/show", "document.querySelectorAll('.pi').length === 4"),
+    page("race", "/ui/race", "document.querySelectorAll('#lanes > li').length === 4"),
     page("api", "/docs#get_api_v1_nodes", "document.querySelectorAll('#calls details').length > 60"),
     page("sign-in", "/ui/sign-in", "!!document.querySelector('[name=password]')"),
 ];

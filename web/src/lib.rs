@@ -2,7 +2,7 @@
 //!
 //! Pages (`pages`) are empty askama templates. Their scripts (`assets`) fill them from the public management API and keep them up
 //! to date through its event stream. The other modules cover permissions (`rights`), the content security policy (`policy`),
-//! signing in (`session`, `first_visit`), lessons (`join`, `qr`, `plans`), the projector (`show`), languages (`texts`), templates for new
+//! signing in (`session`, `first_visit`), lessons (`join`, `qr`, `plans`), the projector (`show`, `race`), languages (`texts`), templates for new
 //! functions (`examples`), the frame for HTML responses (`preview`) and the pages of a node without a controller (`meanwhile`).
 //!
 //! This crate changes state only through the [`Controller`]'s sign-in and first-visit methods. API responses belong in
@@ -18,6 +18,7 @@ mod plans;
 mod policy;
 mod preview;
 mod qr;
+mod race;
 mod rights;
 mod session;
 mod show;
@@ -48,6 +49,7 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/plans/{name}", get(plans::page))
         .route("/ui/join", get(join::page))
         .route("/ui/show", get(show::page))
+        .route("/ui/race", get(race::page))
         .route("/ui/people", get(pages::people))
         .route("/ui/settings", get(pages::settings))
         .route("/docs", get(pages::docs))

@@ -5,6 +5,7 @@ import "../power.js";
 import "../general.js";
 import "../lights.js";
 import "../mqtt.js";
+import "../job-limits.js";
 import "../wheels.js";
 import "../https.js";
 import "../backup.js";

@@ -26,6 +26,7 @@ mod pages;
 mod people;
 mod plans;
 mod preview;
+mod race;
 mod run;
 mod safety;
 mod settings;

@@ -1,0 +1,148 @@
+//! The race, the list of jobs and their limits.
+
+use serde_json::json;
+use tests::{browser::Browser, demo::Demo};
+
+use super::visit::Visit;
+
+/// While the key `hold` is set, all items but the first few wait. The test can therefore act in the middle of a round.
+const SQUARES: &str = "import time
+import bramble
+
+def square(n):
+    time.sleep(0.05)
+    while n >= 4 and bramble.kv.get('hold'):
+        time.sleep(0.2)
+    return [[n * n]]
+
+def handle(event, context):
+    run = bramble.kv.add('runs')
+    bramble.kv.set('hold', run in (3, 4) or 'hold' in event.query)
+    return f'<b>{sum(grid[0][0] for grid in bramble.map(square, range(24)))}'
+";
+
+fn says(browser: &Browser, selector: &str, words: &str) {
+    let script = format!("document.querySelector({selector:?})?.textContent.includes({words:?})");
+    browser.wait(words, &script);
+}
+
+fn python(demo: &Demo, name: &str, code: &str) {
+    demo.deploy(json!({
+        "service": name,
+        "envVars": {"handler_template": "bramble", "exec_timeout": "60s"},
+        "source": {"runtime": "python", "files": {"handler.py": code}},
+    }));
+}
+
+/// Returns the name of the first Pi whose row matches `selector`.
+fn pi(browser: &Browser, selector: &str) -> String {
+    let script = format!("document.querySelector(\"#lanes > {selector}\")?.dataset.pi");
+    browser.wait(selector, &script).as_str().unwrap().to_owned()
+}
+
+#[test]
+fn a_race_survives_pulled_plugs_and_its_jobs_can_be_shown_and_cancelled() {
+    let visit = Visit::of(Demo::builder().nodes(4).controllers(3).engine("process").start());
+    let (browser, demo) = (&visit.browser, &visit.demo);
+    let leader = demo.leader();
+    python(demo, "squares", SQUARES);
+    // In the first race the leader keeps its power, so the page stays connected.
+    let address = std::fs::read_to_string(demo.node_file(&leader, "http")).unwrap();
+    let origin = format!("http://{}", address.trim().trim_start_matches("http://"));
+    browser.open(&format!("{origin}/ui/"));
+    visit.sign_in();
+    browser.open(&format!("{origin}/ui/race"));
+    says(browser, "#written", "squares");
+    browser.choose("#program", "squares");
+    browser.click("#race:enabled");
+
+    says(browser, "#shared-cores", "not real");
+    says(browser, "#rounds .factor", "1.0×");
+    says(browser, "#caption", "Running on 4 Pis");
+    browser.wait(
+        "held items",
+        "document.querySelector('#progress').textContent === '4 of 24'",
+    );
+    let worker = pi(browser, &format!(":not(.coordinator, [data-pi='{leader}'])"));
+    browser.click(&format!("[aria-label='Pull the plug: {worker}']"));
+    says(browser, &format!("[data-pi='{worker}'] .problem"), "lost");
+    browser.run(
+        "fetch('/api/v1/functions/openfaas-fn/squares/kv/hold', { method: 'DELETE' })",
+        vec![],
+    );
+    says(browser, "#caption.good", "ran again");
+    assert_eq!(browser.text("#progress"), "24 of 24");
+    says(browser, "#output", "<b>4324");
+    assert_eq!(
+        browser.value("document.querySelectorAll('#curve circle').length"),
+        3
+    );
+    let is_painted = "document.querySelector('#picture').getContext('2d').getImageData(0, 0, 960, 640).data
+        .every((value, at) => at % 4 < 3 || value === 255)";
+    assert_eq!(browser.value(is_painted), true);
+    assert_eq!(browser.barriers(), Vec::<String>::new());
+
+    browser.click(&format!("[aria-label='Plug in: {worker}']"));
+    // Losing a second controller is safe only when the first has caught up.
+    demo.wait("the Pi to return", || {
+        let response = demo.node_client(&worker).try_send("GET", "/api/v1/nodes", "")?;
+        (response.status == 200 && demo.nodes().iter().all(|node| node["phase"] == "up")).then_some(())
+    });
+    visit.open("/ui/sign-in");
+    visit.sign_in();
+    visit.open("/ui/race");
+    says(browser, "#written", "squares");
+    browser.choose("#program", "squares");
+    browser.click("#race:enabled");
+    says(browser, "#progress", "4 of 24");
+    browser.click("#lanes > .coordinator .plug");
+    says(browser, "#caption", "Repeating this round");
+    says(browser, "#rounds .factor", "1.0×");
+    says(browser, "#caption.good", "times as fast");
+    says(browser, "#output", "<b>4324");
+
+    browser.run("fetch('/function/squares?hold=1', { method: 'POST' })", vec![]);
+    browser.click("#open-jobs");
+    says(browser, "#jobs > li", "running");
+    assert_eq!(browser.barriers(), Vec::<String>::new());
+    browser.click("#jobs [data-action=show]");
+    says(browser, "#caption", "squares: running");
+    browser.click("#open-jobs");
+    browser.click("#jobs [data-action=cancel]");
+    says(browser, "#caption", "squares: cancelled");
+}
+
+#[test]
+fn an_example_races_without_replacing_a_function_and_limits_are_saved() {
+    let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
+    let (browser, demo) = (&visit.browser, &visit.demo);
+    python(demo, "race-amdahl", "print('mine')");
+    visit.open("/ui/");
+    visit.sign_in();
+    visit.open("/ui/race");
+    says(browser, "#written", "race-amdahl");
+    browser.choose("#program", "race-amdahl");
+    browser.click("#race:enabled");
+    says(browser, "#output", "race-amdahl did not start a job");
+
+    browser.run("document.querySelector('#program').value = 'amdahl'", vec![]);
+    browser.click("#race");
+    says(browser, "#caption.good", "Add another Pi");
+    says(browser, "#output", "24 biscuits");
+    says(browser, "#written", "race-amdahl-2");
+    assert_eq!(demo.client().get("/function/race-amdahl").text(), "mine\n");
+
+    visit.open("/ui/settings");
+    browser.wait(
+        "the limits",
+        "document.querySelector('[name=time_limit_s]:enabled')?.value === '600'",
+    );
+    browser.fill("[name=time_limit_s]", "90");
+    browser.fill("[name=borrowed_workers]", "0");
+    browser.click("#jobs-form button");
+    let saved = json!({"time_limit_s": 90, "borrowed_workers": 0});
+    demo.wait("the new limits", || {
+        (demo.client().get("/api/v1/job-limits").json() == saved).then_some(())
+    });
+    visit.no_complaints("in a race", &[]);
+}

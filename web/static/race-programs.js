@@ -1,0 +1,64 @@
+// The programs that can race: the parallel examples, and users' own functions.
+
+import { h, list } from "./dom.js";
+import { get, send } from "./api.js";
+import { DEFAULT_NAMESPACE, called } from "./format.js";
+import { on } from "./live.js";
+import { part } from "./race-common.js";
+
+/** @typedef {import("./race-common.js").Program & { image: string, pupil: unknown }} Deployed */
+/** @typedef {{ name: string, title: string, envVars: object, source: { files: Record<string, string> } }} Example */
+
+/** The images of the runtimes that have `bramble.map`. */
+const RUNTIMES = /^bramble\/(python|javascript)\b/;
+
+/** @type {Example[]} */
+let examples = [];
+
+/** @param {Deployed} fn */
+const keyOf = (fn) => `${fn.name}.${fn.namespace}`;
+
+const showFunctions = list(part("written"), keyOf, (/** @type {Deployed} */ fn) => ({
+  element: h("option", { value: keyOf(fn) }, fn.pupil || fn.namespace === DEFAULT_NAMESPACE ? called(fn) : keyOf(fn)),
+}));
+
+/** Fills the menu, and keeps it up to date. */
+export async function offerPrograms() {
+  /** @type {Example[]} */
+  const all = await get("/ui/examples.json");
+  examples = all.filter(({ source }) => source.files["handler.py"]?.includes("bramble.map("));
+  part("examples").append(...examples.map(({ name, title }) => h("option", { value: name }, title)));
+  on("functions", (/** @type {Deployed[]} */ functions) => {
+    showFunctions(functions.filter(({ image }) => RUNTIMES.test(image)));
+    part("written").hidden = !part("written").children.length;
+  });
+}
+
+/**
+ * Returns a function with exactly this example's code. If there is none, deploys one under a free name.
+ * @param {Example} example
+ */
+async function deploy({ name: base, source, envVars }) {
+  const namespace = DEFAULT_NAMESPACE;
+  /** @type {Deployed[]} */
+  const all = await get(`/system/functions?namespace=${namespace}`);
+  for (let number = 1; ; number += 1) {
+    const name = number === 1 ? `race-${base}` : `race-${base}-${number}`;
+    const existing = all.find((fn) => fn.name === name);
+    if (!existing) {
+      await send("POST", "/system/functions", { service: name, namespace, source, envVars, labels: { "com.openfaas.scale.zero": "true" } });
+      return { name, namespace };
+    }
+    if (!RUNTIMES.test(existing.image)) continue;
+    const { files } = await get(`/api/v1/functions/${namespace}/${name}/source`);
+    if (files["handler.py"] === source.files["handler.py"]) return { name, namespace };
+  }
+}
+
+/** Returns the function that is chosen in the menu. */
+export async function chosenProgram() {
+  const { value } = /** @type {HTMLSelectElement} */ (part("program"));
+  const example = examples.find(({ name }) => name === value);
+  const [name, namespace] = value.split(".");
+  return example ? deploy(example) : { name, namespace };
+}
