@@ -308,7 +308,12 @@ impl Browser {
 
     /// Waits until an expression in the page is true as JavaScript sees it, which an empty text and 0 are not; returns its value.
     pub fn wait(&self, for_what: &str, expression: &str) -> Value {
-        let deadline = Deadline::after(PATIENCE);
+        self.wait_up_to(PATIENCE, for_what, expression)
+    }
+
+    /// Like [`Self::wait`], with another time limit.
+    pub fn wait_up_to(&self, patience: Duration, for_what: &str, expression: &str) -> Value {
+        let deadline = Deadline::after(patience);
         let script = format!("return ({expression}) || null;");
         loop {
             // While a page is left for another there is nothing to ask.

@@ -91,6 +91,8 @@ async function runRounds(stopped) {
 function verdict() {
   const [first, last] = [rounds[0], rounds[rounds.length - 1]];
   if (last.pis === 1) return t("race.one_pi");
+  const used = new Set(last.jobs.flatMap(({ spans }) => spans).map(({ node }) => node)).size;
+  if (used && used < last.pis) return t("race.fewer_pis", { used, all: last.pis });
   const result = t("race.result", { count: last.pis, factor: tenths(first.ms / last.ms) });
   const lost = rounds.flatMap(({ jobs }) => jobs).flatMap(({ spans }) => spans).filter(({ status }) => !status);
   return lost.length ? `${result} ${t("race.recovered", { count: lost.length })}` : result;
@@ -143,7 +145,7 @@ part("full").hidden = !document.fullscreenEnabled;
 part("full").addEventListener("click", () => (document.fullscreenElement ? document.exitFullscreen() : document.documentElement.requestFullscreen()));
 document.addEventListener("fullscreenchange", () => set(part("full"), "aria-pressed", String(Boolean(document.fullscreenElement))));
 offerJobs(watch);
-await offerPrograms();
+await offerPrograms().catch(() => caption(t("race.not_loaded"), "bad"));
 on("nodes", () => {
   set(part("race"), "disabled", false);
   draw();

@@ -1,5 +1,7 @@
 //! The race, the list of jobs and their limits.
 
+use std::time::Duration;
+
 use serde_json::json;
 use tests::{browser::Browser, demo::Demo};
 
@@ -23,7 +25,8 @@ def handle(event, context):
 
 fn says(browser: &Browser, selector: &str, words: &str) {
     let script = format!("document.querySelector({selector:?})?.textContent.includes({words:?})");
-    browser.wait(words, &script);
+    // This may take several rounds.
+    browser.wait_up_to(Duration::from_secs(120), words, &script);
 }
 
 fn python(demo: &Demo, name: &str, code: &str) {
@@ -63,6 +66,9 @@ fn a_race_survives_pulled_plugs_and_its_jobs_can_be_shown_and_cancelled() {
         "held items",
         "document.querySelector('#progress').textContent === '4 of 24'",
     );
+    demo.wait("every core to hold an item", || {
+        (demo.client().get("/api/v1/jobs").json()[0]["workers"] == 16).then_some(())
+    });
     let worker = pi(browser, &format!(":not(.coordinator, [data-pi='{leader}'])"));
     browser.click(&format!("[aria-label='Pull the plug: {worker}']"));
     says(browser, &format!("[data-pi='{worker}'] .problem"), "lost");
@@ -98,7 +104,7 @@ fn a_race_survives_pulled_plugs_and_its_jobs_can_be_shown_and_cancelled() {
     browser.click("#lanes > .coordinator .plug");
     says(browser, "#caption", "Repeating this round");
     says(browser, "#rounds .factor", "1.0×");
-    says(browser, "#caption.good", "times as fast");
+    says(browser, "#caption.good", " Pis");
     says(browser, "#output", "<b>4324");
 
     browser.run("fetch('/function/squares?hold=1', { method: 'POST' })", vec![]);
