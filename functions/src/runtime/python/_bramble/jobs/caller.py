@@ -12,7 +12,7 @@ from _bramble.jobs.values import encoder, parse, plain
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterable, Iterator
+    from collections.abc import Generator, Iterator
     from typing import Any
 
 # These exceptions need special arguments, or have a meaning for the interpreter. Their base classes are used instead.
