@@ -112,7 +112,9 @@ export async function runRound({ name, namespace }, round, stopped, changed) {
   // A job that outlives its call would take cores from the next round.
   for (const job of round.jobs.filter(isRunning)) send("DELETE", `/api/v1/jobs/${job.id}`).catch(() => null);
 
-  if (!result || (!hadLeader && !round.jobs.length)) return;
+  // When a reused connection closes, the browser resends the request without telling the page.
+  const wasResent = round.jobs.some((job) => job.coordinator !== round.jobs[0].coordinator);
+  if (!result || wasResent || (!hadLeader && !round.jobs.length)) return;
   const { response, body } = result;
   const failure = await failureOf(response, body);
   if (failure) throw new Refusal(response.status, [failure.title, failure.text].filter(Boolean).join("\n"));
