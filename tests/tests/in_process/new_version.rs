@@ -73,7 +73,7 @@ fn an_update_stops_at_the_first_pi_that_goes_back_and_says_why() {
     nodes.power_on_all();
     nodes.first_visit(0);
     let up = nodes.wait_for_up(0, 2);
-    let first = that(&up, "controller", false);
+    let first = that(&up, "leader", false);
     let number = nodes.number(&first);
     nodes.break_version(number, "99.0.0");
 
