@@ -88,6 +88,10 @@ fn a_pupils_five_lines_use_all_four_nodes() {
 
 const PYTHON: &[(&str, &str)] = &[
     (
+        "bramble.Executor().map(abs, [1], chunksize=2)",
+        "Remove `chunksize`",
+    ),
+    (
         "import random\nrng = random.Random()\nbramble.map(lambda _: rng.random(), [1])",
         "would give the same numbers",
     ),

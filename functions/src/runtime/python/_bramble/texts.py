@@ -133,6 +133,7 @@ TEXTS = {
     "map-outside-call": "a job can only start during a call. Move `bramble.map` into the handler.",
     "map-value": "`{kind}` cannot be an item or a result. Use numbers, strings, bytes, lists, dictionaries, `True`, `False` or `None`.",
     "map-key": "items and results cannot have the dictionary key `{key}`. Use ordinary strings as keys, or a list of pairs.",
+    "map-executor-chunks": "an executor sends each item separately. Remove `chunksize`, or use `bramble.map`.",
     "map-option": "`{name}` must be a whole number of at least 1.",
     "map-not-portable": "the function uses something that cannot be sent to other Pis ({reason}). Create things such as open files inside the function.",
     "map-other-python": "this Pi has Python {worker}, but the program runs on Python {caller}. Ask an admin to install the same system on all Pis.",

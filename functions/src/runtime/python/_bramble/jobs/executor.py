@@ -4,12 +4,13 @@ import collections
 import concurrent.futures
 import threading
 
-from _bramble.jobs import caller, task
+from _bramble import Mistake
+from _bramble.jobs import caller, explained, task
 from _bramble.jobs.values import plain
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
     from concurrent.futures import Future
     from typing import Any
 
@@ -33,7 +34,8 @@ class Executor(concurrent.futures.Executor):
     def submit(self, function: "Callable[..., Any]", /, *arguments: object, **keywords: object) -> "Future[Any]":
         packed = task.pack(function)
         # Consecutive calls of one function share its task, which may be large.
-        self._task = packed = last if (last := self._task) == packed else packed
+        last = self._task
+        self._task = packed = last if last == packed else packed
         body = packed, plain([(arguments, keywords)])
         future: Future[Any] = concurrent.futures.Future()
         with self._changed:
@@ -46,6 +48,13 @@ class Executor(concurrent.futures.Executor):
                 threading.Thread(target=self._work).start()
                 self._is_active = True
         return future
+
+    def map(
+        self, fn: "Callable[..., Any]", *iterables: "Iterable[Any]", timeout: "float | None" = None, chunksize: int = 1
+    ) -> "Iterator[Any]":
+        if chunksize != 1:
+            raise explained(ValueError, Mistake("map-executor-chunks"))
+        return super().map(fn, *iterables, timeout=timeout)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         with self._changed:
