@@ -59,7 +59,7 @@ pub struct Ticket {
     pub id: String,
     /// The function that handles its items.
     pub function: FunctionName,
-    /// Who started it.
+    /// The user or function that started it.
     pub starter: Starter,
     /// The maximum number of nodes.
     pub nodes: Option<u32>,

@@ -9,7 +9,7 @@ use crate::{
     placement::Replica,
 };
 
-/// What jobs need from one function.
+/// The replicas of one function that its jobs need.
 #[derive(Clone, Debug, Default)]
 pub struct Workers {
     /// The number of replicas on each node.
