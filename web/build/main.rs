@@ -1,11 +1,13 @@
-//! Embeds the portal's static files and texts in the program. Each script is built once per language with its texts inlined, so a
-//! page loads only the texts that it shows.
+//! Embeds the portal's static files, texts and guides in the program. Each script is built once per language with its texts inlined,
+//! so a page loads only the texts that it shows.
 
 #![expect(
     clippy::print_stdout,
     reason = "cargo reads instructions from standard output"
 )]
 
+mod help;
+mod markdown;
 mod pack;
 mod plans;
 mod texts;
@@ -46,14 +48,17 @@ fn main() {
     }
     let meanings = texts.versions(|language| light_meanings(&drawings, language));
     pack.add_versions("lights/words.js", meanings);
+    let help = help::build(&here.join(".."), &mut pack);
 
+    fs::write(out.join("help.rs"), help.rust).expect("OUT_DIR can be written");
     fs::write(out.join("files.rs"), pack.into_rust()).expect("OUT_DIR can be written");
     fs::write(out.join("texts.rs"), texts.to_rust()).expect("OUT_DIR can be written");
     let [english, translations] = ["../docs/teaching/plans", "plans"].map(|folder| here.join(folder));
     fs::write(out.join("plans.rs"), plans::to_rust(&english, &translations)).expect("OUT_DIR can be written");
     // Watch whole folders, but never a file that this script writes, which would trigger a rebuild every time.
-    for folder in [root, languages, lights, english, translations] {
-        println!("cargo::rerun-if-changed={}", folder.display());
+    let folders = [root, languages, lights, english, translations];
+    for path in folders.into_iter().chain(help.sources) {
+        println!("cargo::rerun-if-changed={}", path.display());
     }
 }
 

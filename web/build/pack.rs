@@ -47,22 +47,24 @@ impl Pack {
     }
 
     /// Adds a file for one language, or for all if `language` is `None`.
-    pub(crate) fn add_for(&mut self, language: Option<&str>, path: &str, content: &str) {
-        for part in [language.unwrap_or_default(), path, content] {
+    pub(crate) fn add_for(&mut self, language: Option<&str>, path: &str, content: impl AsRef<[u8]>) {
+        let content = content.as_ref();
+        for part in [language.unwrap_or_default().as_bytes(), path.as_bytes(), content] {
             self.hash.update(part);
             self.hash.update([0]);
         }
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
-        encoder
-            .write_all(content.as_bytes())
-            .expect("writing to memory cannot fail");
         let plain = self.out.join(self.rows.len().to_string());
-        let packed = plain.with_extension("gz");
         fs::write(&plain, content).expect("OUT_DIR can be written");
-        fs::write(&packed, encoder.finish().expect("writing to memory cannot fail"))
-            .expect("OUT_DIR can be written");
+        let gzip = match compress(content) {
+            Some(compressed) => {
+                let packed = plain.with_extension("gz");
+                fs::write(&packed, compressed).expect("OUT_DIR can be written");
+                format!("Some(include_bytes!({packed:?}))")
+            }
+            None => "None".to_owned(),
+        };
         self.rows.push(format!(
-            "File {{ path: {path:?}, language: {language:?}, content: include_bytes!({plain:?}), gzip: include_bytes!({packed:?}) }},\n"
+            "File {{ path: {path:?}, language: {language:?}, content: include_bytes!({plain:?}), gzip: {gzip} }},\n"
         ));
     }
 
@@ -78,4 +80,12 @@ impl Pack {
             self.rows.concat()
         )
     }
+}
+
+/// Returns `content` gzipped, unless that saves too little to justify a second copy in the program, as with a PNG file.
+fn compress(content: &[u8]) -> Option<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
+    encoder.write_all(content).expect("writing to memory cannot fail");
+    let compressed = encoder.finish().expect("writing to memory cannot fail");
+    (compressed.len() < content.len() / 5 * 4).then_some(compressed)
 }

@@ -2,9 +2,11 @@
 
 use std::{fmt::Write as _, path::Path};
 
-use pulldown_cmark::{Event, Options, Parser, Tag, html::push_html};
-
-use crate::{below, files_below, read};
+use crate::{
+    below, files_below,
+    markdown::{self, Target},
+    read,
+};
 
 /// The plans, in teaching order.
 const NAMES: [&str; 3] = ["faster-together", "surviving-a-failure", "scaling-with-demand"];
@@ -20,8 +22,8 @@ pub(crate) fn to_rust(english: &Path, translations: &Path) -> String {
         let translated = translated.filter_map(|path| Some((below(translations, path.parent()?), path)));
         for (language, path) in translated.chain([("en".to_owned(), english.join(&file))]) {
             let text = read(&path);
-            let (title, body) = text.split_once('\n').expect("a plan starts with its title");
-            let (title, html) = (title.trim_start_matches("# "), render(body));
+            let (title, body) = markdown::split_title(&text);
+            let html = markdown::render(body, |link| Target::Url(portal_page(link).to_owned())).html;
             writeln!(
                 rust,
                 "Plan {{ name: {name:?}, language: {language:?}, title: {title:?}, html: {html:?} }},"
@@ -30,18 +32,6 @@ pub(crate) fn to_rust(english: &Path, translations: &Path) -> String {
         }
     }
     rust + "]\n"
-}
-
-fn render(markdown: &str) -> String {
-    let events = Parser::new_ext(markdown, Options::ENABLE_TABLES).map(|mut event| {
-        if let Event::Start(Tag::Link { dest_url, .. }) = &mut event {
-            *dest_url = portal_page(dest_url).into();
-        }
-        event
-    });
-    let mut html = String::new();
-    push_html(&mut html, events);
-    html
 }
 
 /// Returns the page of the portal that a page of the manual describes.

@@ -51,7 +51,7 @@ impl Texts {
         for (code, language) in self.0.iter().filter(|(_, it)| !it.messages.is_empty()) {
             for (feature, messages) in &language.messages {
                 let module = format!("export default {};\n", pairs(messages));
-                pack.add_for(Some(code), &format!("messages/{feature}.js"), &module);
+                pack.add_for(Some(code), &format!("messages/{feature}.js"), module);
             }
             let export = |name: &str| {
                 let table = language.legacy.get(name).and_then(Value::as_table);
@@ -61,7 +61,7 @@ impl Texts {
                 )
             };
             let module = ["events", "clauses"].map(export).concat();
-            pack.add_for(Some(code), "legacy/events.js", &module);
+            pack.add_for(Some(code), "legacy/events.js", module);
         }
     }
 

@@ -31,7 +31,8 @@ struct File {
     /// The language code, if the file differs between languages.
     language: Option<&'static str>,
     content: &'static [u8],
-    gzip: &'static [u8],
+    /// The gzipped content, if compression is worthwhile.
+    gzip: Option<&'static [u8]>,
 }
 
 impl File {
@@ -44,6 +45,8 @@ impl File {
         match self.path.rsplit_once('.').map(|(_, extension)| extension) {
             Some("css") => "text/css; charset=utf-8",
             Some("js") => "text/javascript; charset=utf-8",
+            Some("json") => "application/json",
+            Some("png") => "image/png",
             Some("svg") => "image/svg+xml",
             Some("txt") => "text/plain; charset=utf-8",
             _ => "application/octet-stream",
@@ -65,14 +68,13 @@ pub(crate) async fn serve(Path((version, path)): Path<(String, String)>, request
         false => "no-cache",
     };
     let etag = format!("\"{VERSION}\"");
-    let zipped = accepts_gzip(wanted) && file.gzip.len() < file.content.len();
     let mut answer = if wanted
         .get(header::IF_NONE_MATCH)
         .is_some_and(|known| known.as_bytes() == etag.as_bytes())
     {
         StatusCode::NOT_MODIFIED.into_response()
-    } else if zipped {
-        ([(header::CONTENT_ENCODING, "gzip")], file.gzip).into_response()
+    } else if let Some(gzip) = file.gzip.filter(|_| accepts_gzip(wanted)) {
+        ([(header::CONTENT_ENCODING, "gzip")], gzip).into_response()
     } else {
         file.content.into_response()
     };
@@ -117,16 +119,47 @@ mod tests {
     /// Adds `path` and everything that it imports to `all`.
     fn load(path: &str, language: Language, all: &mut BTreeMap<String, usize>) {
         let file = File::find(path, language).unwrap_or_else(|| panic!("there is no {path}"));
-        if all.insert(path.to_owned(), file.gzip.len()).is_some() || path.starts_with("vendor/") {
+        let size = file.gzip.unwrap_or(file.content).len();
+        if all.insert(path.to_owned(), size).is_some() || path.starts_with("vendor/") {
             return;
         }
-        let folder = path.rfind('/').map_or("", |end| &path[..=end]);
         for line in std::str::from_utf8(file.content).unwrap().lines() {
             let is_import = line.starts_with("import ") || line.starts_with("} from ");
-            match line.split('"').nth(1).filter(|_| is_import) {
-                Some(up) if up.starts_with("../") => load(&up[3..], language, all),
-                Some(beside) => load(&format!("{folder}{}", &beside[2..]), language, all),
-                None => {}
+            if let Some(import) = line.split('"').nth(1).filter(|_| is_import) {
+                load(&resolve(path, import), language, all);
+            }
+        }
+    }
+
+    /// Returns the path of the file that `module` imports as `import`.
+    fn resolve(module: &str, import: &str) -> String {
+        let mut path: Vec<_> = module.split('/').collect();
+        path.pop();
+        for part in import.split('/').filter(|part| *part != ".") {
+            match part {
+                ".." => assert!(path.pop().is_some(), "{module} imports {import}"),
+                _ => path.push(part),
+            }
+        }
+        path.join("/")
+    }
+
+    #[test]
+    fn every_import_exists_including_dynamic_ones() {
+        let import = regex_lite::Regex::new(r#"\b(?:from |import |import\()"(\.[^"]+)""#).unwrap();
+        // The translations exist only in languages other than English.
+        let german = Language::named("de").unwrap();
+        for file in packed::FILES
+            .iter()
+            .filter(|file| file.content_type().contains("javascript"))
+        {
+            for found in import.captures_iter(std::str::from_utf8(file.content).unwrap()) {
+                let path = resolve(file.path, &found[1]);
+                assert!(
+                    File::find(&path, german).is_some(),
+                    "{} imports {path}",
+                    file.path
+                );
             }
         }
     }

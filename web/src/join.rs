@@ -2,7 +2,7 @@
 
 use askama::Template;
 use axum::{extract::Query, response::Response};
-use http::{Method, StatusCode};
+use http::StatusCode;
 use serde::Deserialize;
 
 use crate::pages::{Frame, Visit, render};
@@ -23,15 +23,9 @@ pub(crate) struct Invitation {
 
 /// Asks for the lesson code and a first name, even if another user is signed in on this device.
 pub(crate) async fn page(visit: Visit, Query(Invitation { code }): Query<Invitation>) -> Response {
-    let signed_in = visit
-        .controller
-        .auth()
-        .identify(&Method::GET, &visit.headers)
-        .await;
     let frame = Frame {
-        user: signed_in.map(|signed_in| signed_in.user).unwrap_or_default(),
         module: "join",
-        ..visit.frame()
+        ..visit.public_frame().await
     };
     render(StatusCode::OK, &JoinPage { frame, code })
 }

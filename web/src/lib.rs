@@ -2,8 +2,9 @@
 //!
 //! Pages (`pages`) are empty askama templates. Their scripts (`assets`) fill them from the public management API and keep them up
 //! to date through its event stream. The other modules cover permissions (`rights`), the content security policy (`policy`),
-//! signing in (`session`, `first_visit`), lessons (`join`, `qr`, `plans`), the projector (`show`, `race`), languages (`texts`), templates for new
-//! functions (`examples`), the frame for HTML responses (`preview`) and the pages of a node without a controller (`meanwhile`).
+//! signing in (`session`, `first_visit`), lessons (`join`, `qr`, `plans`), the projector (`show`, `race`), languages (`texts`), the
+//! guides (`help`), templates for new functions (`examples`), the frame for HTML responses (`preview`) and the pages of a node without
+//! a controller (`meanwhile`).
 //!
 //! This crate changes state only through the [`Controller`]'s sign-in and first-visit methods. API responses belong in
 //! `controller::http`.
@@ -11,6 +12,7 @@
 mod assets;
 mod examples;
 mod first_visit;
+mod help;
 mod join;
 pub mod meanwhile;
 mod pages;
@@ -52,6 +54,9 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/race", get(race::page))
         .route("/ui/people", get(pages::people))
         .route("/ui/settings", get(pages::settings))
+        .route(help::HOME, get(help::page))
+        .route("/ui/help/", get(help::page))
+        .route("/ui/help/{*guide}", get(help::page))
         .route("/docs", get(pages::docs))
         .route("/ui/sign-in", get(session::sign_in_page).post(session::sign_in))
         .route(

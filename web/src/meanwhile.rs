@@ -21,7 +21,7 @@ use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header, req
 use tower::ServiceExt as _;
 
 use crate::{
-    assets,
+    assets, help,
     pages::{Frame, render},
     policy::{self, Nonce},
     texts::Language,
@@ -161,7 +161,7 @@ pub async fn file(request: Parts) -> Response {
     answer(router, request).await
 }
 
-/// Serves the status page in place of any portal page. `name` is the bramble's name from the SD card.
+/// Serves the status page in place of any portal page except the help. `name` is the bramble's name from the SD card.
 pub async fn page(request: Parts, name: &str, meanwhile: Meanwhile) -> Response {
     let router = Router::new().fallback(show).layer(from_fn(policy::guard));
     let name = if name == DEFAULT_NAME { "Bramble" } else { name };
@@ -184,6 +184,9 @@ async fn show(
         module: "meanwhile",
         ..Frame::signed_out(nonce, Language::of(&headers), name)
     };
+    if method.is_safe() && uri.path().starts_with(help::HOME) {
+        return help::show(frame, uri.path());
+    }
     let status = match uri.path() {
         PATH => StatusCode::OK,
         _ => StatusCode::SERVICE_UNAVAILABLE,

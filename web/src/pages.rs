@@ -11,7 +11,7 @@ use axum::{
 use controller::{AuthError, Controller};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header, request::Parts};
 
-use crate::{assets, first_visit, policy::Nonce, rights::Rights, session, texts::Language};
+use crate::{assets, first_visit, help, policy::Nonce, rights::Rights, session, texts::Language};
 
 /// The template data that all pages share.
 #[derive(Debug)]
@@ -55,6 +55,11 @@ impl Frame {
     /// Returns the base URL of the static files.
     pub(crate) fn files(&self) -> String {
         assets::address(self.language)
+    }
+
+    /// Returns the address of the guide for this page.
+    pub(crate) fn guide(&self) -> &'static str {
+        help::guide_for(self.module)
     }
 
     /// Returns the text for `key`.
@@ -148,6 +153,28 @@ impl Visit {
         self.controller.standstill()
     }
 
+    /// Returns the frame for a signed-in user.
+    fn frame_for(&self, user: String) -> Frame {
+        let state = self.controller.state();
+        // A pupil's account has the name of their namespace.
+        let own = state.namespace(&user);
+        let pupil = own.as_ref().and_then(|own| own.pupil.as_ref());
+        Frame {
+            display_name: pupil.map_or(&user, |pupil| &pupil.name).clone(),
+            rights: Rights::of(&state, &user, self.namespace.as_deref()),
+            user,
+            ..self.frame()
+        }
+    }
+
+    /// Returns the frame for a page that does not require signing in.
+    pub(crate) async fn public_frame(&self) -> Frame {
+        match self.controller.auth().identify(&Method::GET, &self.headers).await {
+            Ok(signed_in) => self.frame_for(signed_in.user),
+            Err(_) => self.frame(),
+        }
+    }
+
     /// Sets the namespace that the page belongs to.
     fn about(self, namespace: &str) -> Self {
         let namespace = (!namespace.is_empty()).then(|| namespace.to_owned());
@@ -164,22 +191,14 @@ impl Visit {
     ) -> Response {
         match self.controller.auth().identify(&Method::GET, &self.headers).await {
             Ok(signed_in) => {
-                let state = self.controller.state();
-                let rights = Rights::of(&state, &signed_in.user, self.namespace.as_deref());
-                if !rights.may.contains("view_functions") && !FOR_EVERYBODY.contains(&module) {
-                    return Redirect::to("/ui/people").into_response();
-                }
-                // A pupil's account has the name of their namespace.
-                let own = state.namespace(&signed_in.user);
-                let pupil = own.as_ref().and_then(|own| own.pupil.as_ref());
                 let frame = Frame {
-                    display_name: pupil.map_or(&signed_in.user, |pupil| &pupil.name).clone(),
-                    user: signed_in.user,
-                    rights,
                     here,
                     module,
-                    ..self.frame()
+                    ..self.frame_for(signed_in.user)
                 };
+                if !frame.rights.may.contains("view_functions") && !FOR_EVERYBODY.contains(&module) {
+                    return Redirect::to("/ui/people").into_response();
+                }
                 render(StatusCode::OK, &make(frame))
             }
             Err(AuthError::NoLeader) => {

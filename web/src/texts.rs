@@ -90,7 +90,7 @@ impl Language {
 }
 
 #[cfg(test)]
-mod complete;
+pub(crate) mod complete;
 
 #[cfg(test)]
 mod tests {

@@ -53,6 +53,11 @@ addEventListener("error", ({ target, error }) => {
   clearTimeout(timer);
   timer = setTimeout(() => { stop(); again(); }, 1000);
 }, true);
+{#- Terms can be explained on every page, including those without the frame. #}
+addEventListener("click", async ({ target }) => {
+  const term = target.closest?.("button.term");
+  if (term) (await import("{{ frame.files() }}/help/popover.js")).explain(term);
+});
 {#- A refusal has a status, and is no fault of the page; nor is what the browser breaks off. #}
 addEventListener("unhandledrejection", ({ reason }) => reason?.status !== undefined || reason instanceof DOMException || failed());
 }

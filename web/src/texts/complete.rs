@@ -11,14 +11,14 @@ use toml::{Table, Value};
 
 use super::{CATALOGUES, Language};
 
-/// Returns the name and content of each file with this extension in `folder`, and in the subfolders listed in `also`.
-fn files(folder: &str, ending: &str, also: &[&str]) -> Vec<(String, String)> {
+/// Returns the name and content of each file with this extension in `folder`, and in the subfolders that `include` accepts.
+fn files(folder: &str, ending: &str, include: fn(&str) -> bool) -> Vec<(String, String)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap();
-        if also.contains(&name) {
-            found.extend(files(&format!("{folder}/{name}"), ending, &[]));
+        if path.is_dir() && include(name) {
+            found.extend(files(&format!("{folder}/{name}"), ending, include));
         } else if let Some(name) = name.strip_suffix(ending) {
             found.push((name.to_owned(), fs::read_to_string(&path).unwrap()));
         }
@@ -26,12 +26,12 @@ fn files(folder: &str, ending: &str, also: &[&str]) -> Vec<(String, String)> {
     found
 }
 
-fn scripts() -> Vec<(String, String)> {
-    files("static", ".js", &["pages"])
+pub(crate) fn scripts() -> Vec<(String, String)> {
+    files("static", ".js", |folder| folder != "vendor")
 }
 
-fn templates() -> Vec<(String, String)> {
-    files("templates", ".html", &["run", "settings"])
+pub(crate) fn templates() -> Vec<(String, String)> {
+    files("templates", ".html", |_| true)
 }
 
 /// Returns the first capture group of each match.
@@ -49,7 +49,7 @@ fn find_in(files: &[(String, String)], pattern: &str) -> BTreeSet<String> {
 fn keys(code: &str) -> BTreeMap<String, BTreeSet<String>> {
     let placeholder = Regex::new(r"\{(\w+)\}").unwrap();
     let mut keys = BTreeMap::new();
-    for (topic, content) in files(&format!("texts/{code}"), ".toml", &[]) {
+    for (topic, content) in files(&format!("texts/{code}"), ".toml", |_| false) {
         for (key, text) in content.parse::<Table>().unwrap() {
             // The singular may spell out the number, so only the plural is compared.
             let text = text.get("other").unwrap_or(&text);
@@ -77,7 +77,7 @@ fn every_language_has_every_text_with_the_same_placeholders() {
 #[test]
 fn pages_name_all_texts_that_there_are_and_no_others() {
     let in_scripts = find_in(&scripts(), r#"\b(?:t|parts)\("([^"]*)""#);
-    let on_the_server = [templates(), files("src", ".rs", &[])].concat();
+    let on_the_server = [templates(), files("src", ".rs", |_| false)].concat();
     let on_the_server = find_in(&on_the_server, r#"\.(?:t|t_with|text)\(\s*"([^"]*)""#);
     let named = &in_scripts | &on_the_server;
     let there: BTreeSet<String> = keys("en").into_keys().collect();

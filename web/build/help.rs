@@ -1,0 +1,156 @@
+//! Builds the portal's help from the manual. Every page that `docs/README.md` lists above "Internals" becomes a guide.
+//!
+//! The tests in `src/help.rs` check that the links and anchors exist.
+
+use std::{
+    collections::BTreeSet,
+    fmt::Write as _,
+    fs,
+    path::{Path, PathBuf},
+};
+
+use crate::{
+    markdown::{self, Document, Target},
+    pack::Pack,
+    read,
+};
+
+/// The manual's table of contents.
+const CONTENTS: &str = "docs/README.md";
+
+/// The part of the table of contents that is only for contributors.
+const INTERNALS: &str = "\n## Internals";
+
+/// The types of file that guides can show or offer for download.
+const ATTACHMENTS: [&str; 3] = [".png", ".svg", ".json"];
+
+/// The guides and the files that they use. All paths are relative to the repository.
+struct Manual<'a> {
+    repository: &'a Path,
+    guides: BTreeSet<String>,
+    attachments: BTreeSet<String>,
+    /// One line per section, with its address, page title, heading and text separated by tabs.
+    search_index: String,
+}
+
+/// The result of [`build`].
+pub(crate) struct Help {
+    /// The code that `src/help.rs` includes.
+    pub(crate) rust: String,
+    /// The files that were read.
+    pub(crate) sources: Vec<PathBuf>,
+}
+
+/// Renders the guides, and adds their pictures and the search index to `pack`.
+pub(crate) fn build(repository: &Path, pack: &mut Pack) -> Help {
+    let contents = read(&repository.join(CONTENTS));
+    let (for_users, _) = contents
+        .split_once(INTERNALS)
+        .expect("the manual has this heading");
+    let links = markdown::links(for_users).into_iter();
+    let mut manual = Manual {
+        repository,
+        guides: links.map(|(_, link)| join(CONTENTS, &link)).collect(),
+        attachments: BTreeSet::new(),
+        search_index: String::new(),
+    };
+    let topics = for_users.split("\n## ").skip(1);
+    let topics: String = topics.map(|topic| manual.topic(topic)).collect();
+
+    pack.add("help/search-index.txt", &manual.search_index);
+    for path in &manual.attachments {
+        let content = fs::read(repository.join(path));
+        let content = content.unwrap_or_else(|error| panic!("a guide links to {path}: {error}"));
+        pack.add_for(None, path, content);
+    }
+    let sources = manual.guides.iter().chain(&manual.attachments);
+    let sources = sources.map(String::as_str).chain([CONTENTS]);
+    Help {
+        rust: format!("&[\n{topics}]\n"),
+        sources: sources.map(|path| repository.join(path)).collect(),
+    }
+}
+
+impl Manual<'_> {
+    /// Returns the code for one part of the table of contents.
+    fn topic(&mut self, text: &str) -> String {
+        let (title, list) = markdown::split_title(text);
+        let html = self.render(CONTENTS, list).html;
+        let links = markdown::links(list).into_iter();
+        let guides: String = links
+            .map(|(label, link)| self.guide(&label, &join(CONTENTS, &link)))
+            .collect();
+        format!("Topic {{ title: {title:?}, html: {html:?}, guides: &[\n{guides}] }},\n")
+    }
+
+    /// Returns the code for one guide, and adds it to the search index.
+    fn guide(&mut self, label: &str, path: &str) -> String {
+        let mut text = read(&self.repository.join(path));
+        // An annotated settings file is its own documentation.
+        if path.strip_suffix(".md").is_none() {
+            text = format!("# {label}\n````\n{text}````");
+        }
+        let (title, body) = markdown::split_title(&text);
+        let Document { html, sections } = self.render(path, body);
+        let address = address(path);
+        for section in &sections {
+            let words = section.text.split_whitespace().collect::<Vec<_>>().join(" ");
+            let (anchor, heading) = (&section.anchor, &section.heading);
+            writeln!(
+                self.search_index,
+                "{address}#{anchor}\t{title}\t{heading}\t{words}"
+            )
+            .expect("writing to a String cannot fail");
+        }
+        let chapters = sections.iter().filter(|section| section.is_chapter);
+        let outline: Vec<_> = chapters.map(|it| (&it.anchor, &it.heading)).collect();
+        format!(
+            "Guide {{ address: {address:?}, label: {label:?}, title: {title:?}, outline: &{outline:?}, html: {html:?} }},\n"
+        )
+    }
+
+    fn render(&mut self, page: &str, text: &str) -> Document {
+        markdown::render(text, |link| self.resolve(page, link))
+    }
+
+    /// Returns where a link on `page` leads in the portal.
+    fn resolve(&mut self, page: &str, link: &str) -> Target {
+        if link.starts_with('#') || link.contains(':') {
+            return Target::Url(link.to_owned());
+        }
+        let (file, anchor) = link.split_at(link.find('#').unwrap_or(link.len()));
+        let path = join(page, file);
+        if path == CONTENTS {
+            Target::Url("/ui/help".to_owned())
+        } else if self.guides.contains(&path) {
+            Target::Url(address(&path) + anchor)
+        } else if ATTACHMENTS.iter().any(|extension| path.ends_with(extension)) {
+            // The hash of all files is not known yet. Under any other version, browsers revalidate the file before using it.
+            let url = format!("/ui/static/current/{path}");
+            self.attachments.insert(path);
+            Target::Url(url)
+        } else {
+            Target::Source(path)
+        }
+    }
+}
+
+/// Returns the path of the file that a relative link on `page` points to.
+fn join(page: &str, link: &str) -> String {
+    let mut path: Vec<_> = page.split('/').collect();
+    path.pop();
+    for part in link.split('/') {
+        match part {
+            ".." => _ = path.pop(),
+            "." | "" => {}
+            _ => path.push(part),
+        }
+    }
+    path.join("/")
+}
+
+/// Returns a guide's address, such as `/ui/help/operating/lights` for the README in that folder of the manual.
+fn address(path: &str) -> String {
+    let name = path.trim_start_matches("docs/").trim_end_matches(".md");
+    format!("/ui/help/{}", name.trim_end_matches("/README").to_lowercase())
+}

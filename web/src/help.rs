@@ -1,0 +1,175 @@
+//! The manual in the portal, `/ui/help`. `build/help.rs` renders it from `docs/`.
+//!
+//! The guides are the same for every bramble and contain none of its data. They need neither a session nor a controller, because
+//! users need the troubleshooting guide most when they cannot sign in.
+
+use askama::Template;
+use axum::response::Response;
+use http::{StatusCode, Uri};
+
+use crate::pages::{Frame, Visit, render};
+
+/// The page with the first steps and the table of contents.
+pub(crate) const HOME: &str = "/ui/help";
+
+/// The list of terms, which a script fills in.
+const GLOSSARY: &str = "/ui/help/glossary";
+
+/// One part of the manual, such as "Teaching".
+struct Topic {
+    title: &'static str,
+    /// The list of its guides, with their descriptions.
+    html: &'static str,
+    guides: &'static [Guide],
+}
+
+/// One page of the manual.
+struct Guide {
+    address: &'static str,
+    /// Its name in the table of contents.
+    label: &'static str,
+    title: &'static str,
+    /// The anchor and text of each second-level heading.
+    outline: &'static [(&'static str, &'static str)],
+    html: &'static str,
+}
+
+static TOPICS: &[Topic] = include!(concat!(env!("OUT_DIR"), "/help.rs"));
+
+fn guides() -> impl Iterator<Item = &'static Guide> {
+    TOPICS.iter().flat_map(|topic| topic.guides)
+}
+
+/// Returns the address of the guide for the page that `module` fills.
+pub(crate) fn guide_for(module: &str) -> &'static str {
+    match module {
+        "overview" => "/ui/help/getting-started/portal",
+        "add_pi" => "/ui/help/operating/nodes#add-a-pi",
+        "functions" | "function" => "/ui/help/getting-started/portal#run-a-function",
+        "code" => "/ui/help/functions/writing",
+        "store" => "/ui/help/functions",
+        "deploy" => "/ui/help/getting-started/portal#deploy-your-own-function",
+        "images" => "/ui/help/functions/images",
+        "secrets" => "/ui/help/getting-started/portal#store-a-secret",
+        "activity" => "/ui/help/operating/troubleshooting",
+        "lessons" | "plan" => "/ui/help/teaching/lessons",
+        "people" => "/ui/help/operating/users",
+        "settings" => "/ui/help/getting-started/portal#change-settings",
+        "docs" => "/ui/help/reference/api",
+        _ => HOME,
+    }
+}
+
+#[derive(Template)]
+#[template(path = "help/page.html")]
+struct HelpPage<'a> {
+    frame: Frame,
+    address: &'a str,
+    guide: Option<&'static Guide>,
+}
+
+impl HelpPage<'_> {
+    fn exists(&self) -> bool {
+        self.guide.is_some() || [HOME, GLOSSARY].contains(&self.address)
+    }
+
+    fn is_in(&self, topic: &Topic) -> bool {
+        topic.guides.iter().any(|guide| guide.address == self.address)
+    }
+}
+
+/// Serves any page of the help.
+pub(crate) async fn page(uri: Uri, visit: Visit) -> Response {
+    show(visit.public_frame().await, uri.path())
+}
+
+/// Renders the page at `path`, or the table of contents with status 404 if there is none.
+pub(crate) fn show(frame: Frame, path: &str) -> Response {
+    let address = path.trim_end_matches('/').trim_end_matches(".md");
+    let page = HelpPage {
+        frame: Frame {
+            here: "help",
+            module: "help",
+            ..frame
+        },
+        address,
+        guide: guides().find(|guide| guide.address == address),
+    };
+    let status = match page.exists() {
+        true => StatusCode::OK,
+        false => StatusCode::NOT_FOUND,
+    };
+    render(status, &page)
+}
+
+#[cfg(test)]
+mod tests {
+    use regex_lite::Regex;
+
+    use super::*;
+    use crate::texts::complete::{scripts, templates};
+
+    fn exists(link: &str) -> bool {
+        let (address, anchor) = link.split_once('#').unwrap_or((link, ""));
+        match guides().find(|guide| guide.address == address) {
+            Some(guide) => anchor.is_empty() || guide.html.contains(&format!(" id=\"{anchor}\"")),
+            None => [HOME, GLOSSARY].contains(&address),
+        }
+    }
+
+    #[test]
+    fn every_link_to_a_guide_has_a_target() {
+        let link = Regex::new(r#""(/ui/help[^"]*)""#).unwrap();
+        let (code, _) = include_str!("help.rs").split_once("#[cfg(test)]").unwrap();
+        let mut files = [scripts(), templates(), vec![("help.rs".into(), code.into())]].concat();
+        files.extend(guides().map(|guide| {
+            let html = guide
+                .html
+                .replace("href=\"#", &format!("href=\"{}#", guide.address));
+            (guide.address.to_owned(), html)
+        }));
+        let mut broken = Vec::new();
+        for (name, text) in &files {
+            let links = link.captures_iter(text).map(|found| found[1].to_owned());
+            broken.extend(links.filter(|link| !exists(link)).map(|link| (name, link)));
+        }
+        assert!(broken.is_empty(), "{broken:#?}");
+    }
+
+    #[test]
+    fn every_page_has_a_guide() {
+        let module = Regex::new(r#"(?m)^    (\w+), \w+Page, "|\.show\("\w+", "(\w+)""#).unwrap();
+        let code = [include_str!("pages.rs"), include_str!("plans.rs")].concat();
+        let modules: Vec<_> = module.captures_iter(&code).collect();
+        assert!(modules.len() > 10);
+        for found in modules {
+            let name = found.get(1).or(found.get(2)).unwrap().as_str();
+            assert_ne!(guide_for(name), HOME, "{name}");
+        }
+    }
+
+    #[test]
+    fn guides_load_only_embedded_pictures_and_leave_out_the_internals() {
+        let source = Regex::new(r#"<[^>]* src="([^"]*)""#).unwrap();
+        for guide in guides() {
+            assert!(!guide.address.contains("internals"), "{}", guide.address);
+            for found in source.captures_iter(guide.html) {
+                assert!(found[1].starts_with("/ui/static/"), "{}", &found[0]);
+            }
+        }
+    }
+
+    #[test]
+    fn headings_do_not_reuse_the_ids_of_the_page_around_them() {
+        let id = Regex::new(r#" id="[\w-]+""#).unwrap();
+        let around = [
+            include_str!("../templates/base.html"),
+            include_str!("../templates/frame.html"),
+            include_str!("../templates/help/page.html"),
+        ];
+        for found in id.find_iter(&around.concat()) {
+            let clash = guides().find(|guide| guide.html.contains(found.as_str()));
+            assert_eq!(clash.map(|guide| guide.address), None, "{}", found.as_str());
+        }
+    }
+}

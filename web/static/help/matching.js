@@ -1,0 +1,50 @@
+// Finds and ranks the sections of the guides that match a query.
+
+/** @typedef {{ address: string, title: string, heading: string, text: string, lang: string }} Section */
+
+/** Words that occur in questions, but do not help to find the answer. */
+const FILLER = new Set("a an and are can do does for how i in is it my of on or the to what when where why with das der die ein eine ist was wie".split(" "));
+
+/** The length of a snippet, and of its part before the first match, in characters. */
+const [SNIPPET, LEAD_IN] = [220, 60];
+
+/**
+ * Returns a pattern for each word of `query`. It matches the start of a word, so "schedules" also finds "scheduled".
+ * @param {string} query
+ */
+export function patterns(query) {
+  const words = [...new Set(query.toLowerCase().match(/[\p{L}\p{N}]+/gu))];
+  const meaningful = words.filter((word) => !FILLER.has(word));
+  const stems = (meaningful.length ? meaningful : words).map((word) => word.replace(/(?<=.{4})(ing|ed|es|s)$/, ""));
+  return stems.map((stem) => new RegExp(`(?<![\\p{L}\\p{N}])${stem}\\p{L}*`, "giu"));
+}
+
+/**
+ * Returns the sections that contain all `words`, best first. Headings count most, then page titles.
+ * @param {Section[]} sections
+ * @param {RegExp[]} words
+ */
+export function rank(sections, words) {
+  const scored = sections.flatMap((section) => {
+    const scores = words.map((word) => {
+      /** @param {string} text */
+      const count = (text) => text.match(word)?.length ?? 0;
+      return 6 * Math.sign(count(section.heading || section.title)) + 2 * Math.sign(count(section.title)) + Math.log2(1 + count(section.text));
+    });
+    return scores.includes(0) ? [] : [{ section, score: scores.reduce((sum, score) => sum + score, 0) }];
+  });
+  return scored.sort((one, other) => other.score - one.score).map(({ section }) => section);
+}
+
+/**
+ * Returns the part of `text` around the first match, split so that every second piece is a match.
+ * @param {string} text
+ * @param {RegExp[]} words
+ */
+export function snippet(text, words) {
+  const any = new RegExp(`(${words.map((word) => word.source).join("|")})`, "iu");
+  const start = text.lastIndexOf(" ", text.search(any) - LEAD_IN) + 1;
+  const end = text.indexOf(" ", start + SNIPPET);
+  const part = end < 0 ? text.slice(start) : `${text.slice(start, end)} …`;
+  return `${start ? "… " : ""}${part}`.split(any);
+}
