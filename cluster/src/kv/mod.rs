@@ -8,6 +8,7 @@ mod action;
 mod allowance;
 pub(crate) mod apply;
 mod plan;
+mod summary;
 #[cfg(test)]
 mod tests;
 
@@ -27,6 +28,7 @@ use crate::state::State;
 pub use action::KvAction;
 pub use allowance::Allowances;
 pub use plan::{Change, Condition, Plan, Refused, Write, plan};
+pub use summary::summary;
 
 /// The maximum length of a key, in characters.
 pub const MAX_KEY: usize = 200;
@@ -97,6 +99,11 @@ impl Value {
         &self.0
     }
 
+    /// Returns the bytes as text, if they are valid UTF-8.
+    pub fn text(&self) -> Option<&str> {
+        std::str::from_utf8(&self.0).ok()
+    }
+
     /// Returns the `ETag`, which changes with the bytes. A leader with a different version may compute a different tag,
     /// in which case the function has to read the value again.
     pub fn tag(&self) -> String {
@@ -107,7 +114,7 @@ impl Value {
 
     /// Parses the value as an integer.
     fn number(&self) -> Option<i64> {
-        std::str::from_utf8(&self.0).ok()?.trim().parse().ok()
+        self.text()?.trim().parse().ok()
     }
 }
 

@@ -30,7 +30,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    http::{NodeRoute, Route, bind},
+    http::{NodeRoute, Route, bind, provides},
     leader::Bramble,
 };
 pub(crate) use node::{may_ask, option};
@@ -58,7 +58,7 @@ const AHEAD: Duration = Duration::from_secs(5);
 /// How often a batch is planned before giving up on concurrent changes.
 const ATTEMPTS: usize = 3;
 
-/// Why a function's request was refused.
+/// Why a request was refused.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{}", self.message())]
 pub(crate) enum KvError {
@@ -68,6 +68,22 @@ pub(crate) enum KvError {
     NotLeading,
     Outdated(String),
     Unconfirmed(Message),
+}
+
+impl KvError {
+    fn status(&self) -> StatusCode {
+        match self {
+            Self::Request(status, _) => *status,
+            Self::Refused(Refused::Changed) => StatusCode::PRECONDITION_FAILED,
+            Self::Refused(Refused::NoNumber | Refused::TooLarge) => StatusCode::CONFLICT,
+            Self::Refused(Refused::Full | Refused::Share(_)) => StatusCode::INSUFFICIENT_STORAGE,
+            Self::Refused(Refused::TooOften(_)) => StatusCode::TOO_MANY_REQUESTS,
+            Self::Refused(Refused::Removed) => StatusCode::FORBIDDEN,
+            Self::NotLeading => StatusCode::MISDIRECTED_REQUEST,
+            Self::Outdated(_) => StatusCode::NOT_IMPLEMENTED,
+            Self::Unconfirmed(_) => StatusCode::SERVICE_UNAVAILABLE,
+        }
+    }
 }
 
 impl ToMessage for KvError {
@@ -110,6 +126,8 @@ pub(crate) struct KeyValueStore {
     receiver: Arc<Mutex<Option<mpsc::Receiver<Arrival>>>>,
 }
 
+provides!(KeyValueStore { bramble: Bramble });
+
 impl KeyValueStore {
     pub(crate) fn new(bramble: &Bramble) -> Self {
         let (sender, receiver) = mpsc::channel(WAITING);
@@ -122,7 +140,7 @@ impl KeyValueStore {
 
     /// Returns the feature's management API routes.
     pub(crate) fn routes(&self) -> Vec<Route> {
-        bind(&self.bramble, [http::routes()])
+        bind(self, [http::routes()])
     }
 
     /// Returns the feature's routes on the node-to-node port.
@@ -142,7 +160,7 @@ impl KeyValueStore {
         }
     }
 
-    /// Performs a function's write, and returns once it is committed.
+    /// Performs a write, and returns once it is committed.
     async fn write_key(&self, write: Write) -> Answer {
         let (answer, outcome) = oneshot::channel();
         let sent = self.sender.send(Arrival { write, answer }).await;

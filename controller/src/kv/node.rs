@@ -139,7 +139,8 @@ fn read(keys: Option<&Keys>, key: &str, uri: &Uri) -> Result<Response, KvError> 
     Ok(([(header::ETAG, value.tag())], value.bytes().to_vec()).into_response())
 }
 
-fn condition(headers: &HeaderMap) -> Result<Option<Condition>, KvError> {
+/// Reads the precondition of a write.
+pub(super) fn condition(headers: &HeaderMap) -> Result<Option<Condition>, KvError> {
     let text = |name| {
         headers
             .get(name)
@@ -169,24 +170,13 @@ fn bad_request(reason: Message) -> KvError {
 
 impl IntoResponse for KvError {
     fn into_response(self) -> Response {
-        let (status, wait) = match &self {
-            Self::Request(status, _) => (*status, None),
-            Self::Refused(Refused::Changed) => (StatusCode::PRECONDITION_FAILED, None),
-            Self::Refused(Refused::NoNumber | Refused::TooLarge) => (StatusCode::CONFLICT, None),
-            Self::Refused(Refused::Full | Refused::Share(_)) => (StatusCode::INSUFFICIENT_STORAGE, None),
-            Self::Refused(Refused::TooOften(wait)) => {
-                (StatusCode::TOO_MANY_REQUESTS, Some(wait.as_secs() + 1))
-            }
-            Self::Refused(Refused::Removed) => (StatusCode::FORBIDDEN, None),
-            Self::NotLeading => (StatusCode::MISDIRECTED_REQUEST, None),
-            Self::Outdated(_) => (StatusCode::NOT_IMPLEMENTED, None),
-            Self::Unconfirmed(_) => (StatusCode::SERVICE_UNAVAILABLE, None),
-        };
+        let status = self.status();
         let (text, id) = self.message().into_parts();
         let mut response =
             ApiError::with_status(status, Message::from_parts(text + "\n", id)).into_response();
-        if let Some(wait) = wait {
-            response.headers_mut().insert(header::RETRY_AFTER, wait.into());
+        if let Self::Refused(Refused::TooOften(wait)) = self {
+            let seconds = wait.as_secs() + 1;
+            response.headers_mut().insert(header::RETRY_AFTER, seconds.into());
         }
         if status == StatusCode::METHOD_NOT_ALLOWED {
             let allowed = HeaderValue::from_static("GET, PUT, POST, DELETE");

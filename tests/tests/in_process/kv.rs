@@ -273,3 +273,98 @@ fn users_see_and_delete_the_keys_of_a_function() {
         404
     );
 }
+
+const COUNTER: &str = "/api/v1/functions/openfaas-fn/counter";
+
+#[test]
+fn users_write_search_and_export_values() {
+    let mut nodes = with_functions(2);
+    let admin = nodes.visitor(1).signed_in("admin", PASSWORD);
+    let visits = format!("{COUNTER}/kv/visits");
+    let create = admin.clone().with("if-none-match", "*");
+    assert_eq!(nodes.answer(&create, "PUT", &visits, &json!(41)).status, 204);
+    assert_eq!(nodes.answer(&create, "PUT", &visits, &json!(1)).status, 412);
+    let read = nodes.answer(&admin, "GET", &visits, &Value::Null);
+    let sum = ask(&mut nodes, 0, "counter", "POST", "visits?add=1", &Value::Null);
+    assert_eq!(sum.text(), "42");
+    let outdated = admin.clone().with("if-match", read.header("etag"));
+    assert_eq!(nodes.answer(&outdated, "PUT", &visits, &json!(0)).status, 412);
+
+    for key in ["..", "a%2F..%2F100%25%20%C3%84"] {
+        nodes.change(1, "PUT", &format!("{COUNTER}/kv-value?key={key}"), &json!("Red"));
+        assert_eq!(
+            ask(&mut nodes, 0, "counter", "GET", key, &Value::Null).json(),
+            "Red"
+        );
+    }
+    let found = format!("{COUNTER}/kv-summary?search=rED&offset=1&limit=5");
+    assert_eq!(
+        nodes.ask(1, "GET", &found, &Value::Null).json(),
+        json!({
+            "used_bytes": 224, "limit_bytes": 1 << 20, "keys": 3, "matches": 2,
+            "entries": [{"key": "a/../100% Ä", "bytes": 5, "preview": "\"Red\""}],
+        })
+    );
+    nodes.change(1, "DELETE", &format!("{COUNTER}/kv-value?key=.."), &Value::Null);
+    assert_eq!(
+        nodes.list(1, &format!("{COUNTER}/kv-export")),
+        [
+            json!({"key": "a/../100% Ä", "text": "\"Red\""}),
+            json!({"key": "visits", "text": "42"})
+        ]
+    );
+}
+
+#[test]
+fn users_have_the_same_limits_as_the_function() {
+    let mut nodes = with_functions(1);
+    let admin = nodes.visitor(0).signed_in("admin", PASSWORD);
+    let mut put = |key: &str, length: usize| {
+        let path = format!("{COUNTER}/kv-value?key={key}");
+        nodes
+            .answer(&admin, "PUT", &path, &json!("x".repeat(length)))
+            .status
+    };
+    assert_eq!(put("", 1), 400);
+    assert_eq!(put(&"k".repeat(201), 1), 400);
+    assert_eq!(put("long", 64 << 10), 413);
+    for number in 0..16 {
+        assert_eq!(put(&number.to_string(), 65_000), 204);
+    }
+    assert_eq!(put("16", 65_000), 507);
+    assert_eq!(put("0", 1), 204, "a full store accepts a smaller value");
+}
+
+#[test]
+fn pupils_write_only_their_own_data_and_not_during_a_pause() {
+    let mut nodes = with_functions(1);
+    let lesson = nodes.ask(0, "POST", "/api/v1/lessons", &json!({})).json();
+    let code = lesson["code"].as_str().unwrap();
+    let visitor = nodes.visitor(0);
+    let answer = nodes.answer(
+        &visitor,
+        "POST",
+        "/api/v1/join",
+        &json!({"code": code, "name": "Ada"}),
+    );
+    let ada = super::lessons::joined(&nodes, 0, &answer);
+    let function = json!({"service": "mine", "namespace": "ada", "image": "bramble/env:latest"});
+    nodes.change(0, "POST", "/system/functions", &function);
+
+    let own = "/api/v1/functions/ada/mine/kv/visits";
+    assert_eq!(nodes.answer(&ada, "PUT", own, &json!(1)).status, 204);
+    for other in ["kv/visits", "kv-value?key=visits"] {
+        let refused = nodes.answer(&ada, "PUT", &format!("{COUNTER}/{other}"), &json!(1));
+        assert_eq!(refused.status, 403, "{other}");
+    }
+    nodes.change(
+        0,
+        "PUT",
+        &format!("/api/v1/lessons/{code}/pause"),
+        &json!({"paused": true}),
+    );
+    let refused = nodes.answer(&ada, "PUT", own, &json!(2));
+    assert_eq!(refused.status, 403);
+    assert!(refused.text().contains("paused"), "{}", refused.text());
+    assert_eq!(nodes.answer(&ada, "GET", own, &Value::Null).json()["text"], "1");
+}

@@ -1,0 +1,66 @@
+//! Summarises a function's data for users: how much storage it uses, and one page of a search.
+
+use api::{FunctionName, v1};
+
+use super::{Keys, MAX_OF_FUNCTION, Value};
+use crate::{
+    access::shares::{Resource, Usage},
+    state::State,
+};
+
+/// The length of a preview, in characters.
+const PREVIEW: usize = 120;
+
+/// Summarises the data of `function`. Lists up to `limit` of the entries whose key or text contains `search` in any
+/// case, after skipping `offset` of them.
+pub fn summary(
+    state: &State,
+    function: &FunctionName,
+    search: &str,
+    offset: usize,
+    limit: usize,
+) -> v1::KvSummary {
+    let keys = state.keys(function);
+    let search = search.to_lowercase();
+    let contains = |text: &str| search.is_empty() || text.to_lowercase().contains(&search);
+    let entries = keys.into_iter().flat_map(Keys::values);
+    let matches: Vec<_> = entries
+        .filter(|(key, value)| contains(key) || value.text().is_some_and(contains))
+        .collect();
+    let page = matches.iter().skip(offset).take(limit);
+    let used_bytes = keys.map_or(0, Keys::bytes) as u64;
+    let room = Usage::of(state, Resource::KeyValue).room(function.namespace());
+    v1::KvSummary {
+        used_bytes,
+        limit_bytes: used_bytes.saturating_add(room).min(MAX_OF_FUNCTION as u64),
+        keys: keys.map_or(0, |keys| keys.values.len()),
+        matches: matches.len(),
+        entries: page.map(|(key, value)| preview(key, value)).collect(),
+    }
+}
+
+fn preview(key: &str, value: &Value) -> v1::KvPreview {
+    let shorten = |text: &str| match text.char_indices().nth(PREVIEW) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    };
+    v1::KvPreview {
+        key: key.to_owned(),
+        bytes: value.bytes().len(),
+        preview: value.text().map(shorten),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_preview_ends_between_characters_and_omits_binary_data() {
+        let of = |bytes: &[u8]| preview("key", &bytes.into()).preview;
+        let longest = "ä".repeat(PREVIEW);
+        assert_eq!(of(longest.as_bytes()), Some(longest.clone()));
+        assert_eq!(of(format!("{longest}ä").as_bytes()), Some(format!("{longest}…")));
+        assert_eq!(of(b"\x89PNG"), None);
+    }
+}
