@@ -39,6 +39,9 @@ pub struct CatalogueEntry {
     /// An example request and its response.
     #[serde(default)]
     pub example: serde_json::Value,
+    /// The query parameters that it accepts.
+    #[serde(default)]
+    pub options: Vec<StoreOption>,
     /// Its environment when deployed.
     #[serde(default)]
     pub environment: BTreeMap<String, String>,
@@ -68,7 +71,7 @@ pub struct Store {
     pub functions: Vec<StoreEntry>,
 }
 
-/// One function in the store. OpenFaaS clients ignore `category`, `memory` and `example`.
+/// One function in the store. OpenFaaS clients ignore `category`, `memory`, `example` and `options`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StoreEntry {
@@ -114,6 +117,37 @@ pub struct StoreEntry {
     /// An example request and response.
     #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
     pub example: serde_json::Value,
+    /// The query parameters that the function accepts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub options: Vec<StoreOption>,
+}
+
+/// A query parameter of a function in the store.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct StoreOption {
+    /// The parameter's name.
+    pub name: String,
+    /// The display name.
+    pub label: String,
+    /// The control for it: `select`, `checkbox`, `integer`, `number`, `date` or `text`. Treat any other as `text`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The value that applies if the parameter is omitted. Without a default, the function chooses a value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub default: Option<String>,
+    /// The values of a `select`, or those of a `checkbox` when it is off and on.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub choices: Vec<String>,
+    /// The lowest valid number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min: Option<f64>,
+    /// The highest valid number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max: Option<f64>,
+    /// A valid value for a `date` or `text`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub example: Option<String>,
 }
 
 impl Catalogue {
@@ -137,6 +171,7 @@ impl Catalogue {
             category: function.category.clone(),
             memory: function.memory.clone(),
             example: function.example.clone(),
+            options: function.options.clone(),
         };
         let functions = self.functions.iter().filter(|function| !function.hidden);
         Store {
@@ -158,7 +193,7 @@ mod tests {
 
     const TOLD: &str = r#"{"v":1,"tools":["cat"],"functions":[{"name":"env","title":"Environment",
         "sentence":"Prints it.","mode":"serializing","icon":"<svg/>","category":"machine","read_only_root":true,
-        "memory":"16Mi","example":{"method":"GET"}},
+        "memory":"16Mi","example":{"method":"GET"},"options":[{"name":"top","label":"Top","type":"text"}]},
         {"name":"python","title":"Python","sentence":"Runs it.","mode":"direct","hidden":true}]}"#;
 
     #[test]
@@ -173,6 +208,10 @@ mod tests {
         assert_eq!(entry["icon"], "http://bramble.local/store/icons/env.svg");
         assert_eq!(entry["readOnlyRootFilesystem"], true);
         assert_eq!(entry["description"], "Prints it.");
+        assert_eq!(
+            entry["options"],
+            serde_json::json!([{"name": "top", "label": "Top", "type": "text"}])
+        );
         assert_eq!(catalogue.icon("env"), Some("<svg/>"));
         assert_eq!(catalogue.icon("cows"), None);
     }

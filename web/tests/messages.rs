@@ -87,6 +87,16 @@ fn named_ids() -> Vec<String> {
     for entry in entries.filter(|entry| entry["hidden"] != true) {
         let name = entry["name"].as_str().unwrap();
         ids.extend(["title", "description"].map(|part| format!("catalogue.{name}.{part}")));
+        for option in entry["options"].as_array().into_iter().flatten() {
+            ids.push(format!(
+                "catalogue.{name}.option.{}",
+                option["name"].as_str().unwrap()
+            ));
+            if option["type"] == "select" {
+                let choices = option["choices"].as_array().unwrap().iter();
+                ids.extend(choices.map(|choice| format!("catalogue.choice.{}", choice.as_str().unwrap())));
+            }
+        }
     }
     ids
 }

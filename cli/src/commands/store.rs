@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
-    store::{Store, StoreEntry},
+    store::{Store, StoreEntry, StoreOption},
     v1,
 };
 use clap::{Args, Subcommand};
@@ -218,6 +218,9 @@ async fn inspect(args: InspectArgs, out: &Out) -> Result<(), Failure> {
     field("Name", &entry.name)?;
     field("Title", &entry.title)?;
     field("Description", &entry.description)?;
+    for option in &entry.options {
+        field("Option", &describe_option(option))?;
+    }
     field("Author", &entry.author)?;
     field("Category", &entry.category)?;
     let images: BTreeSet<&String> = entry.images.values().collect();
@@ -250,6 +253,25 @@ async fn inspect(args: InspectArgs, out: &Out) -> Result<(), Failure> {
         ))?;
     }
     Ok(())
+}
+
+/// Describes an option in one line, such as `?width=20..400  Line width (default: "80")`.
+fn describe_option(option: &StoreOption) -> String {
+    let values = match (option.min.zip(option.max), &option.example) {
+        (Some((min, max)), _) => format!("{min}..{max}"),
+        (None, Some(example)) => example.clone(),
+        (None, None) => option.choices.join("|"),
+    };
+    let default = option
+        .default
+        .as_ref()
+        .map(|value| format!(" (default: {value:?})"));
+    format!(
+        "?{}={values}  {}{}",
+        option.name,
+        option.label,
+        default.unwrap_or_default()
+    )
 }
 
 /// Returns the shell command that sends the entry's example request, if it has one.

@@ -6,6 +6,7 @@ use std::ops::Not;
 use serde::Serialize;
 
 use super::example::{Example, get};
+use super::options::Parameter;
 
 /// How requests reach a function, in the watchdog's terms; `direct` ones have an entry point of their own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -74,6 +75,8 @@ pub(super) struct Function {
     needs: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     example: Option<Example>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    options: Vec<Parameter>,
     /// SVG.
     icon: &'static str,
 }
@@ -119,6 +122,7 @@ impl Function {
             hidden: false,
             needs: None,
             example: Some(example),
+            options: Vec::new(),
             icon,
         }
     }
@@ -164,6 +168,12 @@ impl Function {
             .env("exec_timeout", "10s")
             .env("write_timeout", "10m")
             .memory("128Mi")
+    }
+
+    /// Declares a query parameter that it accepts.
+    pub(super) fn option(mut self, parameter: Parameter) -> Self {
+        self.options.push(parameter);
+        self
     }
 
     /// Declares that its image needs this program from the host.

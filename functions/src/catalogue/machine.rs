@@ -2,6 +2,7 @@
 
 use super::entry::{Function, icon};
 use super::example::{Expected, TEXT, get, post};
+use super::options::{integer, text};
 
 pub(super) fn functions() -> Vec<Function> {
     vec![
@@ -31,14 +32,12 @@ pub(super) fn functions() -> Vec<Function> {
         .text(),
         Function::process(
             "sleep",
-            [
-                "Sleep",
-                "Waits before responding: two seconds by default, or the duration in the X-Sleep header.",
-            ],
+            ["Sleep", "Waits before responding, to simulate a slow function."],
             icon!("sleep"),
             "functions run sleep",
             get("").header("X-Sleep", "100ms").says("Slept for: 0.100000s"),
         )
+        .option(text("sleep", "Duration", "250ms").or("2s"))
         .text()
         .env("exec_timeout", "60s")
         .env("read_timeout", "60s")
@@ -69,12 +68,15 @@ pub(super) fn functions() -> Vec<Function> {
             "blink",
             [
                 "Blinking light",
-                "Blinks an LED on GPIO 17, or on another pin with ?pin=. An admin must first allow GPIO access on the Pi.",
+                "Blinks an LED on a GPIO pin. An admin must first allow GPIO access on the Pi.",
             ],
             icon!("blink"),
             // Without access to the pins, it explains how to allow it.
             get("pin=17&times=3").tells("GPIO 17 "),
         )
+        .option(integer("pin", "GPIO pin", 2, 27).or("17"))
+        .option(integer("times", "Blinks", 1, 20).or("3"))
+        .option(integer("ms", "Duration in ms", 50, 1000).or("250"))
         .asks_for("gpio"),
     ]
 }

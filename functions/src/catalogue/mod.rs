@@ -1,7 +1,7 @@
-//! The catalogue: every built-in function with its texts, its icon, the settings of its image, and an example.
+//! The catalogue: every built-in function with its texts, icon, options, image settings and an example.
 //!
 //! One file per category. Other programs read this as `functions list --json`, so its format has a version and a golden
-//! file (`tests/list.json`); the examples are run by `tests/binary/examples.rs`, against the real programs.
+//! file (`tests/list.json`); `tests/binary/examples.rs` tries the examples and options on the real programs.
 //!
 //! Not here: the functions' code (`builtin`).
 
@@ -11,6 +11,7 @@ mod list;
 mod machine;
 mod network;
 mod numbers;
+mod options;
 mod pages;
 mod pictures;
 mod runtimes;

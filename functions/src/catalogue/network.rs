@@ -9,7 +9,7 @@ pub(super) fn functions() -> Vec<Function> {
             "curl",
             [
                 "curl",
-                "Fetches a URL. Put any of the options -i -I -L -k -X -H -d before it.",
+                "Fetches a URL. Supports curl's options `-i`, `-I`, `-L`, `-k`, `-X`, `-H` and `-d`.",
             ],
             icon!("curl"),
             post("-i http://gateway:8080/healthz").tells("HTTP/1.1 200 OK"),
@@ -18,7 +18,7 @@ pub(super) fn functions() -> Vec<Function> {
             "hey",
             [
                 "Load generator",
-                "Load-tests a URL and reports response times. Use -n 200 -c 10, or -z 5 to run for five seconds.",
+                "Load-tests a URL and reports response times. `-n 200 -c 10` sends 200 requests, ten at a time.",
             ],
             icon!("hey"),
             post("-n 50 -c 5 http://gateway:8080/healthz").tells("[200] 50 responses"),

@@ -2,6 +2,7 @@
 
 use super::entry::{Function, icon};
 use super::example::{Expected, get, post};
+use super::options::{date, number, select, text};
 
 pub(super) fn functions() -> Vec<Function> {
     vec![
@@ -19,11 +20,12 @@ pub(super) fn functions() -> Vec<Function> {
             "dice",
             [
                 "Dice",
-                "Rolls dice, such as 2d6+1. Use ?seed= for repeatable results.",
+                "Rolls dice, such as 2d6+1. The same seed always gives the same result.",
             ],
             icon!("dice"),
             post("3d6").query("seed=bramble").says("4 + 1 + 6 = 11\n"),
-        ),
+        )
+        .option(text("seed", "Seed", "42")),
         Function::server(
             "temperature",
             [
@@ -37,23 +39,27 @@ pub(super) fn functions() -> Vec<Function> {
             "moon",
             [
                 "Moon phase",
-                "Shows the phase of the moon today, or on another day with ?date=.",
+                "Shows the phase of the moon today or on any other day.",
             ],
             icon!("moon"),
             get("date=1969-07-20").says("1969-07-20: waxing crescent 🌒, 33% lit, 5.8 days after new moon\n"),
-        ),
+        )
+        .option(date("date", "Date", "2000-01-01")),
         Function::server(
             "tone",
             [
                 "Tones",
-                "Creates a WAV file from notes such as C4 E4 G4, or from a ?frequency= in hertz.",
+                "Plays notes such as C4 E4 G4 as a WAV file. Without notes, it plays a single tone.",
             ],
             icon!("tone"),
             post("C4 E4 G4:2").answers(
                 "audio/wav",
                 Expected::Sha256("ac47eb6d1a947a1491de3ad0509127b61803dce1c5c82787b39cc474de799dfb"),
             ),
-        ),
+        )
+        .option(select("wave", "Waveform", &["sine", "square", "triangle", "sawtooth"]).or("sine"))
+        .option(number("frequency", "Single tone: hertz", 20.0, 10_000.0).or("440"))
+        .option(number("seconds", "Single tone: seconds", 0.05, 10.0).or("1")),
         Function::process(
             "shasum",
             ["Checksum", "Returns the SHA-512 checksum of the input."],

@@ -2,6 +2,7 @@
 
 use super::entry::{Function, icon};
 use super::example::{Expected, post};
+use super::options::{integer, select};
 
 /// Eight by eight pixels, PNG, from black to all colours.
 const COLOURS: &str = "iVBORw0KGgoAAAANSUhEUgAAAAgAAAAICAIAAABLbSncAAAAbElEQVR42g3JQQEAMAgDMcQgBjEVcRIQUzEVw2PLN1VFF1Oo2MJFiiuqmm6mUbONmzTXP4YeZtCwg4cMNz9EixESKywiTj+WXmbRsouXLLc/TJsxMmtsYs4/QocJChscEi4/jj7m0LGHjxx3PPMZXwHXVs66AAAAAElFTkSuQmCC";
@@ -10,45 +11,62 @@ pub(super) fn functions() -> Vec<Function> {
     vec![
         Function::server(
             "qrcode",
-            [
-                "QR code",
-                "Creates a QR code from text or a URL. Returns PNG, or SVG with ?format=svg.",
-            ],
+            ["QR code", "Creates a QR code from text or a URL."],
             icon!("qrcode"),
             post("http://bramble.local").answers(
                 "image/png",
                 Expected::Sha256("40abde9a6e9a4235aec28e2ff6db8ea508aa894fbd0072b69bf14468387179cd"),
             ),
+        )
+        .option(select("format", "Format", &["png", "svg"]).or("png"))
+        .option(integer("scale", "Scale", 1, 32).or("8"))
+        .option(
+            select(
+                "level",
+                "Error correction",
+                &["low", "medium", "quartile", "high"],
+            )
+            .or("medium"),
         ),
         Function::server(
             "identicon",
             [
                 "Identicon",
-                "Creates an avatar that is always the same for a given name. Returns SVG, or PNG with ?format=png.",
+                "Creates an avatar that is always the same for a given name.",
             ],
             icon!("identicon"),
             post("Bramble").answers(
                 "image/svg+xml",
                 Expected::Sha256("ffee340340ae56d952c0db6c9b37524bbc92352d24b52032f5703dc860698c8c"),
             ),
-        ),
+        )
+        .option(select("format", "Format", &["png", "svg"]).or("svg"))
+        .option(integer("scale", "Scale", 1, 64).or("32")),
         Function::server(
             "palette",
             [
                 "Colour palette",
-                "Suggests matching colours. Set ?kind= to analogous, complementary, triad or tetrad.",
+                "Suggests colours that go well with a given colour.",
             ],
             icon!("palette"),
             post("#e0426f").query("kind=triad").answers(
                 "image/svg+xml",
                 Expected::Sha256("2b34aa9c4497654fd92cda343d77e57b38c7b013bf7262f48fb22a294f4cd5d2"),
             ),
+        )
+        .option(
+            select(
+                "kind",
+                "Colour scheme",
+                &["analogous", "complementary", "triad", "tetrad"],
+            )
+            .or("analogous"),
         ),
         Function::server(
             "resize",
             [
                 "Resize a picture",
-                "Resizes a PNG or JPEG to ?width= and ?height= pixels. Omit one to keep the aspect ratio.",
+                "Resizes a PNG or JPEG. Set only the width or the height to keep the aspect ratio.",
             ],
             icon!("resize"),
             post("")
@@ -60,6 +78,8 @@ pub(super) fn functions() -> Vec<Function> {
                     Expected::Sha256("52878e1dd817e6a38672573f1cfe58ad863795e20c874729c7c6013c82afa3d1"),
                 ),
         )
+        .option(integer("width", "Width in pixels", 0, 4000))
+        .option(integer("height", "Height in pixels", 0, 4000))
         .memory("128Mi"),
         Function::server(
             "grayscale",

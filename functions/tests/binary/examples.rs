@@ -1,8 +1,8 @@
-//! Runs every function's example as an image of the function would, and checks its answer.
+//! Runs every function's example as an image of the function would, and checks its answer and its options.
 //!
 //! Other architectures' programs are tested with the variables that `support/programs.rs` explains.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::process::Stdio;
 
@@ -63,6 +63,21 @@ impl Example {
         ] {
             let here = format!("127.0.0.1:{port}");
             self.body = self.body.map(|body| body.replace(known, &here));
+        }
+        self
+    }
+
+    /// Sets an option in the query, or removes it from the query and the headers.
+    fn with_option(mut self, name: &str, value: Option<&str>) -> Self {
+        let others = form_urlencoded::parse(self.query.as_bytes()).filter(|(other, _)| other != name);
+        let mut query = form_urlencoded::Serializer::new(String::new());
+        self.query = query
+            .extend_pairs(others)
+            .extend_pairs(value.map(|value| (name, value)))
+            .finish();
+        if value.is_none() {
+            self.headers
+                .retain(|header, _| !header.eq_ignore_ascii_case(&format!("x-{name}")));
         }
         self
     }
@@ -138,6 +153,80 @@ fn every_example_is_answered_as_the_catalogue_says() {
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(run >= 20, "only {run} examples");
+}
+
+#[derive(Debug, Deserialize)]
+struct DeclaredOption {
+    name: String,
+    default: Option<String>,
+    #[serde(default)]
+    choices: Vec<String>,
+    min: Option<f64>,
+    max: Option<f64>,
+    example: Option<String>,
+}
+
+#[test]
+fn every_option_works_as_the_catalogue_declares() {
+    let programs = Programs::find();
+    let mut checked = 0;
+    for function in programs.list()["functions"].as_array().unwrap() {
+        let name = function["name"].as_str().unwrap();
+        let cannot_start = programs.is_emulated() && STARTS_ITSELF.contains(&name)
+            || function["mode"] != "direct" && !programs.has_watchdog();
+        let Some(options) = function["options"].as_array().filter(|_| !cannot_start) else {
+            continue;
+        };
+        let running = programs.start(function);
+        let ask = |example: Example| {
+            running.ask(
+                &example.method,
+                &example.address(),
+                &example.headers(),
+                &example.body(),
+            )
+        };
+        for option in options {
+            let option = DeclaredOption::deserialize(option).unwrap();
+            let with = |value: Option<&str>| ask(Example::of(function).with_option(&option.name, value));
+            let context = format!("?{}= of {name}", option.name);
+            if let Some(default) = &option.default {
+                let answer = with(Some(default));
+                assert_eq!(
+                    (answer.status, answer.body),
+                    (200, with(None).body),
+                    "the default {context}"
+                );
+            }
+            // A function that refuses a value lists the valid ones.
+            if let Some((min, max)) = option.min.zip(option.max) {
+                let refusal = with(Some(&(max + 1.0).to_string())).text();
+                assert!(
+                    refusal.contains(&format!("from {min} to {max}.")),
+                    "{context}: {refusal}"
+                );
+            } else if let Some(example) = &option.example {
+                let answer = with(Some(example));
+                assert_eq!(answer.status, 200, "{context}: {}", answer.text());
+                assert_ne!(
+                    answer.body,
+                    ask(Example::of(function)).body,
+                    "{context} has no effect"
+                );
+            } else {
+                let refusal = with(Some("unknown")).text();
+                let (_, valid) = refusal.split_once("one of: ").expect(&context);
+                let valid: BTreeSet<_> = valid.trim_end_matches(['.', '\n']).split(", ").collect();
+                assert_eq!(
+                    valid,
+                    option.choices.iter().map(String::as_str).collect(),
+                    "{context}"
+                );
+            }
+            checked += 1;
+        }
+    }
+    assert!(checked >= 20, "only {checked} options");
 }
 
 /// Calls a function as a watchdog would.

@@ -1,8 +1,8 @@
 //! The `sleep` function: waits, then reports how long, with the text of the store function of that name.
 //!
-//! The duration is between the headers `X-Min-Sleep` and `X-Max-Sleep` if both are there, else `X-Sleep`, else the
-//! variable `sleep_duration`, else two seconds. Headers arrive as variables, because the watchdog runs this once per
-//! request.
+//! The duration is `?sleep=`, else between the headers `X-Min-Sleep` and `X-Max-Sleep` if both are there, else
+//! `X-Sleep`, else the variable `sleep_duration`, else two seconds. The query and headers arrive as variables, because
+//! the watchdog runs this once per request.
 
 use std::env;
 use std::io::{self, Write};
@@ -33,6 +33,10 @@ pub(crate) fn run() -> Result<u8, Failure> {
 
 /// How long to sleep. `position` from 0 to 1 chooses between the minimum and the maximum.
 fn wanted(variable: &dyn Fn(&str) -> Option<String>, position: f64) -> Result<Duration, Failure> {
+    let query = variable("Http_Query").unwrap_or_default();
+    if let Some((_, text)) = form_urlencoded::parse(query.as_bytes()).find(|(name, _)| name == "sleep") {
+        return read(&text, "sleep");
+    }
     let header = |header: &str| {
         variable(&format!("Http_{}", header.replace('-', "_")))
             .map(|text| read(&text, header))
