@@ -28,6 +28,7 @@ mod human;
 mod image;
 mod invoke;
 mod jobs;
+mod kv;
 mod lights;
 mod list;
 mod login;
@@ -132,6 +133,9 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     /// Manage queued calls and dead letters
     #[command(subcommand)]
     Calls(calls::CallsCommand),
+    /// View and edit the key-value store of a function
+    #[command(subcommand)]
+    Kv(kv::KvCommand),
     /// Show the logs of a function
     Logs(logs::LogsArgs),
     /// Set the number of replicas of a function
@@ -213,6 +217,7 @@ async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result
         Command::Map(args) => jobs::map::map(args, out).await,
         Command::Job(command) => jobs::run(command, out).await,
         Command::Calls(command) => calls::run(command, out).await,
+        Command::Kv(command) => kv::run(command, out).await,
         Command::Logs(args) => logs::logs(args, out).await,
         Command::Scale(args) => change::scale(args, out).await,
         Command::Sleep(args) => sleep::sleep(args, out).await,
