@@ -10,11 +10,8 @@ export const entryOf = ({ image }) => store().then((entries) => entries.find((en
 /** The icon of an entry of the store, from the address at which this browser reaches the bramble. */
 export const icon = (entry, size) => h("img", { src: new URL(entry.icon, location.href).pathname, alt: "", width: size, height: size, loading: "lazy" });
 
-/** What people type, within a description: `in backticks`, or a query such as ?width=. */
-const TYPED = /`([^`]+)`|(\?\w+=[\w=&-]*)/;
-
-/** A description as children, in which what people type stands out and is not torn apart. */
-export const described = (text) => text.split(TYPED).map((part, at) => (at % 3 === 0 || !part ? part ?? "" : h("code", { class: at % 3 === 2 && "query" }, part)));
+/** A description as children, in which text in backticks is shown as code. */
+export const described = (text) => text.split(/`([^`]+)`/).map((part, at) => (at % 2 ? h("code", null, part) : part));
 
 /** Makes the dot `element` the mark of `fn`: its icon, or else its two letters. Answers it. */
 export function emblem(element, fn) {

@@ -3,7 +3,7 @@
 import "../shell.js";
 import { $, h, list, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { HOME, Refusal, deploymentOf, imageOf, send, store } from "../api.js";
+import { HOME, Refusal, deploymentOf, send, store } from "../api.js";
 import { described, icon } from "../emblem.js";
 import { runOnArrival } from "../first-run.js";
 import { pageOf } from "../format.js";
@@ -46,10 +46,9 @@ function card(entry) {
   const more = h("a", { class: "quiet", href: `/ui/deploy?store=${encodeURIComponent(entry.name)}`, "aria-label": t("store.customise_named", { title }), "data-needs": "change_functions" }, t("store.customise"));
   const state = h("span", { class: "status good" }, t("store.deployed"));
   const element = h("li", { class: "card entry", "data-name": entry.name },
-    icon(entry, 56),
-    h("div", { class: "words" }, h("h2", null, title, state), h("p", null, described(entry.description)),
-      h("p", { class: "faint small" }, CATEGORIES[entry.category] ?? entry.category, " · ", h("code", null, imageOf(entry)))),
-    h("p", { class: "line" }, button, open, more), problem);
+    icon(entry, 40),
+    h("div", { class: "words" }, h("h2", null, title, " ", h("code", null, entry.name), state), h("p", null, described(entry.description))),
+    h("p", { class: "actions" }, button, open, more), problem);
   return {
     element,
     update() {
