@@ -360,12 +360,12 @@ impl Agent {
             installer.clone(),
         );
         let source_code = SourceCode::new(sources::home(node), client.clone(), gateway.clone(), installer);
-        let mut monitor = HealthMonitor::new(self.config.clone());
 
         // Each sender moves into the one task that writes to it.
+        let (usage_sender, usage) = watch::channel(BTreeMap::new());
+        let mut monitor = HealthMonitor::new(self.config.clone(), usage.clone());
         let (vitals_sender, vitals) = watch::channel(monitor.look());
         _ = self.vitals.set(vitals.clone());
-        let (usage_sender, usage) = watch::channel(BTreeMap::new());
         let (status_sender, update) =
             watch::channel(self.updates.as_ref().map(Updates::status).unwrap_or_default());
         let report = self.reconciler_outputs.report.subscribe();

@@ -3,12 +3,13 @@
 //! Sensors are read on a blocking thread, because a failing SD card can take seconds to respond. Reports use the latest
 //! result.
 
-use std::{cmp::Reverse, fs, io::Write as _, path::Path, sync::Arc, time::Duration};
+use std::{cmp::Reverse, collections::BTreeMap, fs, io::Write as _, path::Path, sync::Arc, time::Duration};
 
 use api::{
-    Memory, NodeVitals, message,
+    Memory, NodeVitals, ReplicaId, message,
     node::Shortage,
     sensors::{Card, CardKind, Link, MEMORY_SHORT, Sensors, Severity, Warning},
+    sync::ReplicaUsage,
     text::replace,
     versioned::{Versioned, decode, encode_checked},
 };
@@ -23,7 +24,11 @@ use tracing::{info, warn};
 
 use crate::{
     config::AgentConfig,
-    machine::shortage::{MemoryMonitor, MemoryReading},
+    engine::cpu_group::CpuGroup,
+    machine::{
+        shortage::{MemoryMonitor, MemoryReading},
+        virtual_load::{Share, node_memory},
+    },
 };
 
 /// The interval between checks of the power supply. The kernel reports a voltage dip for about two seconds.
@@ -35,10 +40,14 @@ const GLANCES: u32 = 3;
 /// The file in the node's directory that stores the card's measured speed.
 const CARD_SPEED: &str = "card-speed.json";
 
+/// The latest measurements of the replicas, which make up the load of a virtual Pi.
+type Usage = watch::Receiver<BTreeMap<ReplicaId, ReplicaUsage>>;
+
 /// Examines the machine, and remembers its past problems.
 #[derive(Debug)]
 pub(crate) struct HealthMonitor {
     config: Arc<AgentConfig>,
+    usage: Usage,
     board: Board,
     system: System,
     history: History,
@@ -63,7 +72,7 @@ impl Versioned for Kept {
 }
 
 impl HealthMonitor {
-    pub(crate) fn new(config: Arc<AgentConfig>) -> Self {
+    pub(crate) fn new(config: Arc<AgentConfig>, usage: Usage) -> Self {
         Self {
             board: hardware::board::read(&config.root),
             system: System::read(&config.root),
@@ -72,6 +81,7 @@ impl HealthMonitor {
             card_speed: None,
             began: Instant::now(),
             config,
+            usage,
         }
     }
 
@@ -113,6 +123,14 @@ impl HealthMonitor {
             let warnings = hardware::warnings(&readings, &known).into_iter().map(in_report);
             vitals.problems = warnings.chain(takes_none(vitals.shortage)).collect();
             vitals.problems.sort_by_key(|warning| Reverse(warning.severity));
+        } else if let Some(board) = lent {
+            let (node_memory, cap) = (node_memory(), CpuGroup::of(self.config.node).cap());
+            let share = Share {
+                replicas: &self.usage.borrow(),
+                node_memory,
+                cap,
+            };
+            vitals = share.apply(board, vitals);
         }
         vitals
     }
@@ -214,7 +232,7 @@ async fn run_blocking<T: Send + 'static>(
     mut health_monitor: HealthMonitor,
     what: fn(&mut HealthMonitor) -> T,
 ) -> (HealthMonitor, Option<T>) {
-    let config = Arc::clone(&health_monitor.config);
+    let (config, usage) = (Arc::clone(&health_monitor.config), health_monitor.usage.clone());
     let done = tokio::task::spawn_blocking(move || {
         let found = what(&mut health_monitor);
         (health_monitor, found)
@@ -223,7 +241,7 @@ async fn run_blocking<T: Send + 'static>(
         Ok((health_monitor, found)) => (health_monitor, Some(found)),
         Err(error) => {
             warn!(%error, "failed to read this machine's state; restarting the health monitor");
-            (HealthMonitor::new(config), None)
+            (HealthMonitor::new(config, usage), None)
         }
     }
 }

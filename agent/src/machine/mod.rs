@@ -6,3 +6,4 @@ pub(crate) mod health_monitor;
 pub mod light;
 pub(crate) mod screen_message;
 pub(crate) mod shortage;
+mod virtual_load;

@@ -34,7 +34,7 @@ impl Machine {
     }
 
     fn senses_below(&self, root: PathBuf) -> HealthMonitor {
-        HealthMonitor::new(Arc::new(AgentConfig {
+        let config = AgentConfig {
             node: NodeId::from_number(1),
             name: "pi-3b-plus-0001".to_owned(),
             bramble: "test".to_owned(),
@@ -51,7 +51,8 @@ impl Machine {
                 cpu: Cpu::from_cores(4),
                 serial: None,
             }),
-        }))
+        };
+        HealthMonitor::new(Arc::new(config), watch::channel(BTreeMap::new()).1)
     }
 }
 
