@@ -80,3 +80,10 @@ export function notify(text, kind = "good") {
   setTimeout(() => notice.remove(), 6000);
   return notice;
 }
+
+/** Adds a style sheet to the page, for a module that is loaded on demand. `path` is relative to this file. */
+export function useStyles(path) {
+  const link = h("link", { rel: "stylesheet", href: new URL(path, import.meta.url) });
+  link.nonce = document.querySelector("script[nonce]").nonce;
+  document.head.append(link);
+}
