@@ -48,7 +48,7 @@ export function about() {
     asked = Date.now();
     const path = `/api/v1/nodes/${encodeURIComponent(node.name)}`;
     // The first page does without the graphs' code.
-    drawing ??= import("./graphs.js").then(({ NODE, graphs }) => graphs(history, NODE));
+    drawing ??= import("./graphs.js").then(({ forNode, graphs }) => graphs(history, forNode(node)));
     drawing.then((draw) => draw(path));
     try {
       const { about: known, light } = await get(path);

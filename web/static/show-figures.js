@@ -1,8 +1,8 @@
 // The projector's counters, and its graphs of the last five minutes.
 
-import { $, drawing, h, say, set } from "./dom.js";
+import { $, h, say, set } from "./dom.js";
 import { count, milliseconds } from "./format.js";
-import { line } from "./graphs.js";
+import { plot } from "./graphs/plot.js";
 import { isOn } from "./show-boards.js";
 import { LANGUAGE, t } from "./texts.js";
 
@@ -18,6 +18,7 @@ import { LANGUAGE, t } from "./texts.js";
 
 /** A graph spans at least a minute, so that the first samples are not stretched across it. */
 const LEAST_POINTS = 7;
+const SAMPLE_SECONDS = 10;
 
 /** The calls since this page was opened. */
 const total = { answered: 0, failed: 0 };
@@ -40,24 +41,24 @@ export function countUnanswered() {
  * @param {keyof Sample} field
  * @param {string} title
  * @param {(value: number) => string} format
+ * @param {number} least The smallest top of the y axis.
  * @returns {(samples: (Sample | null)[]) => void}
  */
-function graph(field, title, format) {
-  const [value, peak, svg] = [h("b"), h("span"), set(drawing(""), "preserveAspectRatio", "none")];
-  $("trends")?.append(h("figure", { "data-field": field }, h("figcaption", null, h("span", null, title), " ", value), h("div", { class: "plot" }, svg), peak));
+function graph(field, title, format, least) {
+  const [value, chart] = [h("b"), plot({ title, names: [title], format, least })];
+  $("trends")?.append(h("figure", { "data-field": field }, h("figcaption", null, h("span", null, title), " ", value), chart.element));
   return (samples) => {
     const values = samples.map((sample) => sample?.[field] ?? null);
-    const [now, top] = [values.at(-1) ?? null, Math.max(...values.map(Number))];
+    const now = values.at(-1) ?? null;
     say(value, now === null ? "–" : format(now));
-    say(peak, top ? t("graphs.peak", { value: format(top) }) : "");
-    set(svg.firstChild, "d", line(values, top || 1));
+    chart.show([values], SAMPLE_SECONDS);
   };
 }
 
 const graphs = [
-  graph("rate", t("show.per_second"), (rate) => rate.toLocaleString(LANGUAGE, { maximumFractionDigits: rate < 10 ? 1 : 0 })),
-  graph("median_ms", t("show.response_time"), milliseconds),
-  graph("ready", t("graphs.replicas"), count),
+  graph("rate", t("show.per_second"), (rate) => rate.toLocaleString(LANGUAGE, { maximumFractionDigits: rate < 10 ? 1 : 0 }), 2),
+  graph("median_ms", t("show.response_time"), milliseconds, 20),
+  graph("ready", t("graphs.replicas"), count, 2),
 ];
 
 /**

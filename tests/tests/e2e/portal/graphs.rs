@@ -1,8 +1,12 @@
 //! Graphs of the last hour.
 
+use serde_json::json;
 use tests::browser::Screen;
 
 use super::visit::Visit;
+
+/// WebDriver's code for the End key.
+const END: &str = "\u{e010}";
 
 pub(super) fn the_last_hour_is_drawn_for_a_function_and_a_pi(visit: &Visit) {
     let browser = &visit.browser;
@@ -27,6 +31,15 @@ pub(super) fn the_last_hour_is_drawn_for_a_function_and_a_pi(visit: &Visit) {
     for part in ["Calls", "failed 0/s", "median", "ready 1", "desired 1"] {
         assert!(words.contains(part), "{part}: {words}");
     }
+    let axis = "[...document.querySelector('#graphs .y-axis').children].map((it) => it.textContent)";
+    assert_eq!(browser.value(axis), json!(["1.0/s", "0.5/s", "0/s"]));
+    browser.click("#graphs .plot");
+    let in_the_middle = browser.text("#graphs .tip");
+    assert!(in_the_middle.contains("total: "), "{in_the_middle}");
+    browser.press(END);
+    let latest = browser.text("#graphs .tip");
+    assert!(latest != in_the_middle && latest.contains("failed: 0/s"), "{latest}");
+    assert_eq!(browser.barriers(), [""; 0]);
     let fits = "document.documentElement.scrollWidth <= innerWidth";
     assert_eq!(browser.value(fits), true);
 
