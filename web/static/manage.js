@@ -48,19 +48,20 @@ export function manage() {
   const cordoned = h("input", { name: "cordoned", type: "checkbox" });
   const allowed = devices();
   const problem = h("p", { class: "problem", role: "alert" });
-  const remove = h("button", { type: "button" }, t("pi.remove"));
+  const remove = h("button", { type: "button", class: "risky" }, t("pi.remove"));
   const form = h("form", null,
     h("label", { class: "field" }, t("pi.name"), name),
     h("label", { class: "field" }, t("pi.can_lead"), wish),
     h("label", { class: "check" }, cordoned, t("pi.is_cordoned")),
     allowed.element,
     problem,
-    h("p", { class: "line" }, h("button", { class: "primary" }, t("pi.save")), remove));
+    h("p", { class: "line" }, h("button", { class: "primary" }, t("pi.save"))));
   const summary = h("summary", null, t("pi.manage"));
   const orders = h("p", { class: "line" },
     order(t("pi.drain"), t("pi.drain_question"), "/drain", undefined, (name) => t("pi.is_drained", { name })),
     order(t("pi.restart"), t("pi.restart_question"), "/power", { action: "reboot" }, (name) => t("pi.will_restart", { name })),
-    order(t("pi.shut_down"), t("pi.shut_down_question"), "/power", { action: "shutdown" }, (name) => t("pi.will_shut_down", { name })));
+    order(t("pi.shut_down"), t("pi.shut_down_question"), "/power", { action: "shutdown" }, (name) => t("pi.will_shut_down", { name })),
+    remove);
   const element = h("details", { class: "manage", "data-needs": "change_nodes" }, summary, form, orders);
   const names = follower(name, "value");
   const wishes = follower(wish, "value");

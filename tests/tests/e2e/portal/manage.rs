@@ -177,17 +177,13 @@ fn removing_a_node_needs_confirmation_and_the_leader_cannot_be_removed() {
     };
     let browser = Browser::start();
     sign_in(&browser, &table.pis[0]);
-    let remove = |node: &str| on(node, ".manage form button:not(.primary)");
+    let remove = |node: &str| on(node, ".manage .risky");
     let ask_twice = |node: &str| {
         manage(&browser, node);
         browser.click(&remove(node));
         browser.wait(
             "the question",
-            &of(
-                node,
-                ".manage form button:not(.primary)",
-                "it.textContent === 'Remove this Pi?'",
-            ),
+            &of(node, ".manage .risky", "it.textContent === 'Remove this Pi?'"),
         );
         assert_eq!(table.pis[0].nodes().len(), 2, "one press does nothing");
         browser.click(&remove(node));
@@ -232,7 +228,7 @@ fn the_pi_to_keep_on_is_marked_the_other_is_shut_down_and_all_restart() {
     manage(browser, &other);
     press_twice(&on(&other, ".manage > .line > :first-child"));
     told(&visit, &other, "cordoned", &json!(true));
-    press_twice(&on(&other, ".manage > .line > :last-child"));
+    press_twice(&on(&other, ".manage > .line > :nth-child(3)"));
     visit.demo.wait("it to be off", || {
         visit.demo.node_file(&other, "unplugged").exists().then_some(())
     });
