@@ -4,7 +4,7 @@ import { drawing, h, list, say, set } from "./dom.js";
 import { send } from "./api.js";
 import { isStill } from "./live.js";
 import { bytes } from "./format.js";
-import { byNode, dots, drawn } from "./dots.js";
+import { dots } from "./dots.js";
 import { about } from "./about.js";
 import { light } from "./light.js";
 import { manage } from "./manage.js";
@@ -13,6 +13,8 @@ import { t } from "./texts.js";
 const CROWN = "M4 18h16M4 18L3 8l5 4 4-7 4 7 5-4-1 10";
 const WARNING = "M12 4l9 16H3zM12 10v4M12 17v.1";
 const HOT_C = 80;
+/** The number of replicas shown until the user asks for all, which fill about one line. */
+const FIRST_DOTS = 12;
 
 const PHASES = { up: [t("pi.up"), "good"], down: [t("pi.down"), "bad"], joining: [t("pi.joining"), "busy"], cordoned: [t("pi.cordoned"), "warn"] };
 
@@ -41,6 +43,11 @@ const AWAY = { shutdown: t("pi.safe_to_unplug"), reboot: t("pi.is_restarting") }
 /** What a Pi does that was told to restart or to shut down. */
 const ordered = (node) => (node.power === "reboot" ? t("pi.restarting") : isAway(node) ? t("pi.off") : t("pi.shutting_down"));
 
+/** Returns the text and the style of a node's badge. */
+export const phaseOf = (node) => (node.power ? [ordered(node), "warn"] : PHASES[node.phase]);
+
+const isFailing = ({ fn, phase }) => Number(phase === "failing" || fn.status === "failing");
+
 /** A bar with its words: `{ element, show(part, words) }`. */
 function bar(title) {
   const words = h("span", { class: "value" });
@@ -65,21 +72,24 @@ async function replace(name, words) {
   }
 }
 
-/** `{ element, update({ node, common, functions }) }`; the warnings in `common` are left out. */
+/** `{ element, update({ node, common, here }) }`; the warnings in `common` are left out. `here` has a dot for each replica. */
 export function board({ node }) {
   const small = /zero/i.test(node.board);
   const name = h("h3", null, node.name);
   const phase = h("span", { class: "status" });
   const unheard = h("span", { class: "status unheard" }, t("pi.unknown"));
-  const leader = h("span", { class: "leader" }, drawing(CROWN), t("pi.leader"));
+  const leader = h("span", { class: "leader" }, drawing(CROWN), h("button", { type: "button", class: "term", "data-term": "leader" }, t("pi.leader")));
   const size = h("p", { class: "faint" });
   const needed = h("p", { class: "keep-on" }, h("b", null, t("pi.keep_on")), " ", t("pi.is_needed"));
   const memory = bar(t("pi.ram"));
   const promised = bar(t("pi.reserved"));
+  promised.element.classList.add("reserved");
   const load = bar(t("pi.load"));
   const heat = h("span", { class: "heat" });
   const replicas = h("ul", { class: "dots" });
   const none = h("p", { class: "faint none" });
+  const rest = h("button", { type: "button", class: "quiet", onclick: () => { showsAll = !showsAll; showReplicas(); } });
+  const expand = h("button", { type: "button", class: "expand", onclick: () => setExpanded(!isExpanded) });
   const warnings = h("ul", { class: "warnings" });
   const offered = h("span");
   const same = h("button", { onclick: () => replace(name.textContent, offered) });
@@ -90,21 +100,38 @@ export function board({ node }) {
   const picture = new URL(small ? "./board-zero.svg" : "./board.svg", import.meta.url);
   const element = h("li", { class: "board" },
     h("img", { src: picture.pathname, alt: "", width: 72, height: 48 }),
-    h("div", { class: "who" }, h("div", { class: "name" }, name, leader, phase, unheard, lit.element), size, needed),
-    h("div", { class: "gauges" }, memory.element, promised.element, load.element, heat),
-    h("div", { class: "load" }, replicas, none),
+    h("div", { class: "who" }, h("div", { class: "name" }, name, leader, phase, unheard, lit.element, expand), size, needed),
+    h("div", { class: "gauges" }, load.element, memory.element, promised.element, heat),
     warnings,
     offer,
-    h("div", { class: "extras" }, told.element, managed.element));
+    h("div", { class: "below" }, h("div", { class: "load" }, replicas, rest, none), h("div", { class: "extras" }, told.element, managed.element)));
   const showDots = dots(replicas);
   const showWarnings = warningList(warnings);
   let asked;
+  let all = [];
+  let showsAll = false;
+  let isExpanded;
+
+  function showReplicas() {
+    showDots(showsAll || all.length <= FIRST_DOTS ? all : [...all].sort((a, b) => isFailing(b) - isFailing(a)).slice(0, FIRST_DOTS));
+    say(rest, showsAll ? t("pi.fewer") : t("pi.more", { count: all.length - FIRST_DOTS })).hidden = all.length <= FIRST_DOTS;
+  }
+
+  /** Has an effect only in the compact view. */
+  function setExpanded(is) {
+    isExpanded = is;
+    element.classList.toggle("expanded", is);
+    say(expand, is ? t("pi.collapse") : "");
+    set(set(expand, "aria-expanded", String(is)), "aria-label", is ? null : t("pi.expand", { name: name.textContent }));
+  }
+
   return {
     element,
-    update({ node: now, common, functions }) {
+    update({ node: now, common, here }) {
       set(element, "class", `board ${now.phase}`);
       set(element, "id", `pi-${now.name}`);
       say(name, now.name);
+      setExpanded(isExpanded ?? location.hash === `#${element.id}`);
       offer.hidden = !now.replaces;
       if (now.replaces !== asked) say(offered, t("pi.new_card", { name: now.replaces }));
       say(same, t("pi.restore_as", { name: now.replaces }));
@@ -114,7 +141,7 @@ export function board({ node }) {
       lit.update(now);
       told.update(now);
       managed.update(now);
-      const [words, kind] = now.power ? [ordered(now), "warn"] : PHASES[now.phase];
+      const [words, kind] = phaseOf(now);
       set(say(phase, words), "class", `status ${kind}`);
       say(size, `${now.board.replace("Raspberry ", "")} · ${bytes(now.memory_bytes)} · ${t("pi.cores", { count: now.cores })}`);
       const heard = now.memory_available_bytes !== undefined && !isAway(now);
@@ -131,8 +158,8 @@ export function board({ node }) {
       say(heat, heat.hidden ? "" : `${Math.round(hot)} °C`);
       set(heat, "class", hot >= HOT_C ? "heat hot" : "heat");
       showWarnings(now, now.warnings.filter((text) => !common.includes(text)));
-      const here = functions.flatMap((fn) => drawn(fn, byNode(fn.placements).get(now.name) ?? []));
-      showDots(here);
+      all = here;
+      showReplicas();
       const away = isAway(now) && AWAY[now.power];
       const down = isStill() ? t("pi.unplugged") : t("pi.replicas_move");
       say(none, away || (here.length > 0 ? "" : { down, joining: t("pi.admitted") }[now.phase] ?? t("pi.no_replicas")));

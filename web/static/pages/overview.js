@@ -2,45 +2,39 @@
 
 import "../shell.js";
 import "../waiting.js";
-import { $, h, list, say, set } from "../dom.js";
+import { $, h, list } from "../dom.js";
 import { isStill, on } from "../live.js";
-import { called, count, pageOf, rate, status } from "../format.js";
-import { board, isAway, warningList } from "../board.js";
-import { mark } from "../dots.js";
+import { called, count, rate } from "../format.js";
+import { board, isAway, phaseOf, warningList } from "../board.js";
+import { byNode, drawn } from "../dots.js";
 import { watchMeetings } from "../meeting.js";
+import { showFunctions } from "../overview/functions.js";
 import { parts, t } from "../texts.js";
+
+/** With more Pis than this, the page loads the controls for searching and sorting them. */
+const FEW = 4;
 
 let nodes = null;
 let functions = null;
-
-function entry(fn) {
-  const dot = mark(h("span", { class: "dot", "aria-hidden": "true" }), fn);
-  const words = h("span", { class: "status" });
-  const ready = h("span", { class: "number" });
-  const pace = h("span", { class: "number faint" });
-  const element = h("li", null, h("a", { href: pageOf(fn) }, dot, h("b", null, called(fn)), words, ready, pace));
-  return {
-    element,
-    update(now) {
-      const [text, kind] = status(now.status);
-      say(words, text);
-      set(words, "class", `status ${kind}`);
-      say(ready, t("overview.of", { some: now.ready, all: now.replicas ?? 0 }));
-      say(pace, rate(now.rate));
-    },
-  };
-}
+let arrange = (entries) => entries;
+let controls;
 
 const showStack = list($("stack"), ({ node }) => node.id, board);
 const showCommon = warningList($("everywhere"), (text) => t("overview.on_every_pi", { warning: text }));
-const showLegend = list($("legend"), (fn) => `${fn.namespace}/${fn.name}`, entry);
 
 function showNodes() {
   // Warnings that every Pi has are said once.
   const there = nodes.filter((node) => !isAway(node));
   const common = there.length > 1 ? there[0].warnings.filter((text) => there.every((node) => node.warnings.includes(text))) : [];
   showCommon(there[0], common);
-  showStack(nodes.map((node) => ({ node, common, functions: functions ?? [] })));
+  const replicas = new Map(nodes.map((node) => [node.name, []]));
+  for (const fn of functions ?? []) {
+    for (const [name, phases] of byNode(fn.placements)) replicas.get(name)?.push(...drawn(fn, phases));
+  }
+  showStack(arrange(nodes.map((node) => {
+    const here = replicas.get(node.name);
+    return { node, common, here, words: [phaseOf(node)[0], node.leader ? t("pi.leader") : "", ...here.map(({ fn }) => called(fn))] };
+  })));
 }
 
 function showNumbers() {
@@ -61,11 +55,7 @@ function showNumbers() {
 let arrived = false;
 function show() {
   if (nodes) showNodes();
-  if (functions) {
-    showLegend(functions);
-    $("newcomer").hidden = functions.length > 0;
-    $("running").hidden = functions.length === 0;
-  }
+  if (functions) showFunctions(functions);
   if (!nodes || !functions) return;
   showNumbers();
   // A link to a Pi was followed before its board was there.
@@ -74,5 +64,10 @@ function show() {
 }
 
 watchMeetings();
-on("nodes", (data) => { nodes = data; show(); });
+on("nodes", async (data) => {
+  if (data.length > FEW) controls ??= import("../overview/many.js").then(({ manyPis }) => { arrange = manyPis(show); });
+  await controls;
+  nodes = data;
+  show();
+});
 on("functions", (data) => { functions = data; show(); });
