@@ -1,5 +1,5 @@
 //! The data that the projector shows. It is visible to anyone with the read-only link, so it contains no addresses, settings,
-//! source code or codes.
+//! source code, error messages or codes.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,9 @@ use api::{NodeId, ReplicaId, sync::Phase, v1};
 use cluster::{LeaderMemory, Moment, State, leader::usage};
 use serde::Serialize;
 
-/// The maximum number of replicas drawn on one Pi. The rest are shown as a number.
-const MOST_REPLICAS: usize = 36;
+/// The maximum number of replicas listed for one Pi, which is enough for a class's 300 functions on three Pis. The rest
+/// are only counted.
+const MOST_REPLICAS: usize = 120;
 
 /// The number of samples in the graphs: five minutes.
 const SAMPLES: usize = 30;
@@ -66,6 +67,8 @@ struct Function<'a> {
     name: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     pupil: Option<&'a v1::Pupil>,
+    /// Whether it is failing. The error is left out, because it can quote source code or data.
+    failing: bool,
     ready: u32,
     wanted: u32,
     calls: u64,
@@ -120,6 +123,7 @@ impl<'a> Scene<'a> {
             let shown = Function {
                 name: &summary.function.name,
                 pupil: summary.pupil.as_ref(),
+                failing: summary.status == v1::FunctionPhase::Failing,
                 ready: summary.ready,
                 wanted: state.function(name).map_or(0, |function| function.wanted),
                 calls: memory.totals.total(state, name),
