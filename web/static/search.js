@@ -2,6 +2,9 @@
 
 import { $ } from "./dom.js";
 
+/** Ignores case and accents, so that "zoe" finds Zoë. */
+const plain = (text) => text.normalize("NFD").replace(/[\u0300-\u036f]/g, "").toLowerCase();
+
 /** Calls `changed` at every change; answers a function that tells whether all words are in one of the texts. */
 export function search(changed) {
   const field = $("search");
@@ -14,7 +17,7 @@ export function search(changed) {
     changed();
   });
   return (...texts) => {
-    const all = texts.join(" ").toLowerCase();
-    return field.value.toLowerCase().split(/\s+/).every((word) => all.includes(word));
+    const all = plain(texts.join(" "));
+    return plain(field.value).split(/\s+/).every((word) => all.includes(word));
   };
 }
