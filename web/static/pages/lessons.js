@@ -4,14 +4,11 @@ import "../shell.js";
 import { $, h, list, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
 import { Refusal, get, json, send } from "../api.js";
-import { DEFAULT_NAMESPACE, pageOf, status } from "../format.js";
-import { mark } from "../dots.js";
+import { DEFAULT_NAMESPACE } from "../format.js";
+import { RUNTIMES, showClass } from "../lessons/tiles.js";
 import { LANGUAGES } from "../start.js";
 import { sure } from "../sure.js";
 import { LANGUAGE, parts, t } from "../texts.js";
-
-/** Images of functions with source code. */
-const RUNTIMES = ["bramble/python", "bramble/javascript", "bramble/shell"];
 
 /** Where pupils join. In quotes of its own, because a proxy may serve the bramble below a path. */
 const JOIN = "/join";
@@ -63,11 +60,10 @@ function hosts() {
 const addresses = h("b");
 $("address").append(...parts("lessons.open", { addresses }));
 
-function invite({ code, pupils }) {
+function invite({ code }) {
   const all = hosts();
   say(addresses, new Intl.ListFormat(LANGUAGE, { type: "disjunction" }).format(all.map((host) => `${host}${JOIN}`)));
   say($("code"), code);
-  say($("joined"), t("lessons.joined", { count: Object.keys(pupils).length }));
   $("here").hidden = !/^(localhost|127\.)/.test(location.hostname);
   const link = `${location.protocol}//${all.at(-1)}${JOIN}?code=${code}`;
   set($("picture"), "src", `/ui/qr.svg?text=${encodeURIComponent(link)}`);
@@ -75,57 +71,26 @@ function invite({ code, pupils }) {
 
 $("large").addEventListener("click", () => $("invitation").requestFullscreen?.());
 
-// What each pupil does.
+// The lesson that is shown.
 
-function work(fn) {
-  const words = h("span", { class: "status" });
-  const error = h("p", { class: "problem" });
-  const address = RUNTIMES.includes(fn.image) ? `${pageOf(fn)}/code` : pageOf(fn);
-  const element = h("li", null, h("a", { href: address }, fn.name), " ", words, error);
-  return {
-    element,
-    update(now) {
-      const [text, kind] = status(now.status);
-      say(words, text);
-      set(words, "class", `status ${kind}`);
-      say(error, now.error ?? (["failing", "waiting"].includes(now.status) ? now.sentence : ""));
-    },
-  };
-}
-
-const showPupils = list($("pupils"), ({ namespace }) => namespace, (pupil) => {
-  const dot = mark(h("span", { class: "dot big", "aria-hidden": "true" }), { name: pupil.name, pupil });
-  const nothing = h("p", { class: "faint" }, t("lessons.nothing"));
-  const functionsOf = h("ul");
-  const showWork = list(functionsOf, ({ name }) => name, work);
-  return {
-    element: h("li", { class: "card" }, dot, h("h3", null, pupil.name), nothing, functionsOf),
-    update({ its }) {
-      nothing.hidden = its.length > 0;
-      showWork(its);
-    },
-  };
-});
-
-const showLessons = list($("lessons"), ({ code }) => code, ({ code, title }) => {
-  const element = h("button", { type: "button", onclick: () => choose(code) }, title);
-  return { element, update: () => set(element, "aria-pressed", String(code === current().code)) };
-});
+const showLessons = list($("lessons"), ({ code }) => code, ({ code, title }) => ({ element: h("option", { value: code }, title) }));
+$("lessons").addEventListener("change", () => choose($("lessons").value));
 
 function show() {
   if (!lessons) return;
   const lesson = current();
   $("newcomer").hidden = lessons.length > 0;
-  $("lesson").hidden = !lesson;
-  showLessons(lessons.length < 2 ? [] : lessons);
+  for (const id of ["tally", "classroom", "ending"]) $(id).hidden = !lesson;
+  $("start-button").classList.toggle("primary", !lesson);
+  $("lessons").hidden = lessons.length < 2;
+  showLessons(lessons);
   if (!lesson) return;
+  if ($("lessons").value !== lesson.code) $("lessons").value = lesson.code;
   invite(lesson);
   say($("title"), lesson.title);
   say($("pause"), lesson.paused ? t("lessons.resume") : t("lessons.pause"));
   set(set($("export"), "href", `/api/v1/lessons/${lesson.code}/export`), "download", `${lesson.code}.tar`);
-  const pupils = Object.entries(lesson.pupils).map(([namespace, pupil]) =>
-    ({ namespace, ...pupil, its: functions.filter((fn) => fn.namespace === namespace) }));
-  showPupils(pupils.sort((one, other) => one.name.localeCompare(other.name)));
+  showClass(lesson.pupils, functions);
   offer();
 }
 
@@ -203,6 +168,7 @@ $("start").addEventListener("submit", (event) => {
 for (const [button, question] of [["keep", t("lessons.end_keep_sure")], ["remove", t("lessons.end_remove_sure")]]) {
   sure($(button), question, () => act(async (ask) => {
     await ask("DELETE", `/${current().code}?work=${button}`);
+    $("ending").open = false;
     await look();
   }));
 }
