@@ -1,54 +1,86 @@
-// All functions: how each stands and why.
+// All functions, with search, filters and sorting, as cards or as a compact table.
 
 import "../shell.js";
-import { $, h, list, say, set } from "../dom.js";
+import { $, list, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { DEFAULT_NAMESPACE, called, count, pageOf, rate, status } from "../format.js";
-import { emblem } from "../emblem.js";
+import { HOME } from "../api.js";
+import { count, status } from "../format.js";
+import { card, tableRow } from "../functions/rows.js";
+import { onPupils, pupilName } from "../lessons/pupils.js";
+import { choice } from "../lists/choice.js";
+import { compare, sorter } from "../lists/sort.js";
+import { steady } from "../lists/steady.js";
 import { search } from "../search.js";
 import { t } from "../texts.js";
 
+/** Longer lists are shown as a table, unless the user has chosen cards. */
+const MOST_CARDS = 12;
+const WORST_FIRST = ["failing", "waiting", "partly_ready", "starting", "ready", "scaled_to_zero"];
+
+const isMine = (fn) => fn.namespace === HOME;
+const FILTERS = { "": () => true, mine: isMine, failing: (fn) => fn.status === "failing" };
+
+const keyOf = (fn) => `${fn.namespace}/${fn.name}`;
+const ascending = (valueOf) => (a, b) => (valueOf(a) ?? 0) - (valueOf(b) ?? 0);
+
 let functions = null;
-const matches = search(show);
+const matches = search(rearrange);
+const filter = choice("filter", Object.keys(FILTERS));
+const view = choice("view", ["cards", "table"], { remember: true });
+const sorted = sorter({
+  owner: (a, b) => isMine(b) - isMine(a) || compare(a.owner, b.owner) || compare(a.name, b.name),
+  name: (a, b) => compare(a.name, b.name),
+  status: ascending((fn) => WORST_FIRST.indexOf(fn.status)),
+  replicas: ascending((fn) => fn.ready),
+  calls: ascending((fn) => fn.invocationCount),
+  rate: ascending((fn) => fn.rate),
+}, rearrange);
 
-function row(fn) {
-  const dot = emblem(h("span", { class: "dot big", "aria-hidden": "true" }), fn);
-  const words = h("span", { class: "status" });
-  const sentence = h("span", { class: "sentence" });
-  const image = h("code");
-  const cells = [t("functions.replicas"), t("functions.calls"), t("functions.rate")].map((title) => {
-    const value = h("b");
-    return { value, cell: h("span", { class: "cell" }, value, h("span", { class: "faint" }, title)) };
-  });
-  const place = fn.pupil ? t("activity.by", { user: fn.pupil.name }) : t("functions.in", { namespace: fn.namespace });
-  const namespace = fn.namespace === DEFAULT_NAMESPACE ? null : h("span", { class: "faint" }, place);
-  const element = h("li", null, h("a", { class: "row", href: pageOf(fn) }, dot,
-    h("span", { class: "who" }, h("span", { class: "name" }, h("b", null, fn.name), namespace, words), sentence, image),
-    h("span", { class: "cells" }, cells.map(({ cell }) => cell))));
-  return {
-    element,
-    update(now) {
-      const [text, kind] = status(now.status);
-      say(words, text);
-      set(words, "class", `status ${kind}`);
-      say(sentence, now.sentence);
-      say(image, now.image);
-      say(cells[0].value, `${now.ready}/${now.replicas ?? 0}`);
-      say(cells[1].value, count(now.invocationCount));
-      say(cells[2].value, rate(now.rate));
-    },
-  };
-}
-
-const showRows = list($("list"), (fn) => `${fn.namespace}/${fn.name}`, row);
+const views = [["cards", $("list"), card], ["table", $("rows"), tableRow]]
+  .map(([name, parent, make]) => ({ name, showRows: list(parent, keyOf, make), order: steady(parent, keyOf, show) }));
+/** The default view is decided once, so that it does not change while someone is using the page. */
+let defaultView;
 
 function show() {
   if (!functions) return;
-  const found = functions.filter((fn) => matches(called(fn), fn.namespace, fn.image, status(fn.status)[0], fn.sentence));
-  showRows(found);
-  $("newcomer").hidden = functions.length > 0;
-  const all = { count: functions.length };
-  say($("count"), found.length < functions.length ? t("functions.found", { ...all, found: found.length }) : functions.length ? t("functions.count", all) : "");
+  const all = functions.map((fn) => ({ ...fn, owner: pupilName(fn.namespace) ?? fn.pupil?.name ?? fn.namespace }));
+  const chosen = filter.get() ?? "";
+  const found = all.filter(FILTERS[chosen])
+    .filter((fn) => matches(fn.name, fn.owner, fn.namespace, fn.image, status(fn.status)[0], fn.sentence, fn.error ?? ""));
+
+  if (all.length) defaultView ??= all.length > MOST_CARDS ? "table" : "cards";
+  const shown = view.get() ?? defaultView;
+  for (const { name, showRows, order } of views) showRows(order.arrange(name === shown ? sorted(found) : []));
+  $("table").hidden = shown !== "table" || !found.length;
+  $("list").hidden = shown !== "cards" || !found.length;
+  $("unmatched").hidden = found.length > 0 || !all.length;
+  $("newcomer").hidden = all.length > 0;
+  $("arrange").hidden = !all.length;
+
+  for (const button of $("views").children) set(button, "aria-pressed", String(button.value === shown));
+  for (const button of $("filters").children) {
+    set(button, "aria-pressed", String(button.value === chosen));
+    say(button.lastElementChild, count(all.filter(FILTERS[button.value]).length));
+  }
+  const total = { count: all.length };
+  say($("count"), found.length < all.length ? t("functions.found", { ...total, found: found.length }) : all.length ? t("functions.count", total) : "");
 }
 
+/** Shows the list in the order that the user has just asked for. */
+function rearrange() {
+  for (const { order } of views) order.reset();
+  show();
+  $("table").scrollTop = 0;
+}
+
+for (const [buttons, setting] of [[$("filters"), filter], [$("views"), view]]) {
+  for (const button of buttons.children) {
+    button.addEventListener("click", () => {
+      setting.set(button.value);
+      rearrange();
+    });
+  }
+}
+
+onPupils(show);
 on("functions", (data) => { functions = data; show(); });

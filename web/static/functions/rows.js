@@ -1,0 +1,77 @@
+// A function in the list, as a card or as a row of the compact table.
+
+import { h, say, set } from "../dom.js";
+import { emblem } from "../emblem.js";
+import { DEFAULT_NAMESPACE, count, pageOf, rate, status } from "../format.js";
+import { t } from "../texts.js";
+
+/**
+ * A function's summary, with `owner`: its pupil's name, or else its namespace.
+ * @typedef {{ name: string, namespace: string, owner: string, image: string, status: string, sentence: string, error?: string,
+ *   pupil?: { name: string, colour: number }, ready: number, replicas?: number, invocationCount?: number, rate: number }} Listed
+ */
+
+/** @param {Listed} fn */
+const ownerOf = ({ owner, namespace }) => (namespace === DEFAULT_NAMESPACE ? "" : owner);
+
+/**
+ * Returns why a function is failing. One that has failed too rarely for that may still have an error.
+ * @param {Listed} fn
+ */
+function problemOf({ status: phase, error, sentence }) {
+  if (phase === "failing") return error ?? sentence;
+  return error ? t("functions.last_error", { error }) : "";
+}
+
+/**
+ * Returns a function that fills the parts that both views have. It skips functions whose values have not changed.
+ * @param {HTMLElement} badge
+ * @param {HTMLElement[]} figures Replicas, calls and rate.
+ * @param {(fn: Listed, problem: string) => void} fillRest
+ */
+function updater(badge, figures, fillRest) {
+  let shown = "";
+  return (/** @type {Listed} */ fn) => {
+    const values = JSON.stringify([fn.owner, fn.image, fn.status, fn.sentence, fn.error, fn.ready, fn.replicas, fn.invocationCount, fn.rate]);
+    if (values === shown) return;
+    shown = values;
+    const [text, kind] = status(fn.status);
+    set(say(badge, text), "class", `status ${kind}`);
+    [`${fn.ready}/${fn.replicas ?? 0}`, count(fn.invocationCount), rate(fn.rate)].forEach((figure, at) => say(figures[at], figure));
+    fillRest(fn, problemOf(fn).replaceAll("`", ""));
+  };
+}
+
+/** @param {Listed} fn */
+export function card(fn) {
+  const [badge, place, sentence, image] = [h("span"), h("span", { class: "faint" }), h("span"), h("code")];
+  const titles = [t("functions.replicas"), t("functions.calls"), t("functions.rate")];
+  const figures = titles.map(() => h("b"));
+  return {
+    element: h("li", null, h("a", { class: "row", href: pageOf(fn) },
+      emblem(h("span", { class: "dot big", "aria-hidden": "true" }), fn),
+      h("span", { class: "who" }, h("span", { class: "name" }, h("b", null, fn.name), place, badge), sentence, image),
+      h("span", { class: "cells" }, titles.map((title, at) => h("span", { class: "cell" }, figures[at], h("span", { class: "faint" }, title)))))),
+    update: updater(badge, figures, (now, problem) => {
+      place.hidden = !ownerOf(now);
+      say(place, now.pupil ? t("activity.by", { user: now.owner }) : t("functions.in", { namespace: ownerOf(now) }));
+      set(say(sentence, problem || now.sentence), "class", problem ? "sentence problem" : "sentence");
+      say(image, now.image);
+    }),
+  };
+}
+
+/** @param {Listed} fn */
+export function tableRow(fn) {
+  const [badge, owner, note] = [h("span"), h("td"), h("span")];
+  const figures = [0, 1, 2].map(() => h("td", { class: "number" }));
+  return {
+    element: h("tr", null,
+      h("th", { scope: "row" }, h("a", { href: pageOf(fn), title: fn.name }, fn.name)), owner, h("td", null, badge, " ", note), figures),
+    update: updater(badge, figures, (now, problem) => {
+      set(say(owner, ownerOf(now)), "title", now.namespace);
+      const text = problem || (["waiting", "partly_ready"].includes(now.status) ? now.sentence : "");
+      set(set(say(note, text), "title", text || null), "class", problem ? "problem" : "faint");
+    }),
+  };
+}
