@@ -1,5 +1,5 @@
-// Replicas as dots in their function's colour: which function by two letters, how it stands by its look, both in words
-// for who hears instead of sees.
+// Replicas as coloured dots, labelled with their pupil's name or two letters of their function's. A dot's style shows its
+// state, and screen readers get both in words.
 
 import { h, list, set, say } from "./dom.js";
 import { called, look, monogram, pageOf, paint, status } from "./format.js";
@@ -37,14 +37,16 @@ export function drawn(fn, phases) {
 /** Keeps the dots below `parent`; each leads to its function. */
 export function dots(parent) {
   return list(parent, (dot) => dot.key, ({ fn }) => {
-    const dot = mark(h("a", { class: "dot", href: pageOf(fn) }), fn);
+    const dot = paint(h("a", { href: pageOf(fn) }), fn);
     const more = h("span", { class: "more" });
     const element = h("li", null, dot, more);
     return {
       element,
-      update({ phase, more: rest }) {
-        set(dot, "class", `dot ${look(phase)}${phase === "draining" ? " draining" : ""}`);
-        const told = { letters: dot.textContent, name: called(fn), phase: status(phase)[0], count: rest };
+      update({ fn: now, phase: own, more: rest }) {
+        const phase = own === "ready" && now.status === "failing" ? "failing" : own;
+        say(dot, now.pupil?.name ?? monogram(now.name));
+        set(dot, "class", `dot ${look(phase)}${phase === "draining" ? " draining" : ""}${now.pupil ? " named" : ""}`);
+        const told = { letters: dot.textContent, name: called(now), phase: status(phase)[0], count: rest };
         set(dot, "title", `${told.name}: ${told.phase}`);
         set(dot, "aria-label", rest ? t("format.dot_and_more", told) : t("format.dot", told));
         say(more, rest ? `+${rest}` : "");

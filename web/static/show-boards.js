@@ -4,14 +4,17 @@
 
 import { $, drawing, h, list, notify, say, set } from "./dom.js";
 import { may, send } from "./api.js";
-import { called, look, monogram, paint, status } from "./format.js";
+import { called, look, paint, status } from "./format.js";
 import { meter } from "./show-meter.js";
+import { withTags } from "./show/tags.js";
 import { t } from "./texts.js";
 
 const CROWN = "M4 18h16M4 18L3 8l5 4 4-7 4 7 5-4-1 10";
 const PLUG = "M9 3v5M15 3v5M6 8h12v3a6 6 0 0 1-12 0zM12 17v4";
 /** The least room that a board needs, in its own em; and the smallest em, below which the boards scroll. */
 const [BOARD_WIDTH, BOARD_HEIGHT, LEAST_EM] = [15, 10, 11];
+/** The proportions of a pupil's name tag. */
+const TAG_SHAPE = [3.7, 1];
 const FLIGHT_MS = 1400;
 /** A replica that appears within this time after another of its function has gone is taken for that one. */
 const REMEMBERED_MS = 20_000;
@@ -42,16 +45,21 @@ function lamp(element) {
   };
 }
 
-function dot(replica) {
-  const fn = scene.functions[replica.function];
-  const element = paint(h("li", { class: "dot" }, monogram(fn.name)), fn);
+function dot() {
+  const [label, times] = [h("bdi"), h("small")];
+  const element = h("li", null, label, times);
   const light = lamp(element);
   let calls = null;
   return {
     element,
     update({ pi, ...now }) {
-      set(element, "class", `dot ${look(now.phase)}${now.phase === "draining" ? " draining" : ""}`);
-      set(element, "aria-label", `${called(fn)}: ${status(now.phase)[0]}`);
+      const { fn, phase, count } = now;
+      paint(element, fn);
+      say(label, now.label);
+      say(times, count > 1 ? `×${count}` : "");
+      set(element, "class", `dot ${look(phase)}${phase === "draining" ? " draining" : ""}`);
+      const told = { name: called(fn), phase: status(phase)[0], count: count - 1 };
+      set(element, "aria-label", count > 1 ? t("show.replica_and_more", told) : `${told.name}: ${told.phase}`);
       if (calls !== null && now.calls > calls) light();
       calls = pi.calls === null ? null : now.calls;
       drawn.set(now.id, { ...drawn.get(now.id), element, pi: pi.name, function: now.function, isLeaving: !isOn(pi) || now.phase === "draining" });
@@ -112,8 +120,8 @@ function board(first) {
     set(element, "class", isOn(now) && !pulled ? "pi on" : "pi off");
     set(say(words, text), "class", `status ${kind}`);
     leader.hidden = !now.leader || !isOn(now) || pulled;
-    say(more, now.more ? `+${now.more}` : "");
-    showDots(now.replicas.map((replica) => ({ ...replica, pi: now })));
+    say(more, now.undrawn ? `+${now.undrawn}` : "");
+    showDots(now.tags.map((tag) => ({ ...tag, pi: now })));
     if (!plug) return;
     say(action, isIn() ? t("show.pull") : t("show.plug"));
     set(plug, "aria-label", `${action.textContent}: ${now.name}`);
@@ -132,17 +140,23 @@ function fit(count, width, height, shape) {
 
 /** Sizes boards and replicas, so that the fullest Pi has room for all of its own. */
 function arrange() {
-  const most = Math.max(1, ...scene.pis.map((pi) => pi.replicas.length));
+  const most = Math.max(1, ...scene.pis.map((pi) => pi.tags.length));
+  const hasPupils = Object.values(scene.functions).some((fn) => fn.pupil);
   const { offsetWidth: width, clientHeight: height } = grid;
-  const now = [scene.pis.length, most, width, height].join();
+  const now = [scene.pis.length, most, hasPupils, width, height].join();
   if (now === arranged) return;
   arranged = now;
   const { columns, scale } = fit(scene.pis.length, width, height, [BOARD_WIDTH, BOARD_HEIGHT]);
-  const em = Math.max(LEAST_EM, Math.min(scale, height / 16));
+  // With a class, the boards' own text is smaller, which leaves more room for the names.
+  const em = Math.max(LEAST_EM, Math.min(scale, height / (hasPupils ? 32 : 16)));
+  grid.classList.toggle("with-pupils", hasPupils);
   grid.style.setProperty("--columns", scale < LEAST_EM ? Math.max(1, Math.floor(width / BOARD_WIDTH / em)) : columns);
   grid.style.setProperty("--em", `${em}px`);
   const room = grid.querySelector(".replicas");
-  if (room) grid.style.setProperty("--place", `${Math.floor(Math.min(3.4 * em, fit(most, room.clientWidth, room.clientHeight, [1, 1]).scale))}px`);
+  if (!room) return;
+  const place = fit(most, room.clientWidth, room.clientHeight, hasPupils ? TAG_SHAPE : [1, 1]);
+  grid.style.setProperty("--place", `${Math.floor(Math.min(3.4 * em, place.scale))}px`);
+  grid.style.setProperty("--tags-per-row", place.columns);
 }
 
 function middle(element) {
@@ -163,7 +177,7 @@ function move(element, from, to, flies) {
 /** Draws a scene. A replica that moves is a new one for the bramble, so it flies from where one of its function leaves. */
 export function showBoards(next) {
   const isFirst = scene === null;
-  scene = next;
+  scene = { ...next, pis: withTags(next) };
   const before = new Map([...drawn].map(([id, { element }]) => [id, middle(element)]));
   showList(scene.pis);
   arrange();

@@ -2,37 +2,43 @@
 
 import { $, h, list, say, set } from "../dom.js";
 import { isStill, on } from "../live.js";
-import { called, monogram, paint, rate } from "../format.js";
+import { monogram, paint, rate } from "../format.js";
 import { t } from "../texts.js";
 import { isOn, showBoards } from "../show-boards.js";
 import { showCaptions } from "../show-captions.js";
 import { showFigures } from "../show-figures.js";
 import { invite } from "../show-link.js";
+import { pupilLabels } from "../show/tags.js";
 import "../show-load.js";
 
 /** Height of a function's row, and of the line below them, in em. */
 const ROW_EM = 2.2;
 
 const showRows = list($("functions"), ([key]) => key, ([, fn]) => {
-  const pace = h("span", { class: "faint" });
-  const dot = paint(h("span", { class: "dot", "aria-hidden": "true" }, monogram(fn.name)), fn);
+  const [pace, name] = [h("span"), h("b")];
+  const dot = paint(h("span", { class: "dot", "aria-hidden": "true" }), fn);
   return {
-    element: h("li", null, dot, h("b", null, called(fn)), pace),
-    update([, now]) {
-      set(dot, "class", now.ready ? "dot" : "dot stopped");
-      say(pace, now.rate && !isStill() ? rate(now.rate) : "");
+    element: h("li", null, dot, name, pace),
+    update([key, now]) {
+      const pupil = labels.get(key.split(".")[1]);
+      say(dot, now.failing ? "!" : monogram(pupil ?? now.name));
+      set(dot, "class", now.failing ? "dot failing" : now.ready ? "dot" : "dot stopped");
+      say(name, pupil ? `${pupil}: ${now.name}` : now.name);
+      set(pace, "class", now.failing ? "problem" : "faint");
+      say(pace, now.failing ? t("format.failing") : now.rate && !isStill() ? rate(now.rate) : "");
     },
   };
 });
 
 let functions = null;
+let labels = new Map();
 let rows = 1;
 
-/** The busiest that have room, in an order that does not change with every call. */
+/** The busiest and the failing functions that have room, in an order that does not change with every call. */
 function showFunctions() {
   if (!functions) return;
   const all = Object.entries(functions);
-  const busiest = [...all].sort(([, a], [, b]) => Math.sign(b.rate) - Math.sign(a.rate) || b.calls - a.calls);
+  const busiest = [...all].sort(([, a], [, b]) => Math.sign(b.rate) - Math.sign(a.rate) || b.failing - a.failing || b.calls - a.calls);
   const shown = new Set(busiest.slice(0, all.length > rows ? rows - 1 : rows));
   showRows(all.filter((entry) => shown.has(entry)));
   const rest = all.length - shown.size;
@@ -46,6 +52,7 @@ new ResizeObserver(([{ target, contentRect }]) => {
 
 on("scene", (scene) => {
   functions = scene.functions;
+  labels = pupilLabels(functions);
   showFigures(scene, !isStill() && scene.pis.some((pi) => pi.leader && isOn(pi)));
   showCaptions(scene, isStill());
   showFunctions();
