@@ -1,9 +1,10 @@
 // Namespaces: what their functions take together beside the limits, and what they reach.
 
-import { $, h, list, notify, say } from "./dom.js";
+import { $, h, notify, say } from "./dom.js";
 import { get, may, send } from "./api.js";
 import { attempt, follower, sends } from "./form.js";
 import { DEFAULT_NAMESPACE } from "./format.js";
+import { namedList, titleOf } from "./lists/named.js";
 import { sure } from "./sure.js";
 import { t } from "./texts.js";
 
@@ -28,10 +29,14 @@ const path = (name) => `/api/v1/namespaces/${encodeURIComponent(name)}`;
 const use = ({ quota, used }) => Object.entries(AMOUNTS)
   .map(([key, words]) => `${words}: ${quota[key] === undefined ? used[key] ?? 0 : t("namespaces.of", { used: used[key] ?? 0, limit: quota[key] })}`).join(" · ");
 
-function row({ name, pupil }) {
-  const about = h("span", { class: "faint" });
-  const title = [name, pupil ? ` (${pupil.name})` : "", " ", about];
-  if (!may("change_namespaces")) return { element: h("li", null, title), update: (now) => { say(about, use(now)); } };
+function row({ name }) {
+  const [named, about] = [h("bdi"), h("span", { class: "faint" })];
+  const title = [named, " ", about];
+  function showTitle(now) {
+    say(named, titleOf(name));
+    say(about, use(now));
+  }
+  if (!may("change_namespaces")) return { element: h("li", null, title), update: showTitle };
 
   const input = (key, attributes) => h("input", { name: key, autocomplete: "off", autocapitalize: "none", spellcheck: "false", ...attributes });
   const limits = Object.entries(AMOUNTS).map(([key, words]) => ({ key, words, input: input(key, { placeholder: t("namespaces.no_limit") }) }));
@@ -69,7 +74,7 @@ function row({ name, pupil }) {
   return {
     element: h("li", { "data-name": name }, h("details", null, h("summary", null, title), form)),
     update(now) {
-      say(about, use(now));
+      showTitle(now);
       for (const { key, follows } of all) follows.hear(String(now.quota[key] ?? now[key] ?? ""));
       for (const { key, field, used, follows } of shares) {
         const share = now.shares?.[key] ?? {};
@@ -82,7 +87,7 @@ function row({ name, pupil }) {
   };
 }
 
-const show = list($("namespaces"), ({ name }) => name, row);
+const show = namedList($("namespaces"), row);
 
 /** Shows them as they are now. */
 export async function showNamespaces() {

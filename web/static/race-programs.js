@@ -1,12 +1,13 @@
 // The programs that can race: the parallel examples, and users' own functions.
 
 import { h, list } from "./dom.js";
-import { get, send } from "./api.js";
-import { DEFAULT_NAMESPACE, called } from "./format.js";
+import { HOME, get, send } from "./api.js";
+import { DEFAULT_NAMESPACE } from "./format.js";
+import { compare } from "./lists/sort.js";
 import { on } from "./live.js";
 import { part } from "./race-common.js";
 
-/** @typedef {import("./race-common.js").Program & { image: string, pupil: unknown }} Deployed */
+/** @typedef {import("./race-common.js").Program & { image: string, pupil?: { name: string } }} Deployed */
 /** @typedef {{ name: string, title: string, envVars: object, source: { files: Record<string, string> } }} Example */
 
 /** The images of the runtimes that have `bramble.map`. */
@@ -18,8 +19,20 @@ let examples = [];
 /** @param {Deployed} fn */
 const keyOf = (fn) => `${fn.name}.${fn.namespace}`;
 
+/**
+ * A pupil's name comes first, so that typing it in the menu finds their functions.
+ * @param {Deployed} fn
+ */
+function labelOf(fn) {
+  if (fn.pupil) return `${fn.pupil.name}: ${fn.name}`;
+  return fn.namespace === DEFAULT_NAMESPACE ? fn.name : keyOf(fn);
+}
+
+/** @type {(a: Deployed, b: Deployed) => number} */
+const ownFirst = (a, b) => Number(b.namespace === HOME) - Number(a.namespace === HOME) || compare(labelOf(a), labelOf(b));
+
 const showFunctions = list(part("written"), keyOf, (/** @type {Deployed} */ fn) => ({
-  element: h("option", { value: keyOf(fn) }, fn.pupil || fn.namespace === DEFAULT_NAMESPACE ? called(fn) : keyOf(fn)),
+  element: h("option", { value: keyOf(fn) }, labelOf(fn)),
 }));
 
 /** Fills the menu, and keeps it up to date. */
@@ -29,7 +42,7 @@ export async function offerPrograms() {
   examples = all.filter(({ source }) => source.files["handler.py"]?.includes("bramble.map("));
   part("examples").append(...examples.map(({ name, title }) => h("option", { value: name }, title)));
   on("functions", (/** @type {Deployed[]} */ functions) => {
-    showFunctions(functions.filter(({ image }) => RUNTIMES.test(image)));
+    showFunctions(functions.filter(({ image }) => RUNTIMES.test(image)).sort(ownFirst));
     part("written").hidden = !part("written").children.length;
   });
 }

@@ -1,8 +1,9 @@
 // All users: an admin adds them, says what they may do, gives them new passwords, and removes them.
 
-import { $, h, list, notify, say, set } from "./dom.js";
+import { $, h, notify, say, set } from "./dom.js";
 import { get, send } from "./api.js";
 import { attempt, follower, sends } from "./form.js";
+import { namedList, titleOf } from "./lists/named.js";
 import { sure } from "./sure.js";
 import { t } from "./texts.js";
 
@@ -38,7 +39,7 @@ function rights({ role, namespaces }) {
 }
 
 function row(user) {
-  const about = h("span", { class: "faint" });
+  const [title, about] = [h("bdi"), h("span", { class: "faint" })];
   const { role, namespaces, password, arrange, elements } = fields(t("users.new_password"));
   const remove = h("button", { type: "button" }, t("users.remove"));
   const form = h("form", null, elements, h("p", { class: "line" }, h("button", { class: "primary" }, t("users.save")), remove), h("p", { class: "problem", role: "alert" }));
@@ -60,8 +61,9 @@ function row(user) {
     await showUsers();
   }));
   return {
-    element: h("li", { "data-name": user.name }, h("details", null, h("summary", null, user.name, " ", about), form)),
+    element: h("li", { "data-name": user.name }, h("details", null, h("summary", null, title, " ", about), form)),
     update(now) {
+      say(title, titleOf(user.name));
       roles.hear(now.role);
       // An empty field is all of them, also for who has none at present.
       places.hear(now.namespaces ? now.namespaces.join(", ") || NONE : "");
@@ -71,7 +73,7 @@ function row(user) {
   };
 }
 
-const show = list($("users"), ({ name }) => name, row);
+const show = namedList($("users"), row);
 
 /** Shows them as they are now. */
 export async function showUsers() {

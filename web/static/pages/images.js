@@ -10,6 +10,9 @@ import { search } from "../search.js";
 import { sure } from "../sure.js";
 import { t } from "../texts.js";
 
+/** The number of functions that are named as users of an image. A class has hundreds on the same runtime. */
+const MOST_NAMED = 5;
+
 let images = null;
 const matches = search(show);
 
@@ -47,7 +50,8 @@ function row(image) {
       set(nodes, "title", now.nodes.join(", "));
       say(built, now.built_in ? t("images.built_in") : "");
       set(built, "class", now.built_in ? "status rest" : "");
-      say(use, now.used_by.length ? t("images.used_by", { names: now.used_by.join(", ") }) : t("images.unused"));
+      const users = { names: now.used_by.join(", "), count: now.used_by.length };
+      say(use, users.count > MOST_NAMED ? t("images.used_by_many", users) : users.count ? t("images.used_by", users) : t("images.unused"));
       say(platforms, `${now.platforms.join(", ")} · ${now.nodes.join(", ")}`);
       remove.hidden = now.built_in || now.used_by.length > 0;
     },

@@ -6,6 +6,8 @@ import { on } from "../live.js";
 import { HOME, get, may, send } from "../api.js";
 import { attempt } from "../form.js";
 import { pageOf } from "../format.js";
+import { onPupils, pupilName } from "../lessons/pupils.js";
+import { search } from "../search.js";
 import { askSecret } from "../secret-form.js";
 import { sure } from "../sure.js";
 import { parts, t } from "../texts.js";
@@ -51,21 +53,37 @@ function row({ name, namespace }) {
   };
 }
 
-const show = list($("secrets"), ({ namespace }) => namespace, ({ namespace }) => {
+const showGroups = list($("secrets"), ({ namespace }) => namespace, ({ namespace }) => {
   const rows = h("ul", { class: "secrets" });
   const showRows = list(rows, ({ name }) => name, row);
-  const title = h("h2", null, h("span", { class: "faint" }, t("secrets.namespace")), " ", namespace);
-  return { element: h("section", { class: "card", "data-namespace": namespace }, title, rows), update: ({ secrets }) => showRows(secrets) };
+  const [kind, owner] = [h("span", { class: "faint" }), h("bdi")];
+  return {
+    element: h("section", { class: "card", "data-namespace": namespace }, h("h2", null, kind, " ", owner), rows),
+    update({ secrets }) {
+      say(kind, pupilName(namespace) ? "" : t("secrets.namespace"));
+      say(owner, pupilName(namespace) ?? namespace);
+      showRows(secrets);
+    },
+  };
 });
+
+let all = null;
+const matches = search(show);
+
+function show() {
+  if (!all) return;
+  const found = all.filter(({ name, namespace, used_by: users }) => matches(name, namespace, pupilName(namespace) ?? "", ...users));
+  const namespaces = [...new Set([HOME, ...found.map((secret) => secret.namespace)])];
+  const groups = namespaces.map((namespace) => ({ namespace, secrets: found.filter((secret) => secret.namespace === namespace) }));
+  showGroups(groups.filter(({ secrets }) => secrets.length));
+  say($("none"), found.length ? "" : all.length ? t("functions.not_found", { words: $("search").value.trim() }) : t("secrets.none"));
+}
 
 let loaded = -Infinity;
 async function load() {
   loaded = performance.now();
-  const all = await get("/api/v1/secrets");
-  const namespaces = [...new Set([HOME, ...all.map((secret) => secret.namespace)])];
-  const groups = namespaces.map((namespace) => ({ namespace, secrets: all.filter((secret) => secret.namespace === namespace) }));
-  show(groups.filter(({ secrets }) => secrets.length));
-  say($("none"), all.length ? "" : t("secrets.none"));
+  all = await get("/api/v1/secrets");
+  show();
 }
 
 $("new").addEventListener("click", () => attempt(async () => {
@@ -76,5 +94,6 @@ $("new").addEventListener("click", () => attempt(async () => {
 
 const look = () => load().catch((error) => say($("none"), error.message));
 look();
+onPupils(show);
 on("activity", look);
 on("nodes", () => performance.now() - loaded > AGAIN && look());
