@@ -4,6 +4,7 @@
 //! the fields, or precede them in the connector's style (`CRON_TZ=Asia/Tokyo`). Rules are separated by semicolons.
 
 mod crontab;
+mod preview;
 
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use text::duration;
 
 use crate::{Message, ToMessage, message, units::Timestamp};
 use crontab::Crontab;
+pub use preview::TriggerPreview;
 
 /// The annotation with the schedule.
 pub const ANNOTATION: &str = "schedule";
@@ -174,6 +176,14 @@ fn rules(text: &str) -> impl Iterator<Item = &str> {
 fn time_zone(name: &str) -> Option<TimeZone> {
     static PARSER: DateTimeParser = DateTimeParser::new();
     PARSER.parse_time_zone(name).ok()
+}
+
+/// Formats `time` as RFC 3339, with the offset that applies in `zone` at that time.
+pub fn local_time(time: Timestamp, zone: &str) -> String {
+    let millis = i64::try_from(time.millis()).unwrap_or(i64::MAX);
+    let time = jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX);
+    let offset = time_zone(zone).unwrap_or(TimeZone::UTC).to_offset(time);
+    format!("{:.0}", time.display_with_offset(offset))
 }
 
 #[cfg(test)]

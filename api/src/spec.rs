@@ -4,6 +4,7 @@
 
 mod constraint;
 mod error;
+mod patch;
 mod probe;
 mod settings;
 mod triggers;
@@ -30,6 +31,7 @@ use crate::{
 
 pub use constraint::{Constraint, ConstraintKey};
 pub use error::SpecError;
+pub use patch::FunctionPatch;
 pub use probe::Probe;
 
 /// The label that allows a function to sleep.

@@ -2,6 +2,7 @@
 //!
 //! Runs that were missed without a leader or power are skipped, unless the annotation `bramble.missed-runs` is `once`.
 
+mod preview;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -11,6 +12,7 @@ use std::time::Duration;
 use api::{FunctionName, Timestamp, schedule::MISSED_RUNS};
 
 use crate::{functions::Function, state::State, time::CLOCK_IS_SET_FROM};
+pub use preview::preview;
 pub use status::{Clock, Memory, trigger};
 
 /// The maximum delay of a run. A new leader is elected within seconds.

@@ -1,15 +1,20 @@
-//! Shows functions with their status, placement and history.
+//! Shows functions with their status, placement, history and next runs.
 
-use api::{FunctionName, v1};
+use api::{FunctionName, schedule::TriggerPreview, v1};
 use axum::{
-    Json,
-    extract::{Path, State},
+    Extension, Json,
+    extract::{Path, Query, State},
 };
 use cluster::{access::permissions::Permission::ViewFunctions, queue::triggers, views};
+use schemars::JsonSchema;
+use serde::Deserialize;
 
-use super::{Functions, openfaas::no_such_function};
+use super::{
+    Functions,
+    openfaas::{existing_name, no_such_function},
+};
 use crate::{
-    http::{Route, Tag, V1Error, get},
+    http::{Route, SignedIn, Tag, V1Error, get},
     leader::Bramble,
     queue::Queue,
 };
@@ -28,6 +33,15 @@ pub(super) fn routes() -> Vec<Route<Functions>> {
             history,
         )
         .doc(Tag::Functions, "Get a function's metrics for the last hour"),
+        get(
+            "/api/v1/functions/{namespace}/{name}/triggers",
+            ViewFunctions,
+            preview,
+        )
+        .doc(
+            Tag::Functions,
+            "Get a function's next scheduled runs, or preview another schedule",
+        ),
     ]
 }
 
@@ -40,28 +54,57 @@ async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::FunctionSummary>> 
 async fn show(
     State(bramble): State<Bramble>,
     State(queue): State<Queue>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
     Path((namespace, name)): Path<(String, String)>,
 ) -> Result<Json<v1::Function>, V1Error> {
     let state = bramble.seen_state();
     let found = FunctionName::new(&name, &namespace).ok().and_then(|full| {
         let function = views::function(&state, &bramble.memory(), &full)?;
-        let memory = bramble.memory();
-        let clock_set = memory
-            .reports
-            .vitals(bramble.id)
-            .and_then(|vitals| vitals.sensors.clock_set);
-        drop(memory);
-        let clock = triggers::Clock {
-            now: bramble.clock.wall(),
-            zone: &bramble.clock.zone(&state),
-            is_restored: clock_set == Some(false),
-        };
+        let zone = bramble.clock.zone(&state);
+        let clock = clock(&bramble, &zone);
         let trigger = triggers::trigger(&state, &queue.triggers(), &full, clock);
-        Some(v1::Function { trigger, ..function })
+        let error_response = views::error_response(&state, &bramble.memory(), &full, &user);
+        Some(v1::Function {
+            error_response,
+            trigger,
+            ..function
+        })
     });
     Ok(found
         .map(Json)
         .ok_or_else(|| no_such_function(&name, &namespace))?)
+}
+
+/// The schedule to preview.
+#[derive(Debug, Deserialize, JsonSchema)]
+struct PreviewQuery {
+    /// A schedule to use instead of the function's own, such as `0 8 * * *`. It is not saved.
+    schedule: Option<String>,
+}
+
+async fn preview(
+    State(bramble): State<Bramble>,
+    State(queue): State<Queue>,
+    Path((namespace, name)): Path<(String, String)>,
+    Query(PreviewQuery { schedule }): Query<PreviewQuery>,
+) -> Result<Json<TriggerPreview>, V1Error> {
+    let full = existing_name(&name, &namespace)?;
+    let state = bramble.state();
+    let zone = bramble.clock.zone(&state);
+    let clock = clock(&bramble, &zone);
+    let found = triggers::preview(&state, &queue.triggers(), &full, schedule.as_deref(), clock);
+    Ok(Json(found.ok_or_else(|| no_such_function(&name, &namespace))?))
+}
+
+/// Returns the clock that schedules follow.
+fn clock<'a>(bramble: &Bramble, zone: &'a str) -> triggers::Clock<'a> {
+    let memory = bramble.memory();
+    let vitals = memory.reports.vitals(bramble.id);
+    triggers::Clock {
+        now: bramble.clock.wall(),
+        zone,
+        is_restored: vitals.and_then(|vitals| vitals.sensors.clock_set) == Some(false),
+    }
 }
 
 async fn history(

@@ -1,6 +1,7 @@
 //! Deploys functions and manages their source code, images and secrets.
 //!
 //! - [`openfaas`]: the OpenFaaS API for functions, secrets and logs; [`list`]: the more detailed views under `/api/v1/`
+//! - [`mod@patch`]: changing individual settings
 //! - [`source`], [`secrets`]: source code and secrets for the nodes that run a function
 //! - [`images`], [`registry`], [`builds`]: resolving, uploading and building images
 //! - [`store`], [`templates`]: built-in functions, and templates for new ones
@@ -9,6 +10,7 @@ pub(crate) mod builds;
 mod images;
 mod list;
 pub(crate) mod openfaas;
+mod patch;
 mod registry;
 mod secrets;
 mod source;
@@ -18,6 +20,7 @@ mod templates;
 use std::sync::Arc;
 
 use api::{secrets::SECRETS_PATH, source::SOURCE_PATH, store::Catalogue};
+use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
 use transport::Client;
 
@@ -44,6 +47,8 @@ pub(crate) struct Functions {
     /// Limits the number of open log streams.
     log_streams: Permits,
     build_limits: BuildLimits,
+    /// Shared while a deployment is saved, and exclusive while a patch is saved, so that a patch never undoes a change.
+    deploying: Arc<RwLock<()>>,
 }
 
 provides!(Functions {
@@ -78,6 +83,7 @@ impl Functions {
             catalogue: Arc::new(catalogue.clone()),
             log_streams: Permits::new(openfaas::logs::MAX_LOG_STREAMS),
             build_limits: BuildLimits::default(),
+            deploying: Arc::default(),
         }
     }
 
@@ -91,6 +97,7 @@ impl Functions {
                 openfaas::logs::routes(),
                 openfaas::info::routes(),
                 list::routes(),
+                patch::routes(),
                 source::http::routes(),
                 images::http::routes(),
                 builds::http::routes(),

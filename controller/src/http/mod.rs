@@ -27,7 +27,7 @@ pub use guard::{SESSION_COOKIE, SignedIn};
 pub(crate) use node_port::{NodeRequest, NodeRoute, dispatch};
 pub(crate) use openapi::Tag;
 pub(crate) use request::{base_url, read_json, read_openfaas_json};
-pub(crate) use route::{Route, bind, delete, get, post, provides, put};
+pub(crate) use route::{Route, bind, delete, get, patch, post, provides, put};
 pub(crate) use text::PlainText;
 
 /// Adds the routes that belong to no feature, including the OpenAPI document that describes them all.

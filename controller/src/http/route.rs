@@ -79,6 +79,7 @@ macro_rules! constructor {
 constructor!(get, GET);
 constructor!(post, POST);
 constructor!(put, PUT);
+constructor!(patch, PATCH);
 constructor!(delete, DELETE);
 
 impl<S> Route<S> {

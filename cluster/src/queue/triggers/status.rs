@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use api::{
-    FunctionName, FunctionSpec, Message, MessageId, Timestamp, ToMessage, message, topic,
+    FunctionName, FunctionSpec, Message, MessageId, Timestamp, ToMessage, message,
+    schedule::Schedule,
+    topic,
     v1::{DroppedRuns, Trigger},
 };
 
@@ -11,6 +13,7 @@ use super::since;
 use crate::{
     queue::topics::{self, Session},
     state::State,
+    time::CLOCK_IS_SET_FROM,
 };
 
 /// The leader's unreplicated data about triggers.
@@ -140,24 +143,9 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
     if let Some(schedule) = spec.schedule() {
         let (last, after) = since(state, memory, name, function, clock.now);
         next = schedule.next_after(last, after.map(|after| after.max(clock.now)), clock.zone);
-        let problem = if !schedule.needs_clock() {
-            None
-        } else if after.is_none() {
-            Some(message!(
-                "triggers.clock-not-set",
-                "the leader's clock is not set yet: an admin can set it under Settings or with `bramble clock --set`"
-            ))
-        } else if next.is_none() && found.problems.is_empty() {
-            Some(message!(
-                "triggers.hour-skipped",
-                "the schedule never runs, because daylight saving time skips its hour: choose another hour"
-            ))
-        } else {
-            clock.is_restored.then(||
-                message!("triggers.clock-restored", "the leader's clock has continued from its last shutdown, so the schedule may run at the wrong time: an admin can set it under Settings or with `bramble clock --set`"),
-            )
-        };
-        found.problems.extend(problem);
+        if found.problems.is_empty() {
+            found.problems.extend(clock_problem(&schedule, next, clock));
+        }
     }
     found.add_topics(state, memory, spec);
     if found.by.is_empty() && found.problems.is_empty() {
@@ -191,6 +179,30 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
         notice_i18n,
         dropped: runs.and_then(|runs| runs.dropped.clone()),
     })
+}
+
+/// Returns the reason why a schedule, whose next run is `next`, may not run at the times that it specifies.
+pub(super) fn clock_problem(schedule: &Schedule, next: Option<Timestamp>, clock: Clock) -> Option<Message> {
+    if !schedule.needs_clock() {
+        None
+    } else if clock.now < CLOCK_IS_SET_FROM {
+        Some(message!(
+            "triggers.clock-not-set",
+            "the leader's clock is not set yet: an admin can set it under Settings or with `bramble clock --set`"
+        ))
+    } else if next.is_none() {
+        Some(message!(
+            "triggers.hour-skipped",
+            "the schedule never runs, because daylight saving time skips its hour: choose another hour"
+        ))
+    } else if clock.is_restored {
+        Some(message!(
+            "triggers.clock-restored",
+            "the leader's clock has continued from its last shutdown, so the schedule may run at the wrong time: an admin can set it under Settings or with `bramble clock --set`"
+        ))
+    } else {
+        None
+    }
 }
 
 /// Joins `parts` into an optional text and its id.

@@ -265,3 +265,44 @@ fn a_refused_run_is_counted_once_and_the_schedule_continues() {
         assert_eq!(shown.next.as_deref(), Some("2026-12-18T12:03:00Z"));
     }
 }
+
+#[test]
+fn a_preview_lists_the_times_at_which_the_schedule_then_runs() {
+    let now = "2026-12-18T12:02:00Z";
+    for draft in ["*/5 * * * *", "@every 7m", "0 8 * * MON; @every 30h"] {
+        let mut state = stored("");
+        let found = preview(&state, &Memory::default(), &name("bell"), Some(draft), clock(now)).unwrap();
+        assert_eq!(found.runs.len(), 3, "{draft}");
+        deploy(&mut state, now, &format!(r#""schedule":"{draft}""#));
+        for time in found.runs {
+            let just_before = Timestamp::from_millis(at(&time).millis() - 1000).to_rfc3339();
+            assert!(!runs(&mut state, &just_before), "{draft} before {time}");
+            assert!(runs(&mut state, &time), "{draft} at {time}");
+        }
+    }
+}
+
+#[test]
+fn a_preview_uses_the_time_zone_and_reports_problems() {
+    let state = stored(r#""schedule":"0 8 * * *""#);
+    let of = |draft, now| {
+        let clock = Clock {
+            zone: "Europe/Berlin",
+            ..clock(now)
+        };
+        preview(&state, &Memory::default(), &name("bell"), draft, clock).unwrap()
+    };
+    assert_eq!(
+        of(Some("0 8 * * *"), "2027-03-26T12:00:00Z").runs,
+        [
+            "2027-03-27T08:00:00+01:00",
+            "2027-03-28T08:00:00+02:00",
+            "2027-03-29T08:00:00+02:00"
+        ]
+    );
+    let dormant = of(None, NOON);
+    assert!(dormant.is_dormant && dormant.runs.is_empty());
+    assert!(of(Some("0 0 31 2 *"), NOON).error.unwrap().contains("never runs"));
+    let unset = of(Some("@daily"), "1970-01-02T00:00:00Z");
+    assert!(unset.runs.is_empty() && unset.warning.unwrap().contains("not set"));
+}

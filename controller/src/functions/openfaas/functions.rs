@@ -22,14 +22,12 @@ use cluster::{
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use transport::Client;
 
 use super::{NamespaceQuery, existing_name, namespace, no_such_function};
 use crate::{
     functions::{Functions, images::fresh::refresh_images},
     http::{Allow, ApiError, Route, SignedIn, Tag, delete, get, post, put, read_openfaas_json},
     leader::Bramble,
-    packages::Packages,
 };
 
 type Asked = Query<NamespaceQuery>;
@@ -101,31 +99,25 @@ async fn status(
 }
 
 async fn create(
-    State(bramble): State<Bramble>,
-    State(bulk): State<Client>,
-    State(packages): State<Packages>,
+    State(functions): State<Functions>,
     Extension(who): Extension<SignedIn>,
     Query(query): Asked,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    save(&bramble, &bulk, &packages, &who, &query, &body, Expect::Absent).await
+    save(&functions, &who, &query, &body, Expect::Absent).await
 }
 
 async fn update(
-    State(bramble): State<Bramble>,
-    State(bulk): State<Client>,
-    State(packages): State<Packages>,
+    State(functions): State<Functions>,
     Extension(who): Extension<SignedIn>,
     Query(query): Asked,
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
-    save(&bramble, &bulk, &packages, &who, &query, &body, Expect::Present).await
+    save(&functions, &who, &query, &body, Expect::Present).await
 }
 
 async fn save(
-    bramble: &Bramble,
-    bulk: &Client,
-    packages: &Packages,
+    functions: &Functions,
     who: &SignedIn,
     query: &NamespaceQuery,
     body: &[u8],
@@ -136,8 +128,27 @@ async fn save(
         // Clients send this label back after reading it from a status, possibly that of another function.
         labels.remove(FUNCTION);
     }
+    let bramble = &functions.bramble;
     let namespace = namespace(bramble, &deployment.namespace, &query.namespace)?;
-    let spec = FunctionSpec::check(&deployment, namespace).map_err(|error| invalid_deployment(&error))?;
+    let spec = Arc::new(validate(functions, &deployment, namespace).await?);
+    let action = Action::Function(match deployment.source.take().map(Arc::new) {
+        Some(source) => FunctionAction::DeploySource { spec, source, expect },
+        None => FunctionAction::PutFunction { spec, expect },
+    });
+    functions.packages.prepare(&who.user, &action).await?;
+    let _shared = functions.deploying.read().await;
+    bramble.change(&who.user, action).await?;
+    Ok(StatusCode::ACCEPTED)
+}
+
+/// Checks a deployment and that its secrets and source code exist, and refreshes the nodes' lists of images.
+pub(in crate::functions) async fn validate(
+    functions: &Functions,
+    deployment: &FunctionDeployment,
+    namespace: &str,
+) -> Result<FunctionSpec, ApiError> {
+    let bramble = &functions.bramble;
+    let spec = FunctionSpec::check(deployment, namespace).map_err(|error| invalid_deployment(&error))?;
     let missing = |secret: &&String| {
         let name = SecretName::new(namespace, secret);
         bramble.state().secret(&name).is_none()
@@ -150,23 +161,11 @@ async fn save(
             missing
         )));
     }
-    refresh_images(bramble, bulk, &spec.image).await;
-    let action = match deployment.source.take().map(Arc::new) {
-        Some(source) => {
-            let spec = Arc::new(spec);
-            Action::Function(FunctionAction::DeploySource { spec, source, expect })
-        }
-        None if source::is_missing(&bramble.state(), &spec) => {
-            return Err(ApiError::bad_request(source::needed_by(&spec.image)));
-        }
-        None => {
-            let spec = Arc::new(spec);
-            Action::Function(FunctionAction::PutFunction { spec, expect })
-        }
-    };
-    packages.prepare(&who.user, &action).await?;
-    bramble.change(&who.user, action).await?;
-    Ok(StatusCode::ACCEPTED)
+    refresh_images(bramble, &functions.bulk, &spec.image).await;
+    if deployment.source.is_none() && source::is_missing(&bramble.state(), &spec) {
+        return Err(ApiError::bad_request(source::needed_by(&spec.image)));
+    }
+    Ok(spec)
 }
 
 fn invalid_deployment(error: &SpecError) -> ApiError {

@@ -1,0 +1,83 @@
+//! Changes some of a function's settings and keeps the rest.
+
+use std::sync::Arc;
+
+use api::{FunctionSpec, spec::FunctionPatch};
+use axum::{
+    Extension,
+    body::Bytes,
+    extract::{Path, State},
+};
+use cluster::{
+    FunctionAction, PlacementAction, access::permissions::Permission::ChangeFunctions, functions::Function,
+    state::command::Expect,
+};
+use http::StatusCode;
+use tracing::warn;
+
+use super::{
+    Functions,
+    openfaas::{existing_name, functions::validate, no_such_function},
+};
+use crate::{
+    http::{Route, SignedIn, Tag, V1Error, patch, read_json},
+    leader::Bramble,
+};
+
+pub(super) fn routes() -> Vec<Route<Functions>> {
+    vec![
+        patch("/api/v1/functions/{namespace}/{name}", ChangeFunctions, change)
+            .doc(
+                Tag::Functions,
+                "Change some of a function's settings and redeploy it",
+            )
+            .describe(|op| op.json_body::<FunctionPatch>()),
+    ]
+}
+
+async fn change(
+    State(functions): State<Functions>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path((namespace, name)): Path<(String, String)>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let patch: FunctionPatch = read_json(&body)?;
+    let (bramble, full) = (&functions.bramble, existing_name(&name, &namespace)?);
+    let current = || {
+        let function = bramble.state().function(&full).cloned();
+        function.ok_or_else(|| no_such_function(&name, &namespace))
+    };
+    // Validation can be slow, so it runs without the lock, and is repeated if another change is saved first.
+    loop {
+        let base = current()?.spec;
+        let mut spec = validate(&functions, &patch.apply(&base), &namespace).await?;
+        if base.has_dormant_schedule() && !patch.changes_schedule() {
+            spec.standalone_schedule = false;
+        }
+        let spec = Arc::new(spec);
+        let action = FunctionAction::PutFunction {
+            spec: Arc::clone(&spec),
+            expect: Expect::Present,
+        };
+        let _exclusive = functions.deploying.write().await;
+        let before = current()?;
+        if before.spec == base {
+            bramble.change(&user, action).await?;
+            restore_replicas(bramble, &user, &before, &spec).await;
+            return Ok(StatusCode::NO_CONTENT);
+        }
+    }
+}
+
+/// A deployment resets the number of replicas to the minimum, if there is one. This restores a number that was set
+/// manually, unless the patch changed the minimum or the maximum.
+async fn restore_replicas(bramble: &Bramble, user: &str, before: &Function, spec: &FunctionSpec) {
+    let bounds = |spec: &FunctionSpec| (spec.scale_min(), spec.scale_max());
+    let was_reset = spec.scale_min().is_some_and(|min| before.wanted > min);
+    if was_reset && !before.scaled_by_load && bounds(spec) == bounds(&before.spec) {
+        let action = PlacementAction::scale(spec.name.clone(), before.wanted, "");
+        if let Err(error) = bramble.change(user, action).await {
+            warn!(function = %spec.name, ?error, "failed to restore the number of replicas");
+        }
+    }
+}
