@@ -57,6 +57,7 @@ function dot() {
       paint(element, fn);
       say(label, now.label);
       say(times, count > 1 ? `×${count}` : "");
+      element.style.setProperty("--length", element.textContent.length + (phase === "failing" ? 1 : 0));
       set(element, "class", `dot ${look(phase)}${phase === "draining" ? " draining" : ""}`);
       const told = { name: called(fn), phase: status(phase)[0], count: count - 1 };
       set(element, "aria-label", count > 1 ? t("show.replica_and_more", told) : `${told.name}: ${told.phase}`);
@@ -157,6 +158,7 @@ function arrange() {
   const place = fit(most, room.clientWidth, room.clientHeight, hasPupils ? TAG_SHAPE : [1, 1]);
   grid.style.setProperty("--place", `${Math.floor(Math.min(3.4 * em, place.scale))}px`);
   grid.style.setProperty("--tags-per-row", place.columns);
+  grid.style.setProperty("--tag-width", `${room.clientWidth / place.columns}px`);
 }
 
 function middle(element) {

@@ -83,8 +83,10 @@ function tile(seat) {
     update(/** @type {Seat} */ now) {
       const { stage, work } = now;
       set(element, "data-stage", stage);
-      if (stage === "not_started") say(badge, "");
-      else showStatus(badge, work.find((fn) => stage === "working" && fn.status === "ready") ?? work[0]);
+      // Longer states, such as "scaled to zero", need no attention and would crowd out the name.
+      const telling = stage === "working" ? work.find((fn) => fn.status === "ready") : stage !== "not_started" && work[0];
+      if (telling) showStatus(badge, telling);
+      else say(badge, "");
       const problem = work.length ? problemOf(work[0]) : "";
       const named = work.slice(0, problem ? 1 : MOST_NAMED);
       showLinks(named);

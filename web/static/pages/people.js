@@ -3,6 +3,7 @@
 import "../shell.js";
 import { $, h, list, say } from "../dom.js";
 import { get, may, send } from "../api.js";
+import { copyButton } from "../copy.js";
 import { attempt, sends } from "../form.js";
 import { ago } from "../format.js";
 import { pupilName } from "../lessons/pupils.js";
@@ -65,11 +66,7 @@ sends($("token"), async ({ name, days }) => {
   await look();
 });
 
-// The clipboard's newer interface is only there over HTTPS.
-$("copy").addEventListener("click", () => {
-  $("value").select();
-  say($("copy"), document.execCommand("copy") ? t("people.copied") : t("people.copy_by_hand"));
-});
+copyButton($("copy"), $("value"));
 
 /** Shows all as it is now. */
 async function look() {

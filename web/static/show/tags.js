@@ -24,27 +24,35 @@ const namespaceOf = (key) => key.split(".")[1];
  * @param {string} name
  */
 function shorten(name) {
-  if (characters(name).length <= LONGEST + 1) return name;
+  if (name.length <= LONGEST || characters(name).length <= LONGEST + 1) return name;
   const [first, ...others] = name.split(/[ -]/).filter(Boolean).map(characters);
   if (!first || !others.length) return `${characters(name).slice(0, LONGEST - 1).join("")}…`;
   return `${first.slice(0, LONGEST - 3).join("")}${first.length > LONGEST - 3 ? "." : ""} ${others[others.length - 1][0]}.`;
 }
 
-/** Short names by full name, because segmenting text for every scene would be slow. @type {Map<string, string>} */
-const shortNames = new Map();
+/**
+ * Shortens a name in the middle.
+ * @param {string} name
+ */
+function withEnding(name) {
+  const all = characters(name);
+  return all.length <= LONGEST + 1 ? name : [...all.slice(0, 3), "…", ...all.slice(3 - LONGEST)].join("");
+}
 
 /**
- * Returns a short label for each pupil, by namespace. Labels that would be the same are numbered.
+ * Returns a short label for each pupil, by namespace. Names that would be shortened to the same label keep their ending
+ * instead, and namesakes are numbered.
  * @param {Record<string, Shown>} functions
  */
 export function pupilLabels(functions) {
   const names = new Map(Object.entries(functions).flatMap(([key, { pupil }]) => (pupil ? [[namespaceOf(key), pupil.name]] : [])));
+  const shortened = new Map([...names.values()].map((name) => [name, shorten(name)]));
   /** @type {Map<string, string>} */
   const labels = new Map();
   const taken = new Set();
   for (const [namespace, name] of [...names].sort(([a], [b]) => (a < b ? -1 : 1))) {
-    const short = shortNames.get(name) ?? shorten(name);
-    shortNames.set(name, short);
+    const own = shortened.get(name) ?? name;
+    const short = [...shortened].some(([other, its]) => other !== name && its === own) ? withEnding(name) : own;
     let label = short;
     for (let number = 2; taken.has(label); number += 1) label = `${short} ${number}`;
     taken.add(label);
