@@ -14,11 +14,12 @@ use crate::{
     answers::{self, Answer},
     counters::LocalCall,
     gateway::Inner,
-    headers::{self, I18N, REFUSED},
+    headers::{self, I18N, REFUSED, TIMELINE},
     local::{HEAD_LIMIT, Local, LocalError, connect},
     path,
     request::{AttemptError, Outgoing},
     table::Target,
+    timeline::Step,
 };
 
 /// The time that a call waits for its turn at a limited replica before it tries another one. Its gateway cannot see
@@ -45,6 +46,7 @@ impl Inner {
         let local = match local.filter(|_| !target.load.gate.is_closed()) {
             Some(local) => local,
             None => {
+                outgoing.enter(Step::Wake);
                 // Nothing was sent yet, so another replica can be tried if there is time.
                 let set = self.table.load().routes.gateway.upstream_timeout();
                 let wait = set.unwrap_or(self.config.wait_limit);
@@ -60,12 +62,14 @@ impl Inner {
         };
         let is_limited = target.load.limit().is_some();
         if is_limited {
+            outgoing.enter(Step::Queue);
             let is_short = outgoing.source.is_short();
             let patience = if is_short { TURN_LIMIT } else { LONG_TURN_LIMIT };
             if !Box::pin(here.wait_for_turn(patience)).await {
                 return Err(AttemptError::Busy);
             }
         }
+        outgoing.enter(Step::Function);
         let sent = if outgoing.upgrade.is_some() {
             Box::pin(upgrade(local, outgoing, path)).await
         } else {
@@ -106,7 +110,7 @@ impl Inner {
         if let Some(protocol) = protocol {
             headers::put_upgrade(headers, &protocol);
         }
-        headers.remove(&[REFUSED, I18N]);
+        headers.remove(&[REFUSED, I18N, TIMELINE]);
         self.name_node(headers);
     }
 }

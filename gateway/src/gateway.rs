@@ -27,6 +27,7 @@ use crate::{
     headers::NODE,
     jobs::JobCallers,
     table::{Maker, Table},
+    timeline::OpenTraces,
 };
 
 /// The gateway's configuration.
@@ -82,6 +83,7 @@ pub(crate) struct Inner {
     /// Notified when a call waits for a replica of this node that is stopped.
     pub(crate) start: Notify,
     pub(crate) job_callers: JobCallers,
+    pub(crate) traces: OpenTraces,
     pub(crate) began: Instant,
     pub(crate) node_name: ArcSwap<HeaderValue>,
     pub(crate) served_by: HeaderValue,
@@ -108,6 +110,7 @@ impl Gateway {
             wakes: Arc::default(),
             start: Notify::new(),
             job_callers: JobCallers::default(),
+            traces: OpenTraces::default(),
             began: Instant::now(),
         }))
     }

@@ -27,6 +27,10 @@ pub(crate) const REFUSED: Name = Name::new("x-bramble-refused");
 pub(crate) const INTERNAL: Name = Name::new("x-openfaas-internal");
 /// The message id of an error response from the platform. Functions cannot set it.
 pub(crate) const I18N: Name = Name::new(api::message::HEADER);
+/// W3C Trace Context's header, with which a client asks for a timeline.
+pub(crate) const TRACEPARENT: Name = Name::new("traceparent");
+/// From gateway to gateway: asks for the timeline of a hop, and returns it. Clients and functions cannot set it.
+pub(crate) const TIMELINE: Name = Name::new("x-bramble-timeline");
 
 /// These mark the items of a job. Clients cannot set them.
 pub(crate) const JOB: Name = Name::new(api::jobs::JOB_HEADER);
@@ -117,6 +121,10 @@ pub fn remove_forwarded(headers: &mut HeaderMap) {
 #[derive(Clone, Copy, Debug)]
 pub struct OverHttps;
 
+/// The extension of a request that came to the port for public functions.
+#[derive(Clone, Copy, Debug)]
+pub struct FromOutside;
+
 /// The client at the other end of a connection.
 #[derive(Debug)]
 pub struct Caller {
@@ -125,6 +133,8 @@ pub struct Caller {
     /// would fail without it.
     address: String,
     is_https: bool,
+    /// Outsiders get no timelines, which would name private functions.
+    pub(crate) is_outside: bool,
 }
 
 impl Caller {
@@ -134,7 +144,14 @@ impl Caller {
             ip: address.ip(),
             address: address.to_string(),
             is_https,
+            is_outside: false,
         }
+    }
+
+    /// Sets whether the client has connected to the port for public functions.
+    #[must_use]
+    pub fn outside(self, is_outside: bool) -> Self {
+        Self { is_outside, ..self }
     }
 }
 
@@ -156,7 +173,7 @@ pub(crate) fn prepare(
     if !headers.contains(FORWARDED_HOST) {
         headers.copy(HOST, FORWARDED_HOST);
     }
-    headers.remove(&[HOST, JOB, TASK]);
+    headers.remove(&[HOST, JOB, TASK, TIMELINE]);
     if !headers.contains(FORWARDED_FOR) {
         headers.append(FORWARDED_FOR, &caller.address);
     }

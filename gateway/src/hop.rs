@@ -17,11 +17,12 @@ use crate::{
     answers::{self, Answer},
     choose::choose,
     gateway::Inner,
-    headers::{NODE, REFUSED},
+    headers::{NODE, REFUSED, TIMELINE},
     path,
     remote::Remote,
     request::{AttemptError, Outgoing},
     table::{Entry, ReplicaLocation, Target},
+    timeline::{Step, Trace},
     tunnel,
 };
 
@@ -43,6 +44,17 @@ impl Inner {
     /// [`Gateway::invoke_hop`], however the request was read.
     pub(crate) async fn invoke_hop(&self, peer: NodeId, mut outgoing: Outgoing) -> Answer {
         outgoing.headers.remove_hop_by_hop();
+        if outgoing.headers.contains(TIMELINE) {
+            outgoing.trace = Trace::of_hop(self, &mut outgoing.headers);
+        }
+        let mut answer = self.serve_hop(peer, &mut outgoing).await;
+        if let Some(trace) = &outgoing.trace {
+            trace.report_to_node(&mut answer);
+        }
+        answer
+    }
+
+    async fn serve_hop(&self, peer: NodeId, outgoing: &mut Outgoing) -> Answer {
         let Some((replica, called)) = path::hop(outgoing.target.as_str()) else {
             return answers::no_such_path();
         };
@@ -55,10 +67,7 @@ impl Inner {
             let ReplicaLocation::Here(local) = &target.place else {
                 break;
             };
-            match self
-                .deliver(&target, local.as_ref(), called.rest, &outgoing)
-                .await
-            {
+            match self.deliver(&target, local.as_ref(), called.rest, outgoing).await {
                 Ok(answer) if answer.status == StatusCode::SWITCHING_PROTOCOLS => {
                     let dug = tunnel::open(outgoing.upgrade.take(), answer, ());
                     return dug.unwrap_or_else(|| self.broken_off(called.function));
@@ -112,6 +121,7 @@ impl Inner {
         rest: &str,
         outgoing: &Outgoing,
     ) -> Result<Answer, AttemptError> {
+        outgoing.enter(Step::Remote);
         let path = path::to_hop(target.replica, &entry.function, rest);
         let mut answer = match remote.send(&self.client, outgoing, &path).await {
             Some(sent) => sent?,
@@ -126,6 +136,9 @@ impl Inner {
         }
         if answer.status != StatusCode::SWITCHING_PROTOCOLS {
             answer.headers.remove_hop_by_hop();
+        }
+        if let Some(trace) = &outgoing.trace {
+            trace.take_remote(&mut answer.headers);
         }
         Ok(answer)
     }

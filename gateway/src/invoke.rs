@@ -15,7 +15,7 @@ use hyper::body::Incoming;
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    Body, Caller, Gateway, OverHttps,
+    Body, Caller, FromOutside, Gateway, OverHttps,
     answers::{self, Answer},
     choose::choose,
     counters::Call,
@@ -26,6 +26,7 @@ use crate::{
     retry::{Attempt, Failure, Next, Retry, Verdict, Wait},
     sandbox,
     table::{Entry, ReplicaLocation, Table},
+    timeline::{Step, Trace},
     tunnel,
     waiting::RouteChanges,
 };
@@ -43,7 +44,9 @@ impl Gateway {
     ///
     /// Errors are returned as responses. Dropping the response body early cancels the call.
     pub async fn invoke(&self, request: Request<Incoming>, client: SocketAddr) -> Response<Body> {
-        let caller = Caller::new(client, request.extensions().get::<OverHttps>().is_some());
+        let extensions = request.extensions();
+        let caller = Caller::new(client, extensions.get::<OverHttps>().is_some())
+            .outside(extensions.get::<FromOutside>().is_some());
         let authority = request.uri().authority().cloned();
         let mut outgoing = Outgoing::from(request);
         if let Some(authority) = authority.filter(|_| !outgoing.headers.contains(HOST)) {
@@ -105,6 +108,9 @@ impl Inner {
         let table = self.table.load();
         let is_proxy = table.routes.gateway.trusts(caller.ip);
         self.prepare(&mut outgoing.headers, caller, is_proxy);
+        if outgoing.headers.contains(headers::TRACEPARENT) && !caller.is_outside {
+            outgoing.trace = Trace::of_call(self, &mut outgoing.headers);
+        }
         let mut answer = if service_worker {
             answers::no_service_worker()
         } else if cron_connector {
@@ -121,6 +127,9 @@ impl Inner {
         }
         sandbox::confine(&mut answer.headers);
         headers::sign(&outgoing.headers, &mut answer.headers, &self.served_by);
+        if let Some(trace) = outgoing.trace.take() {
+            trace.report_to_client(&mut answer);
+        }
         answer
     }
 
@@ -138,6 +147,9 @@ impl Inner {
         };
         let known = table.find(called.function).cloned();
         drop(table);
+        if known.is_none() {
+            outgoing.enter(Step::Wait);
+        }
         let entry = match known {
             Some(entry) => entry,
             None => match Box::pin(self.arrives(called.function, |_| true)).await {
@@ -146,6 +158,9 @@ impl Inner {
                 Err(answer) => return answer,
             },
         };
+        if let Some(trace) = &outgoing.trace {
+            trace.found(&entry.function);
+        }
         if !is_allowed(&outgoing.method) {
             return answers::method_not_allowed();
         }
@@ -228,6 +243,12 @@ impl Inner {
                 };
                 if retry.failed(failure, attempt) == Verdict::Retry {
                     target.load.avoid(self.now_ms());
+                    if let Some(trace) = &outgoing.trace {
+                        trace.discard_attempt(match failure {
+                            Failure::Refused | Failure::Broken => Step::Retry,
+                            Failure::Throttled | Failure::Busy { .. } => Step::Queue,
+                        });
+                    }
                     continue;
                 }
             }
@@ -278,6 +299,7 @@ impl Inner {
         match wait {
             Wait::Nothing => {}
             Wait::Turn => {
+                outgoing.enter(Step::Queue);
                 call.stop_waiting();
                 let limit = self.turn_limit(entry, least);
                 tokio::select! {
@@ -295,6 +317,7 @@ impl Inner {
                 *changes = Some(Box::new(RouteChanges::listen(&self.changed, limit)));
             }
             Wait::Replica | Wait::AfterRefusal => {
+                outgoing.enter(Step::Wait);
                 let changes = changes.as_mut().expect("a call subscribes before it waits");
                 if call.wait() {
                     self.wake.notify_one();

@@ -105,6 +105,7 @@ impl Gateway {
                 Source::Whole(body)
             },
             upgrade: None,
+            trace: None,
         };
         inner.prepare(&mut outgoing.headers, &job.caller, false);
         outgoing.headers.append(CONTENT_TYPE, content_type);

@@ -48,6 +48,7 @@ mod retry;
 mod sandbox;
 mod table;
 mod threads;
+mod timeline;
 mod tunnel;
 mod waiting;
 
@@ -55,7 +56,7 @@ pub use answers::{RUNS_BY_ITSELF, line_response, message_response, refuse_bad_ho
 pub use body::Body;
 pub use drained_body::DrainedBody;
 pub use gateway::{Gateway, GatewayConfig};
-pub use headers::{Caller, OverHttps, is_cron_connector, remove_forwarded, remove_hop_by_hop};
+pub use headers::{Caller, FromOutside, OverHttps, is_cron_connector, remove_forwarded, remove_hop_by_hop};
 pub use holding::Hold;
 pub use jobs::{ItemResponse, JobCalls, NoResponse};
 pub use ordinary::{Admission, IDLE_PATIENCE};
@@ -63,3 +64,4 @@ pub use path::HOP_PREFIX;
 pub use request_body::{RequestBody, Source as RequestSource};
 pub use sandbox::sandbox_data;
 pub use threads::Threads;
+pub use timeline::{HelperStep, Step};

@@ -7,6 +7,7 @@ use hyper::{body::Incoming, upgrade::OnUpgrade};
 use crate::{
     headers::{never_index, put_upgrade},
     request_body::{RequestBody, Source},
+    timeline::{Step, Trace},
     tunnel,
 };
 
@@ -38,6 +39,8 @@ pub(crate) struct Outgoing {
     pub(crate) headers: Headers,
     pub(crate) source: Source,
     pub(crate) upgrade: Option<Box<Upgrade>>,
+    /// Set if the call has asked for a timeline.
+    pub(crate) trace: Option<Box<Trace>>,
 }
 
 impl From<server::Request> for Outgoing {
@@ -51,6 +54,7 @@ impl From<server::Request> for Outgoing {
                 false => Source::Whole(request.body),
             },
             upgrade: None,
+            trace: None,
         }
     }
 }
@@ -73,6 +77,15 @@ impl Outgoing {
             headers: Headers::from(&parts.headers),
             source,
             upgrade: None,
+            trace: None,
+        }
+    }
+
+    /// Starts the next step in the call's timeline, if it has one.
+    #[inline]
+    pub(crate) fn enter(&self, step: Step) {
+        if let Some(trace) = &self.trace {
+            trace.enter(step);
         }
     }
 

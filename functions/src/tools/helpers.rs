@@ -32,7 +32,7 @@ pub(super) fn call(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
         return Err(usage());
     }
     let body = data_or_input(data, &mut streams)?;
-    let mut headers = depth();
+    let mut headers = passed_on();
     let kind = match kind {
         Some(kind) => HeaderValue::from_bytes(kind.as_bytes()).map_err(|_| usage())?,
         None if str::from_utf8(&body).is_ok() => HeaderValue::from_static("text/plain; charset=utf-8"),
@@ -72,13 +72,13 @@ pub(super) fn publish(arguments: Vec<OsString>, mut streams: Streams) -> Result<
     let (topic, data) = arguments.split_first().ok_or_else(usage)?;
     let body = data_or_input(data, &mut streams)?;
     let query = format!("?topic={}", quoted(topic));
-    successful(send(Method::POST, "/system/publish", &query, &depth(), body)?)?;
+    successful(send(Method::POST, "/system/publish", &query, &passed_on(), body)?)?;
     Ok(0)
 }
 
 /// `kv get KEY [DEFAULT]`, `kv set KEY [VALUE]`, `kv add KEY [NUMBER]`, `kv delete KEY` and `kv keys [PREFIX]`.
 pub(super) fn kv(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
-    let store = |method, path: String, body| send(method, "/kv", &path, &HeaderMap::new(), body);
+    let store = |method, path: String, body| send(method, "/kv", &path, &passed_on(), body);
     let verb = arguments.first().and_then(|verb| verb.to_str());
     let output = match (verb.unwrap_or_default(), arguments.get(1..).unwrap_or_default()) {
         ("get" | "set" | "add" | "delete", [key, ..]) if key.is_empty() => {
@@ -140,14 +140,17 @@ fn data_or_input(words: &[OsString], streams: &mut Streams) -> Result<Vec<u8>, F
     Ok(data)
 }
 
-/// Returns the header that passes on the depth of the current call.
-fn depth() -> HeaderMap {
+/// Returns the headers of the current call that each request passes on.
+fn passed_on() -> HeaderMap {
     let mut headers = HeaderMap::new();
-    if let Some(depth) = env::var("Http_X_Bramble_Depth")
-        .ok()
-        .and_then(|depth| depth.parse().ok())
-    {
-        headers.insert("x-bramble-depth", depth);
+    for (name, variable) in [
+        ("x-bramble-depth", "Http_X_Bramble_Depth"),
+        ("traceparent", "Http_Traceparent"),
+        ("tracestate", "Http_Tracestate"),
+    ] {
+        if let Some(value) = env::var(variable).ok().and_then(|value| value.parse().ok()) {
+            headers.insert(name, value);
+        }
     }
     headers
 }

@@ -13,3 +13,4 @@ mod framing;
 mod invoke;
 mod limits;
 mod serial;
+mod timeline;

@@ -160,10 +160,9 @@ impl Accepted {
             stream.move_here();
         }
         let listener = Arc::clone(&self.listener);
-        let caller = Caller::new(
-            self.client,
-            listener.router.listener_kind() == ListenerKind::Encrypted,
-        );
+        let kind = listener.router.listener_kind();
+        let caller =
+            Caller::new(self.client, kind == ListenerKind::Encrypted).outside(kind == ListenerKind::Public);
         if let Some(mut rest) = listener.router.gateway().serve(stream, &caller, &self).await {
             let serve = async move {
                 rest.get_mut().move_here();

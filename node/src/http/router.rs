@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use api::{Message, message};
 use axum::Router;
 use bytes::Bytes;
+use http_body_util::BodyExt as _;
 use hyper::{Request, Response, StatusCode, body::Incoming};
 use tower::ServiceExt;
 
@@ -25,8 +26,8 @@ use crate::{
 };
 use controller::{HTTPS_PORT, RECOVER_PATH, Visitor};
 use gateway::{
-    Body, DrainedBody, Gateway, OverHttps, Threads, message_response, refuse_bad_host, sandbox_data,
-    text_response,
+    Body, DrainedBody, FromOutside, Gateway, HelperStep, OverHttps, Step, Threads, message_response,
+    refuse_bad_host, sandbox_data, text_response,
 };
 
 /// The response to a recovery request when no reachable node has a copy of the state.
@@ -163,8 +164,9 @@ impl RequestRouter {
         }
     }
 
-    async fn invoke(&self, request: Request<Incoming>, client: SocketAddr) -> Response<Body> {
+    async fn invoke(&self, mut request: Request<Incoming>, client: SocketAddr) -> Response<Body> {
         if self.listener_kind == ListenerKind::Public {
+            request.extensions_mut().insert(FromOutside);
             match Box::pin(self.gateway.confirm_public(request.uri().path())).await {
                 Ok(true) => {}
                 Ok(false) => return nothing_here(request.map(DrainedBody::from)),
@@ -196,6 +198,9 @@ impl RequestRouter {
             let (mut parts, body) = request.into_parts();
             if let Err(refusal) = helpers::address_call(&self.kv, &routes, &mut parts, client.ip()).await {
                 drop(DrainedBody::from(body));
+                if let Some(step) = self.gateway.helper_step(&parts.headers, Step::Call) {
+                    step.end(refusal.status());
+                }
                 return *refusal;
             }
             drop(routes);
@@ -206,19 +211,31 @@ impl RequestRouter {
             return nothing_here(request);
         }
         if is_for_store(request.uri().path()) {
+            // Without its status, which would reveal whether a key exists.
+            let _step = self.gateway.helper_step(request.headers(), Step::Store);
             let mut answer = self.kv.answer(request, client.ip()).await;
             sandbox_data(answer.headers_mut());
             return answer;
         }
         if below(request.uri().path(), helpers::PUBLISH).is_some() {
+            let step = self.gateway.helper_step(request.headers(), Step::Publish);
             let answer = helpers::publish(&self.kv, request, client.ip()).await;
-            return answer.unwrap_or_else(|refusal| *refusal);
+            let answer = answer.unwrap_or_else(|refusal| *refusal);
+            if let Some(step) = step {
+                step.end(answer.status());
+            }
+            return answer;
         }
         let (way, visitor) = Way::of(&mut request, client.ip(), &routes.gateway);
         drop(routes);
         if below(request.uri().path(), map::PATH).is_some() {
+            let step = self.gateway.helper_step(request.headers(), Step::Map);
             let answer = map::start(&self.gateway, &self.kv, request, client).await;
-            return answer.unwrap_or_else(|refusal| *refusal);
+            let answer = answer.unwrap_or_else(|refusal| *refusal);
+            return match step {
+                Some(step) => end_with_body(step, answer),
+                None => answer,
+            };
         }
         // Only nodes may set this header, for the visitors whose requests they pass on.
         request.headers_mut().remove(forward::VISITOR);
@@ -258,6 +275,20 @@ impl RequestRouter {
         };
         way.back(answer).await
     }
+}
+
+/// Makes a step of a timeline last until the response has been streamed.
+fn end_with_body(step: HelperStep, response: Response<Body>) -> Response<Body> {
+    if !response.status().is_success() {
+        step.end(response.status());
+        return response;
+    }
+    response.map(|body| {
+        Body::other(body.map_frame(move |frame| {
+            let _keep = &step;
+            frame
+        }))
+    })
 }
 
 /// Passes a request to the local controller.

@@ -71,6 +71,18 @@ fn the_public_port_serves_public_functions_and_nothing_else() {
     assert_eq!(last.path, "/../inner", "it is the function's own path");
     assert!(nodes.invoke(0, "inner"), "the usual port serves all");
 
+    let traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+    let tracing = Client::new(&format!("http://{}", port.address)).with("traceparent", traceparent);
+    // The second request is too long to be ordinary, so the other server handles it.
+    for size in [0, 20_000] {
+        let sent = nodes.send_bytes(&tracing, "POST", "/function/open", vec![b'x'; size]);
+        let answer = nodes.answer_to(sent).unwrap();
+        assert_eq!(
+            (answer.status.as_u16(), answer.header("server-timing")),
+            (200, "")
+        );
+    }
+
     let function = json!({"service": "open", "image": "bramble/env:latest"});
     nodes.change(0, "PUT", "/system/functions", &function);
     nodes.wait("it to be closed to the public", |nodes| {

@@ -7,6 +7,9 @@ const { begin, holds, located } = require("./node/pending.js");
 /** The start of the error that ends an endless chain of calls. Each caller passes it on without the errors in between. */
 const TOO_DEEP = "functions have called or triggered each other";
 
+/** The headers of the current call that each request passes on. */
+const PASSED_ON = ["x-bramble-depth", "traceparent", "tracestate"];
+
 /** @typedef {{ status: number, headers: Map<string, string>, body: Uint8Array }} Reply */
 
 /** A helper failed. `status` is the HTTP status, and `function` is the name that was called. */
@@ -76,8 +79,11 @@ function encoded(data) {
 function send(method, service, rest, [body, type] = [""], name, more = []) {
   const store = host.environment.find(([variable]) => variable === "kv_url")?.[1] || "http://gateway:8080/kv";
   const url = `${store.replace(/\/kv(\/~[^/]*)?\/?$/, `${service}$1`)}/${rest}`;
-  const depth = hooks.header("x-bramble-depth");
-  const headers = [...(type ? ["content-type", type] : []), ...(depth ? ["x-bramble-depth", depth] : []), ...more];
+  const passedOn = PASSED_ON.flatMap((header) => {
+    const value = hooks.header(header) ?? "";
+    return /^[\t -~]+$/.test(value) ? [header, value] : [];
+  });
+  const headers = [...(type ? ["content-type", type] : []), ...passedOn, ...more];
   return new Promise((resolve, reject) => {
     const done = hooks.bind((/** @type {host.Finished} */ { failure: reason, ...reply }) => {
       holds.delete(done);

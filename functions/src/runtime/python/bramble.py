@@ -11,6 +11,9 @@ __all__ = ["Error", "call", "kv", "publish"]
 # The start of the error that ends an endless chain of calls. Each caller passes it on without the errors in between.
 TOO_DEEP = "functions have called or triggered each other"
 
+# The headers of the current call that each request passes on.
+PASSED_ON = ("X-Bramble-Depth", "Traceparent", "Tracestate")
+
 
 class Error(RuntimeError):
     """A helper failed. `status` is the HTTP status, and `function` is the name that was called."""
@@ -198,8 +201,11 @@ def request_head(method, service, rest, version):
     host, _, base = url.partition("://")[2].partition("/")
     base = f"/{base}".rstrip("/").replace("/kv", service, 1)
     head = f"{method} {base}/{rest} HTTP/{version}\r\nHost: {host}\r\n"
-    depth = os.environ.get("Http_X_Bramble_Depth")
-    return host, head + (f"X-Bramble-Depth: {depth}\r\n" if depth else "")
+    for name in PASSED_ON:
+        value = os.environ.get("Http_" + name.replace("-", "_"))
+        if value and value.isascii():
+            head += f"{name}: {value}\r\n"
+    return host, head
 
 
 def send(method, service, rest, body, kind=None, function=None):

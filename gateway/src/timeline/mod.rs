@@ -1,0 +1,243 @@
+//! Records the timeline of a call that asks for one with `traceparent`, and returns it in `Server-Timing` (decision 43).
+//!
+//! Each gateway on the path measures its own part, and gives the function a `traceparent` with a new parent id. A
+//! function sends its own requests to its own node, which uses that id to add them to the call's timeline.
+//!
+//! Other calls have no [`Trace`], so they neither allocate nor read the clock here.
+
+mod context;
+mod recording;
+mod span;
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use api::FunctionName;
+use http::{HeaderMap, StatusCode};
+use http1::{Headers, Name};
+use tokio::time::Instant;
+
+use self::{
+    context::{SpanId, TraceParent},
+    recording::Recording,
+    span::{Timeline, own_metrics, safe_name},
+};
+use crate::{
+    Gateway,
+    answers::Answer,
+    gateway::Inner,
+    headers::{NODE, TIMELINE, TRACEPARENT},
+};
+
+pub use span::Step;
+
+const TRACESTATE: Name = Name::new("tracestate");
+const SERVER_TIMING: Name = Name::new("server-timing");
+
+/// The maximum number of calls per node whose nested steps are recorded at once. Each takes up to about 10 kB.
+const MAX_OPEN: usize = 512;
+
+/// The traced calls in progress on this node, by the id that their function received.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OpenTraces(Arc<Mutex<HashMap<SpanId, Arc<Recorder>>>>);
+
+impl OpenTraces {
+    fn lock(&self) -> MutexGuard<'_, HashMap<SpanId, Arc<Recorder>>> {
+        self.0.lock().expect("no panic while held")
+    }
+
+    /// Starts a step within the call `parent`, if that is in progress here and has room.
+    fn begin_nested(&self, parent: TraceParent, step: Step) -> Option<Slot> {
+        let recorder = self.lock().get(&parent.id)?.clone();
+        let index = recorder.record(|recording, now| recording.begin_nested(step, now))?;
+        Some(Slot { recorder, index })
+    }
+}
+
+/// A recording with its clock.
+#[derive(Debug)]
+struct Recorder {
+    began: Instant,
+    recording: Mutex<Recording>,
+}
+
+impl Recorder {
+    fn record<T>(&self, change: impl FnOnce(&mut Recording, Duration) -> T) -> T {
+        let mut recording = self.recording.lock().expect("no panic while held");
+        change(&mut recording, self.began.elapsed())
+    }
+}
+
+/// The place of a nested step in its caller's recording.
+#[derive(Debug)]
+struct Slot {
+    recorder: Arc<Recorder>,
+    index: usize,
+}
+
+impl Slot {
+    fn change(&self, change: impl FnOnce(&mut span::Span)) {
+        self.recorder
+            .record(|recording, _| change(recording.nested_span(self.index)));
+    }
+}
+
+/// Records one call on this node. Dropping it ends the call in its caller's timeline, even if it was cancelled.
+#[derive(Debug)]
+pub(crate) struct Trace {
+    id: SpanId,
+    node: Option<String>,
+    recorder: Arc<Recorder>,
+    caller: Option<Slot>,
+    open: OpenTraces,
+}
+
+impl Trace {
+    /// Starts a trace if a client's prepared `request` asks for one.
+    #[cold]
+    pub(crate) fn of_call(gateway: &Inner, request: &mut Headers) -> Option<Box<Self>> {
+        let parent = TraceParent::sampled(request.all(TRACEPARENT))?;
+        // Functions that read headers from variables would see only the first of several.
+        let state = joined(request, TRACESTATE);
+        if !state.is_empty() {
+            request.insert(TRACESTATE, state);
+        }
+        // Asks the next node for its part, if the call takes a hop.
+        request.append(TIMELINE, "1");
+        let caller = gateway.traces.begin_nested(parent, Step::Call);
+        Some(Self::begin(gateway, request, parent, caller))
+    }
+
+    /// Starts a trace for a hop whose sender has asked for one.
+    #[cold]
+    pub(crate) fn of_hop(gateway: &Inner, request: &mut Headers) -> Option<Box<Self>> {
+        let parent = TraceParent::sampled(request.all(TRACEPARENT))?;
+        Some(Self::begin(gateway, request, parent, None))
+    }
+
+    fn begin(gateway: &Inner, request: &mut Headers, parent: TraceParent, caller: Option<Slot>) -> Box<Self> {
+        let own = parent.child(fastrand::u64(1..));
+        request.insert(TRACEPARENT, own.to_string());
+        let recorder = Arc::new(Recorder {
+            began: Instant::now(),
+            recording: Mutex::default(),
+        });
+        let mut open = gateway.traces.lock();
+        if open.len() < MAX_OPEN {
+            open.insert(own.id, recorder.clone());
+        }
+        Box::new(Self {
+            id: own.id,
+            node: safe_name(gateway.node_name.load().as_bytes()),
+            recorder,
+            caller,
+            open: gateway.traces.clone(),
+        })
+    }
+
+    /// Records which function is called. Names that match no function stay out, because they could be anything.
+    pub(crate) fn found(&self, function: &FunctionName) {
+        let name = safe_name(function.to_string().as_bytes());
+        if let Some(caller) = &self.caller {
+            caller.change(|span| span.function.clone_from(&name));
+        }
+        self.recorder.record(|recording, _| recording.function = name);
+    }
+
+    /// Ends the call's current phase and starts another.
+    pub(crate) fn enter(&self, step: Step) {
+        self.recorder.record(|recording, now| recording.enter(step, now));
+    }
+
+    /// Records that the current attempt failed, so that its time counts as `step`.
+    pub(crate) fn discard_attempt(&self, step: Step) {
+        self.recorder
+            .record(|recording, _| recording.discard_attempt(step));
+    }
+
+    /// Takes another node's timeline out of its response.
+    pub(crate) fn take_remote(&self, response: &mut Headers) {
+        self.recorder.record(|recording, _| {
+            recording.remote_node = response.get(NODE).and_then(safe_name);
+            recording.remote = response.get(TIMELINE).and_then(Timeline::parse);
+        });
+        response.remove(&[TIMELINE]);
+    }
+
+    /// Adds the timeline to the response for a client. It comes first, so that a function's malformed metrics cannot
+    /// affect it.
+    #[cold]
+    pub(crate) fn report_to_client(&self, answer: &mut Answer) {
+        self.recorder
+            .record(|recording, _| recording.status = Some(answer.status.as_u16()));
+        let own = own_metrics(&joined(&answer.headers, SERVER_TIMING));
+        answer
+            .headers
+            .insert(SERVER_TIMING, self.timeline().into_header());
+        if !own.is_empty() {
+            answer.headers.append(SERVER_TIMING, own);
+        }
+    }
+
+    /// Adds the timeline to the response for another node.
+    #[cold]
+    pub(crate) fn report_to_node(&self, answer: &mut Answer) {
+        answer.headers.insert(TIMELINE, self.timeline().into_header());
+    }
+
+    fn timeline(&self) -> Timeline {
+        self.recorder
+            .record(|recording, now| recording.timeline(self.node.as_deref(), now))
+    }
+}
+
+impl Drop for Trace {
+    fn drop(&mut self) {
+        self.open.lock().remove(&self.id);
+        if let Some(Slot { recorder, index }) = &self.caller {
+            let timeline = self.timeline();
+            recorder.record(|recording, _| recording.end_nested(*index, timeline));
+        }
+    }
+}
+
+/// Returns the values of all headers with this name as one list.
+fn joined(headers: &Headers, name: Name) -> Vec<u8> {
+    headers.all(name).collect::<Vec<_>>().join(&b',')
+}
+
+/// A function's request to one of its node's services, as a step in a timeline. Dropping it ends the step.
+#[derive(Debug)]
+pub struct HelperStep {
+    slot: Slot,
+    began: Instant,
+}
+
+impl HelperStep {
+    /// Ends the step, and shows `status` if it is an error.
+    pub fn end(self, status: StatusCode) {
+        if status.as_u16() >= 400 {
+            self.slot.change(|span| span.status = Some(status.as_u16()));
+        }
+    }
+}
+
+impl Drop for HelperStep {
+    fn drop(&mut self) {
+        self.slot.change(|span| span.duration = self.began.elapsed());
+    }
+}
+
+impl Gateway {
+    /// Starts a step in the timeline of the call that sent `request`, if that call has one.
+    pub fn helper_step(&self, request: &HeaderMap, step: Step) -> Option<HelperStep> {
+        let values = request.get_all(TRACEPARENT.as_str()).iter();
+        let parent = TraceParent::sampled(values.map(|value| value.as_bytes()))?;
+        let slot = self.0.traces.begin_nested(parent, step)?;
+        let began = Instant::now();
+        Some(HelperStep { slot, began })
+    }
+}
