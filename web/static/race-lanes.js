@@ -2,8 +2,9 @@
 
 import { drawing, h, list, notify, say, set } from "./dom.js";
 import { may, send } from "./api.js";
-import { colourOf, part, pis, seconds, shape } from "./race-common.js";
+import { colourOf, part, pis, seconds } from "./race-common.js";
 import { t } from "./texts.js";
+import { track } from "./timeline/track.js";
 
 /** @import { Job, Pi, Span } from "./race-common.js" */
 /** @typedef {Pi & { spans: Span[], isCoordinator: boolean, ms: number }} Row */
@@ -14,23 +15,12 @@ const NOTICED_MS = 20_000;
 
 const hasPlugs = "plugs" in document.body.dataset && may("change_nodes");
 
-/**
- * Returns a path with a bar for each span, on an axis of `ms` milliseconds.
- * @param {Span[]} spans
- * @param {number} ms
- */
-const bars = (spans, ms) => spans.map((span) => {
-  const width = Math.max(span.ms - ms / 400, span.status ? ms / 600 : ms / 100);
-  return `M${span.start_ms} ${span.lane + 0.1}h${width}v.8h${-width}z`;
-}).join("");
-
 /** @param {Row} pi */
 function row(pi) {
   const [tally, losses, role] = [h("span"), h("span", { class: "problem" }), h("span")];
-  const [idle, done, lost] = ["idle", "done", "lost"].map((kind) => shape("path", { class: kind }));
-  const chart = shape("svg", { preserveAspectRatio: "none", "aria-hidden": "true" }, idle, done, lost);
+  const chart = track();
   const plug = hasPlugs && h("button", { type: "button", class: "plug", onclick: movePlug }, drawing(PLUG));
-  const element = h("li", { "data-pi": pi.name }, h("div", null, h("b", null, pi.name), h("p", null, tally, losses, role)), plug, chart);
+  const element = h("li", { "data-pi": pi.name }, h("div", null, h("b", null, pi.name), h("p", null, tally, losses, role)), plug, chart.element);
   /** What was done to the plug here, until the bramble notices. */
   let moved = { pulled: false, until: 0 };
   const isOff = () => (performance.now() < moved.until ? moved.pulled : pi.phase === "down");
@@ -53,10 +43,7 @@ function row(pi) {
     element.style.setProperty("--own", `rgb(${colourOf(pi.name)})`);
     element.classList.toggle("off", isOff());
     element.classList.toggle("coordinator", pi.isCoordinator);
-    set(chart, "viewBox", `0 0 ${ms} ${lanes}`);
-    set(idle, "d", Array.from({ length: lanes }, (_, lane) => `M0 ${lane + 0.1}H${ms}v.8H0z`).join(""));
-    set(done, "d", bars(finished, ms));
-    set(lost, "d", bars(unfinished, ms));
+    chart.draw({ ms, lanes, finished, unfinished });
     say(tally, t("race.item_count", { count: finished.length }));
     say(losses, unfinished.length ? t("race.lost_count", { count: unfinished.length }) : "");
     say(role, isOff() ? t("pi.down") : pi.isCoordinator ? t("race.coordinator") : "");
