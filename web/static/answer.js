@@ -2,7 +2,7 @@
 // shown in a sandboxed frame (see preview.js), and as its text.
 
 import { h } from "./dom.js";
-import { failureOf, withCode } from "./failure.js";
+import { failureHeading, failureOf, failureView } from "./failure.js";
 import { translate } from "./messages.js";
 import { bytes, milliseconds, pageOfPi } from "./format.js";
 import { preview } from "./preview.js";
@@ -107,7 +107,9 @@ async function shown(blob, { type, address, page, isError, messageId }) {
 }
 
 /** The look of a status. */
-export const kind = (code) => (code < 300 ? "good" : code < 400 ? "rest" : code < 500 ? "warn" : "bad");
+const kind = (code) => (code < 300 ? "good" : code < 400 ? "rest" : code < 500 ? "warn" : "bad");
+
+const statusLine = ({ status, statusText }) => `${status} ${statusText}`.trim();
 
 /** A file's name for an answer of this type; the function's label may say how it ends. */
 function fileName(name, type, ending) {
@@ -118,34 +120,48 @@ function fileName(name, type, ending) {
   return `${name}.${known[essence] ?? (/^[a-z0-9]{2,5}$/.test(guess) ? guess : "bin")}`;
 }
 
+/** The status, size and headers of a response, folded away. */
+function httpDetails({ answer, body, page }) {
+  const rows = [
+    page && [t("answer.request"), `${page.method} ${location.origin}${page.open}`],
+    [t("answer.status"), statusLine(answer)],
+    [t("answer.size"), bytes(body.size)],
+    ...answer.headers.entries(),
+  ];
+  return h("details", { class: "http" }, h("summary", null, t("answer.http")),
+    h("table", null, h("tbody", null, rows.filter(Boolean).map(([key, value]) => h("tr", null, h("th", { scope: "row" }, key), h("td", null, value))))));
+}
+
 /**
- * Shows an answer below `parent`. For a function, `page` has the options of `preview`, including the address that the link opens.
- * An earlier answer has its time in `at`, and no `body.blob` if it was too large to keep. Returns a function that frees its memory.
+ * Shows an answer below `parent`. For a function, `page` has the request's method and the options of `preview`, including the address
+ * that the link opens; other answers are headed by their HTTP status. An earlier answer has its time in `at`, and no `body.blob` if it
+ * was too large to keep. Returns a function that frees its memory.
  */
-export async function showAnswer(parent, { name, ending, answer, body, took, page, at }) {
+export async function showAnswer(parent, { name, ending, answer, body, took, page, at, timeline }) {
   const type = answer.headers.get("content-type") ?? "";
   // A blob URL has the portal's origin, so only plain media types are kept: no lists of types, and no XML such as SVG.
   const media = /^(image|audio|video)\/[\w.-]+(?=\s*(;|$))/i.exec(type);
   const blob = new Blob([body.blob ?? ""], { type: media?.[0] ?? "application/octet-stream" });
   const address = URL.createObjectURL(blob);
   const node = answer.headers.get("x-bramble-node");
-  const headers = [...answer.headers.entries()].map(([key, value]) => h("tr", null, h("th", { scope: "row" }, key), h("td", null, value)));
-  const failure = await failureOf(answer, body.blob);
-  const content = failure ? h("pre", { class: "failure", tabindex: 0, role: "group", "aria-label": t("answer.text_label") }, withCode(failure.text))
+  const failure = page && await failureOf(answer, body.blob);
+  const heading = failure ? failureHeading(failure, page.fn) : page && answer.status < 300 ? t("answer.done") : statusLine(answer);
+  // A function that responds with its own error page or JSON keeps that format.
+  const content = failure && /^(text\/plain|$)/i.test(type) ? failureView(failure, page.fn)
     : body.blob ? await shown(blob, { type, address, page, isError: answer.status >= 400, messageId: node ? null : answer.headers.get("x-bramble-i18n") }) : h("p", { class: "faint" }, t("answer.not_kept"));
   parent.replaceChildren(...[
     h("p", { class: "result", role: "status" },
-      h("span", { class: `status ${kind(answer.status)}` }, failure?.title ?? `${answer.status} ${answer.statusText}`.trim()),
-      h("b", { class: "took" }, milliseconds(took)),
-      h("span", { class: "faint" }, bytes(body.size)),
-      h("span", { class: "by" }, node ? parts("answer.by", { node: h("a", { class: "node", href: pageOfPi(node) }, node) }) : t("answer.by_gateway"))),
+      h("span", { class: `status ${failure ? "bad" : kind(answer.status)}` }, h("span", null, heading)),
+      h("span", { class: "faint" }, h("span", { class: "took" }, milliseconds(took)), " ",
+        node && parts("answer.by", { node: h("a", { class: "node", href: pageOfPi(node) }, node) }))),
     at && h("p", { class: "hint" }, t("answer.earlier", { time: new Date(at).toLocaleString(LANGUAGE) })),
     body.blob && !body.whole && h("p", { class: "problem" }, t("answer.too_large", { most: bytes(MOST_BYTES) })),
     h("div", { class: "content" }, content),
-    page && h("p", { class: "address" }, h("a", { id: "open", href: page.open, target: "_blank", rel: "noopener noreferrer" }, t("answer.open")), " ", h("code", { class: "faint" }, location.origin + page.open)),
-    h("div", { class: "after" },
-      h("details", null, h("summary", null, t("answer.headers", { count: headers.length })), h("table", null, h("tbody", null, headers))),
-      body.blob && h("a", { href: address, download: fileName(name, type, ending) }, t("answer.download"))),
+    h("p", { class: "line after" },
+      page && h("a", { id: "open", href: page.open, target: "_blank", rel: "noopener noreferrer", hidden: Boolean(failure) }, t("answer.open")),
+      body.blob && h("a", { href: address, download: fileName(name, type, ending), hidden: Boolean(failure) && body.size < SHOWN_CHARACTERS }, t("answer.download"))),
+    timeline,
+    httpDetails({ answer, body, page }),
   ].filter(Boolean));
   return () => URL.revokeObjectURL(address);
 }

@@ -24,7 +24,7 @@ export const unpack = (text) => new Blob([Uint8Array.from(atob(text), (letter) =
 
 const prefixOf = ({ namespace, name }) => `${namespace}/${name} `;
 
-/** The calls of a function, the newest first: `{ id, at, request, took, status, statusText, headers, size, whole, data }`. */
+/** The calls of a function, the newest first: `{ id, at, request, took, status, statusText, headers, size, whole, data, printed }`. */
 export const callsOf = (fn) => stored.names(prefixOf(fn)).map(stored.read).filter(Boolean).sort((one, other) => other.at - one.at);
 
 /** Deletes the calls of a function. */
@@ -41,4 +41,14 @@ export async function keepCall(fn, { request, answer, body, took }) {
   stored.trim(MOST_CHARACTERS - JSON.stringify(call).length);
   stored.write(id, call);
   return id;
+}
+
+/** Adds what a call printed to its entry, without the first lines if it is too long. */
+export function keepPrinted(id, { lines, isCut, isComplete }) {
+  const call = stored.read(id);
+  if (!call) return;
+  let size = 0;
+  const start = lines.findLastIndex(({ text }) => (size += text.length) > KEPT_BYTES) + 1;
+  stored.write(id, { ...call, printed: { lines: lines.slice(start), isCut: isCut || start > 0, isComplete } });
+  stored.trim(MOST_CHARACTERS);
 }

@@ -5,6 +5,7 @@ import {
   highlightActiveLine, highlightSpecialChars, history, historyKeymap, html, indentOnInput, indentUnit, indentWithTab, javascript, json, keymap,
   lineNumbers, python, shell, syntaxHighlighting, tags,
 } from "./vendor/codemirror.js";
+import { completion } from "./completion/extension.js";
 import { h } from "./dom.js";
 import { withCode } from "./failure.js";
 import { CURLY, curlyDelimiters } from "./quotes.js";
@@ -13,11 +14,11 @@ import { CURLY, curlyDelimiters } from "./quotes.js";
 const LANGUAGES = new Map(Object.entries({ py: python, js: javascript, json, sh: shell, html })
   .map(([ending, mode]) => [ending, [StreamLanguage.define(mode), indentUnit.of(ending === "py" ? "    " : "  ")]]));
 
-/** The languages in which curly quotes are straightened, by file extension. */
+/** The languages in which curly quotes are straightened and names are completed, by file extension. */
 const CODE = new Map(Object.entries({ py: "python", js: "javascript", mjs: "javascript", cjs: "javascript", sh: "shell" }));
 
-/** Pixels that the bars at the screen's edges take, in which a marked line would not be seen. */
-const ABOVE = 190;
+/** The space that is kept around a marked line when scrolling to it, in pixels. */
+const MARGIN = 48;
 
 const colours = HighlightStyle.define([
   { tag: tags.comment, color: "var(--faint)", fontStyle: "italic" },
@@ -29,11 +30,10 @@ const colours = HighlightStyle.define([
 ]);
 
 const looks = EditorView.theme({
-  "&": { border: "1px solid var(--line)", borderRadius: ".6rem", background: "var(--ground)" },
-  "&.cm-focused": { outline: "3px solid var(--accent)", outlineOffset: "2px" },
-  ".cm-scroller": { overflow: "auto", fontFamily: "var(--mono)", lineHeight: "1.5", borderRadius: "inherit" },
-  ".cm-content": { minHeight: "14rem", caretColor: "var(--ink)" },
-  ".cm-gutters": { background: "var(--raised)", color: "var(--faint)", borderColor: "var(--line)" },
+  "&.cm-focused": { outline: "none" },
+  ".cm-scroller": { overflow: "auto", fontFamily: "var(--mono)", lineHeight: "1.5" },
+  ".cm-content": { caretColor: "var(--ink)" },
+  ".cm-gutters": { background: "var(--surface)", color: "var(--faint)", border: "0", paddingLeft: ".3rem" },
   ".cm-activeLine": { background: "var(--raised)" },
   ".cm-line.wrong": { background: "var(--bad-ground)" },
   ".why-wrong": { padding: ".3rem .6rem", background: "var(--bad-ground)", color: "var(--bad)", fontFamily: "system-ui, sans-serif", whiteSpace: "pre-wrap" },
@@ -67,7 +67,7 @@ const wrong = StateField.define({
     const { line, words } = asked.value;
     return Decoration.set([
       Decoration.line({ class: "wrong" }).range(line.from),
-      Decoration.widget({ widget: new Why(words), block: true, side: 1 }).range(line.to),
+      ...(words ? [Decoration.widget({ widget: new Why(words), block: true, side: 1 }).range(line.to)] : []),
     ]);
   },
   provide: (marks) => EditorView.decorations.from(marks),
@@ -122,17 +122,21 @@ export function editor(place, { describedBy, locked, changed, run, save }) {
     text(name, content) {
       const label = EditorView.contentAttributes.of({ "aria-label": name, "aria-describedby": describedBy, tabindex: "0" });
       const ending = name.split(".").pop();
-      const quotes = CODE.has(ending) ? straightQuotes(CODE.get(ending)) : [];
-      return EditorState.create({ doc: content, extensions: [common, label, LANGUAGES.get(ending) ?? [], quotes] });
+      const language = CODE.get(ending);
+      const aids = language ? [straightQuotes(language), locked ? [] : completion(language)] : [];
+      return EditorState.create({ doc: content, extensions: [common, label, LANGUAGES.get(ending) ?? [], aids] });
     },
     show: (text) => view.setState(text),
     /** The text that is shown, as it is now. */
     shown: () => view.state,
     focus: () => view.focus(),
-    /** Marks the line with this number, and says why below it. */
-    mark(number, words) {
+    /** Marks the line with this number, and says why below it. With `focus`, the cursor moves there too. */
+    mark(number, words, { focus = false } = {}) {
       const line = view.state.doc.line(Math.max(1, Math.min(number, view.state.doc.lines)));
-      view.dispatch({ effects: [setWrong.of({ line, words }), EditorView.scrollIntoView(line.from, { yMargin: ABOVE })] });
+      const yMargin = Math.min(MARGIN, view.scrollDOM.clientHeight / 4);
+      const effects = [setWrong.of({ line, words }), EditorView.scrollIntoView(line.from, { yMargin })];
+      view.dispatch({ effects, selection: focus ? { anchor: line.to } : undefined });
+      if (focus) view.focus();
     },
     unmark: () => view.dispatch({ effects: setWrong.of(null) }),
   };

@@ -10,7 +10,7 @@ const isHandler = (name) => /^handler\.\w+$/.test(name);
 
 /**
  * `names` gets a button for each file, `tools` those that change the list, `place` the editor. The other arguments are as for
- * `editor`. Answers `{ open(files), read(), write(name, content), mark(name, line, words), unmark() }`; files are texts by name.
+ * `editor`. Answers `{ open(files), read(), write(name, content), mark(place, words, options), unmark() }`; files are texts by name.
  */
 export function files({ names, tools, place }, { locked, changed, ...keys }) {
   const text = editor(place, { locked, changed, ...keys });
@@ -97,10 +97,10 @@ export function files({ names, tools, place }, { locked, changed, ...keys }) {
       choose(texts.has(before) ? before : all()[0]);
       changed();
     },
-    mark(name, line, words) {
-      if (!texts.has(name)) return;
-      if (name !== shown) choose(name);
-      text.mark(line, words);
+    mark({ file, line }, words, options) {
+      if (!texts.has(file)) return;
+      if (file !== shown) choose(file);
+      text.mark(line, words, options);
     },
     unmark: text.unmark,
   };

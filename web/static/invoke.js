@@ -3,12 +3,15 @@
 // The request carries no session (`credentials: omit`): what a function gets is what is written here.
 
 import { $, h, list, say, set } from "./dom.js";
-import { collect, kind, showAnswer } from "./answer.js";
-import { KEPT_BYTES, MOST_CALLS, callsOf, forgetCalls, keepCall, unpack } from "./calls.js";
+import { collect, showAnswer } from "./answer.js";
+import { KEPT_BYTES, MOST_CALLS, callsOf, forgetCalls, keepCall, keepPrinted, unpack } from "./calls.js";
+import { hasFailed } from "./failure.js";
 import { DEFAULT_NAMESPACE, bytes, milliseconds } from "./format.js";
 import { shelf } from "./kept.js";
+import { newRunId, printedView, showPrinted } from "./printed.js";
 import { hasBody, isNeedlessPost, requestForm, requestOf, suffixOf } from "./request.js";
 import { LANGUAGE, t } from "./texts.js";
+import { callTimeline, traceHeaders } from "./timeline/call.js";
 
 /** Most characters by which a call is told from others in the history. */
 const GIST = 80;
@@ -19,7 +22,13 @@ const drafts = shelf("request");
 /** What was sent, in few words. */
 function gist(request) {
   const body = !hasBody(request) ? "" : request.kind === "file" ? request.file.name : request.text ?? "…";
-  return `${body.slice(0, GIST) || request.method} ${suffixOf(request)}`;
+  return `${body.slice(0, GIST)} ${suffixOf(request)}`.trim() || t("run.no_input");
+}
+
+/** The badge that shows how an earlier call ended. */
+function outcome({ status, headers }) {
+  if (hasFailed({ status, headers: new Headers(headers) })) return h("span", { class: "status bad" }, t("run.error"));
+  return status < 300 ? h("span", { class: "status good" }, t("answer.done")) : h("span", { class: "status warn" }, status);
 }
 
 /** The time of today's calls, the day of earlier ones. */
@@ -30,11 +39,12 @@ function when(date) {
 
 /**
  * Minds the page's request, answer and history for a function. The form begins with `example`, unless the user wrote a request here
- * before. Each call waits for `prepare()`, which may answer headers to add; `answered(answer, blob, took)` is told what came.
+ * before. Each call waits for `prepare()`, which may answer headers to add; `answered(answer, blob)` is told what came.
  * A form in the preview is sent with the headers of `prepareForm()` instead, so that a function's page can never cause a save.
  *
- * Answers `{ aim(fn), example(example), isOwn(), reset(), run(), forget() }`: `aim` chooses another function, `isOwn` tells whether
- * the request is the user's, `reset` puts the example in its place, and `forget` deletes all that this browser keeps of it.
+ * Answers `{ aim(fn), example(example), isOwn(), reset(), run(), forget() }`: `aim` chooses another function, whose printed output
+ * is shown if it `hasSource`, `isOwn` tells whether the request is the user's, `reset` puts the example in its place, and
+ * `forget` deletes all that this browser keeps of it.
  */
 export function invokePanel({ name, namespace, example, prepare, prepareForm = () => [], answered = () => {} }) {
   const [form, place, send, problem] = [$("invoke"), $("answer"), $("send"), $("request-problem")];
@@ -43,6 +53,8 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
   let free = () => {};
   let shown = null;
   let isOwn = false;
+  /** Stops reading what the latest call printed. */
+  let reading = null;
 
   const about = () => `${fn.namespace}/${fn.name}`;
   const base = () => `/function/${fn.name || "…"}${fn.namespace === DEFAULT_NAMESPACE ? "" : `.${fn.namespace}`}`;
@@ -66,16 +78,32 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
   }
 
   async function show({ request, answer, body, took, at }) {
-    const page = { fn, base: base(), open: base() + suffixOf(request), submit };
+    const page = { fn, method: request.method, base: base(), open: base() + suffixOf(request), submit };
     const before = free;
-    free = await showAnswer(place, { name: fn.name, ending: fn.ending, answer, body, took, page, at });
+    free = await showAnswer(place, { name: fn.name, ending: fn.ending, answer, body, took, page, at, timeline: callTimeline(answer.headers, took) });
     before();
     // A picture has no height until it is read.
     await place.querySelector("img")?.decode().catch(() => {});
-    place.scrollIntoView({ block: "nearest" });
+    reveal();
   }
 
-  async function reopen({ id, at, request, took, status, statusText, headers, size, whole, data }) {
+  /** Scrolls to the output. Its start has priority if it does not fit. */
+  function reveal() {
+    for (const part of [".content", "#printed", ".result"]) place.querySelector(part)?.scrollIntoView({ block: "nearest" });
+  }
+
+  function followPrinted(id, run, took) {
+    reading?.abort();
+    reading = new AbortController();
+    showPrinted(place.querySelector(".content"), { ...fn, run, took }, reading.signal, {
+      appeared: () => shown === id && reveal(),
+      finished: (printed) => keepPrinted(id, printed),
+    });
+  }
+
+  async function reopen(call) {
+    // The stored entry also has the printed output, which arrives after the response.
+    const { id, at, request, took, status, statusText, headers, size, whole, data, printed } = callsOf(fn).find((one) => one.id === call.id) ?? call;
     const draft = drafts.read(about());
     const isUnsent = draft?.text && !callsOf(fn).some((call) => call.request.text === draft.text);
     fields.fill({ ...request, text: request.text ?? "" });
@@ -92,12 +120,13 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
     showHistory();
     const body = { blob: data === null ? null : unpack(data), size, whole };
     await show({ request, answer: { status, statusText, headers: new Headers(headers) }, body, took, at });
+    if (printed) printedView(place.querySelector(".content"))(printed, { isOver: true });
   }
 
   const showCalls = list($("earlier-calls"), ({ id }) => id, (call) => {
     const at = new Date(call.at);
     const button = h("button", { type: "button", onclick: () => reopen(call) },
-      h("span", { class: `status ${kind(call.status)}` }, call.status), " ", h("span", { class: "gist" }, gist(call.request)), " ",
+      outcome(call), " ", h("span", { class: "gist" }, gist(call.request)), " ",
       h("span", { class: "faint" }, milliseconds(call.took)), " ", h("time", { class: "faint", datetime: at.toISOString() }, when(at)));
     return { element: h("li", null, button), update: () => set(button, "aria-current", call.id === shown && "true") };
   });
@@ -127,15 +156,19 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
   }
 
   async function call(request, options, added, signal) {
+    const run = fn.hasSource && newRunId();
+    const headers = [...options.headers, ...added, ...traceHeaders(options.headers), ...(run ? [["x-function-run", run]] : [])];
     const began = performance.now();
     const answer = await fetch(base() + suffixOf(request), {
-      ...options, headers: [...options.headers, ...added], credentials: "omit", cache: "no-store", referrerPolicy: "no-referrer", signal,
+      ...options, headers, credentials: "omit", cache: "no-store", referrerPolicy: "no-referrer", signal,
     });
     const made = { request, answer, body: await collect(answer.body), took: performance.now() - began };
     shown = await keepCall(fn, made);
     showHistory();
     await show(made);
-    await answered(answer, made.body.blob, made.took);
+    // Without this header, the call did not reach a replica.
+    if (run && answer.headers.has("x-bramble-node")) followPrinted(shown, run, made.took);
+    await answered(answer, made.body.blob);
   }
 
   function busy(is) {

@@ -26,11 +26,13 @@ addEventListener("message", (event) => receive(event));
  */
 async function authorOf({ name, namespace }) {
   const path = `/api/v1/functions/${encodeURIComponent(namespace)}/${encodeURIComponent(name)}`;
-  const { source, pupil } = await get(path);
+  const { source } = await get(path);
   if (!source) return null;
   const [{ by }] = (await get(`${path}/source`)).versions;
   // A pupil's account has the name of their namespace.
-  return pupil && by === namespace ? pupil.name : by;
+  if (by !== namespace) return by;
+  const { pupil } = await get(`/api/v1/namespaces/${encodeURIComponent(namespace)}`);
+  return pupil?.name ?? by;
 }
 
 /**

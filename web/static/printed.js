@@ -7,6 +7,7 @@
 import { h, say } from "./dom.js";
 import { linesOf } from "./logs.js";
 import { t } from "./texts.js";
+import { splitTraceback } from "./traceback.js";
 
 /** @typedef {{ text: string, isError: boolean }} Line */
 /** @typedef {{ lines: Line[], isCut: boolean, isComplete: boolean }} Printed */
@@ -51,6 +52,11 @@ async function follow(query, run, cancelled, changed) {
     let replica;
     try {
       const response = await fetch(`/system/logs?${query}`, { signal: stop.signal });
+      // A user may call functions whose log they may not read.
+      if (response.status === 401 || response.status === 403) {
+        changed({ ...printed, isComplete: true });
+        break;
+      }
       if (!response.ok) throw new Error(response.statusText);
       for await (const json of linesOf(response.body)) {
         const { instance, text } = JSON.parse(json);
@@ -80,31 +86,54 @@ async function follow(query, run, cancelled, changed) {
 }
 
 /**
- * Adds the output of a call after `content`, as soon as it arrives. Nothing is shown if the call printed nothing.
+ * Adds an empty section for printed output after `content`. Returns a function that fills it. The section stays hidden if the
+ * call printed nothing. The traceback of a failed call is folded away below it.
  * @param {Element} content The element that holds the response.
- * @param {{ name: string, namespace: string, run: string, took: number }} call
- * @param {AbortSignal} cancelled
- * @param {() => void} appeared Called when the first lines are shown, unless they are late.
  */
-export async function showPrinted(content, { name, namespace, run, took }, cancelled, appeared) {
+export function printedView(content) {
   const lines = h("pre", { tabindex: 0, role: "group", "aria-labelledby": "printed-title", hidden: true });
   const note = h("p", { class: "hint", role: "status" });
   const element = h("div", { id: "printed", class: "printed", "aria-busy": "true", hidden: true }, h("h2", { id: "printed-title" }, t("printed.title")), lines, note);
-  content.after(element);
+  const frames = h("pre", { tabindex: 0, role: "group", "aria-label": t("printed.traceback") });
+  const details = h("details", { id: "traceback", class: "printed", hidden: true }, h("summary", null, t("printed.traceback")), frames);
+  const hasFailed = content.querySelector(".failure");
+  content.after(element, details);
 
-  /** @type {Printed} */
-  let printed = { lines: [], isCut: false, isComplete: false };
-  let [isSlow, isOver, frame] = [false, false, 0];
-  function draw() {
-    frame = 0;
-    const wasEmpty = lines.hidden;
+  /** @param {Printed} printed @param {{ isOver: boolean, isSlow?: boolean }} progress */
+  return (printed, { isOver, isSlow }) => {
     const pending = isOver ? t("printed.incomplete") : isSlow ? t("printed.waiting") : "";
-    lines.replaceChildren(...printed.lines.map(({ text, isError }) => h("span", { class: isError ? "faint" : null }, `${text}\n`)));
-    lines.hidden = printed.lines.length === 0;
+    const { own, traceback } = hasFailed ? splitTraceback(printed.lines) : { own: printed.lines, traceback: [] };
+    say(frames, traceback.map(({ text }) => text).join("\n"));
+    details.hidden = traceback.length === 0;
+    lines.replaceChildren(...own.map(({ text, isError }) => h("span", { class: isError ? "faint" : null }, `${text}\n`)));
+    lines.hidden = own.length === 0;
     say(note, !printed.isComplete ? pending : printed.isCut ? t("printed.cut") : "");
     element.hidden = lines.hidden && !note.textContent;
     if (printed.isComplete || isOver) element.removeAttribute("aria-busy");
-    if (wasEmpty && !lines.hidden && !isSlow) appeared();
+  };
+}
+
+/**
+ * Adds the output of a call after `content`, as soon as it arrives.
+ * @param {Element} content The element that holds the response.
+ * @param {{ name: string, namespace: string, run: string, took: number }} call
+ * @param {AbortSignal} cancelled
+ * @param {object} listeners
+ * @param {() => void} listeners.appeared Called when the first lines are shown, unless they are late.
+ * @param {(printed: Printed) => void} listeners.finished Called with the whole output, and again if a late line arrives.
+ */
+export async function showPrinted(content, { name, namespace, run, took }, cancelled, { appeared, finished }) {
+  const show = printedView(content);
+  /** @type {Printed} */
+  let printed = { lines: [], isCut: false, isComplete: false };
+  let [isSlow, isOver, hasAppeared, frame] = [false, false, false, 0];
+  function draw() {
+    frame = 0;
+    show(printed, { isOver, isSlow });
+    if (printed.lines.length === 0) return;
+    if (!hasAppeared && !isSlow) appeared();
+    hasAppeared = true;
+    if (printed.isComplete || isOver) finished(printed);
   }
 
   const slow = setTimeout(() => {

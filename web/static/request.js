@@ -1,4 +1,4 @@
-// The form of a request: its text or file, and below "More" its method, path, type and headers.
+// The form of a request: its text or file, and below "Request" its method, path, type and headers.
 //
 // A request is a value that can be kept: `{ method, isChosen, path, type, headers, kind, text, file }`, where `kind` says which of the
 // last two is sent, `file` is `{ name, type, size, data }`, and `isChosen` is true if the user selected the method.
@@ -70,6 +70,7 @@ export function requestForm(changed) {
     set(fields.text, "placeholder", t("run.no_text"));
     say($("file-name"), file && t("run.file", named()));
     say($("request-line"), `${method} ${base}${suffixOf(request)}`);
+    $("invoke").dispatchEvent(new Event("requestchange"));
   }
 
   for (const field of Object.values(fields)) {

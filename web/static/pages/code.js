@@ -1,11 +1,11 @@
-// Writing a function: its code, with request, answer and log beside it.
+// Writing a function: its code, with its input and output beside it.
 
 import "../shell.js";
 import { $, h, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
 import { HOME, Refusal, get, may, send } from "../api.js";
 import { clash } from "../clash.js";
-import { failureOf } from "../failure.js";
+import { failureOf, parsePlace } from "../failure.js";
 import { files } from "../files.js";
 import { attempt } from "../form.js";
 import { ago, pageOf } from "../format.js";
@@ -14,10 +14,10 @@ import { invokePanel } from "../invoke.js";
 import { kept } from "../kept.js";
 import { logView } from "../logs.js";
 import { announcePackages, offerPackage, packagesInstalled } from "../packages.js";
-import { newRunId, showPrinted } from "../printed.js";
 import { start } from "../start.js";
 import { t } from "../texts.js";
 import { versions } from "../versions.js";
+import { fitViewport } from "../viewport.js";
 
 /** Milliseconds without a key after which the text is kept in this browser. */
 const SETTLED = 300;
@@ -37,9 +37,6 @@ let saving = false;
 let installing = false;
 /** The control for `handler_template`, once the function exists. */
 let style;
-/** The id of the latest call, and the controller that stops reading its output. */
-let run;
-let reading;
 let own = kept(fn.name ? `${fn.namespace}/${fn.name}` : "");
 
 const text = files({ names: $("names"), tools: $("tools"), place: $("text") }, {
@@ -54,6 +51,8 @@ let opened;
 const loaded = new Promise((resolve) => { opened = resolve; });
 const panel = invokePanel({ ...fn, example: { method: "GET" }, prepare, prepareForm: callHeaders, answered });
 const showVersions = versions($("versions"), { source, locked, takeBack });
+$("earlier").open = false;
+fitViewport();
 
 // What is not saved yet is kept in this browser, and offered to whoever comes back.
 
@@ -126,29 +125,32 @@ async function prepare() {
 }
 
 function callHeaders() {
-  run = newRunId();
   // A replica that has not heard of this version yet waits for it.
-  return [["x-function-run", run], ...(begun.version ? [["x-function-version", String(begun.version)]] : [])];
+  return begun.version ? [["x-function-version", String(begun.version)]] : [];
 }
 
-/** Adds the call's printed output and any hint to the response, and marks an error at its line. */
-async function answered(answer, body, took) {
+/** Adds any hint to the response, and marks an error at its line. */
+async function answered(answer, body) {
   const content = $("answer").querySelector(".content");
   const failure = await failureOf(answer, body);
-  reading?.abort();
-  reading = new AbortController();
-  // Without this header, the call did not reach a replica.
-  if (answer.headers.has("x-bramble-node")) {
-    showPrinted(content, { ...fn, run, took }, reading.signal, () => failure || $("answer").scrollIntoView({ block: "nearest" }));
-  }
   const hint = await style?.hint(answer, body);
   if (hint) content.before(hint);
   const adding = !locked && offerPackage(answer, text, { save, run: panel.run });
   if (adding) content.before(adding);
-  if (!failure?.file) return;
-  text.mark(failure.file, failure.line, failure.text);
-  say($("state"), t("code.wrong", { file: failure.file, line: String(failure.line) }));
+  if (failure?.place) text.mark(failure.place, failure.text);
 }
+
+/** Moves the cursor to the line that a link such as `#line=handler.py:3` names. */
+function goToLine(hash, reason) {
+  const place = parsePlace(new URLSearchParams(hash.slice(1)).get("line"));
+  if (place) text.mark(place, reason, { focus: true });
+}
+
+$("answer").addEventListener("click", (event) => {
+  if (event.target.id !== "error-place") return;
+  event.preventDefault();
+  goToLine(event.target.hash, $("answer").querySelector(".failure pre").textContent);
+});
 
 /** One after the other: each begins with the version of the one before. */
 let saves = Promise.resolve();
@@ -219,16 +221,20 @@ async function create(written) {
 /** Shows what there is only of a function that exists. */
 function exists() {
   say($("title"), fn.name);
-  set($("page"), "href", pageOf(fn)).hidden = false;
+  for (const link of $("links").children) link.href = `${pageOf(fn)}#${link.dataset.tab}`;
+  $("links").hidden = false;
   $("start").hidden = true;
   delete $("name").dataset.typed;
   $("saved").hidden = false;
   style = handlerStyle(fn, begun.runtime, locked);
-  panel.aim(fn);
+  panel.aim({ ...fn, hasSource: true });
   $("log").hidden = false;
   logView(fn).start();
   offer();
 }
+
+// A closed log cannot follow its last line.
+$("log").addEventListener("toggle", () => $("lines").scrollTo(0, $("lines").scrollHeight));
 
 // Earlier versions, and what others save.
 
@@ -290,6 +296,7 @@ try {
   if (fn.name) {
     open(await get(source()));
     exists();
+    goToLine(location.hash);
   } else {
     fresh = await start(fn.namespace, (example) => {
       setAside();
