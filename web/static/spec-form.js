@@ -2,7 +2,8 @@
 // what would become of it.
 
 import { h, say, set } from "./dom.js";
-import { HOME, get } from "./api.js";
+import { HOME, get, may } from "./api.js";
+import { patchOf } from "./controls/patch.js";
 import { ask, fits, inWords, judge, pis, verdict, watch } from "./fit.js";
 import { pageOf } from "./format.js";
 import { missingSecret } from "./secret-form.js";
@@ -31,20 +32,22 @@ function fieldOf({ id = "", args = {} } = {}) {
 
 /**
  * Fills `form`. `send(deployment)` does what the button says and throws what the server refuses; the words appear at
- * the field that they are about, and nothing typed is lost. `locked`: it is about a function that exists. `loading`: nothing can be
+ * the field that they are about, and nothing typed is lost. `locked`: it is about a function that exists, and `send` gets
+ * only the changes. `loading`: nothing can be
  * changed before the first `show`.
  */
 export function specForm(form, { button, locked = false, loading = locked, send }) {
-  const service = field("service", t("spec.name"), !locked && t("spec.name_hint"), { required: true, readonly: locked });
-  const namespace = field("namespace", t("spec.namespace"), null, { list: "namespaces", placeholder: HOME, readonly: locked });
+  const service = field("service", t("spec.name"), t("spec.name_hint"), { required: true });
+  const namespace = field("namespace", t("spec.namespace"), null, { list: "namespaces", placeholder: HOME });
   const image = field("image", t("spec.image"), t("spec.image_hint"), { required: true });
   const process = field("envProcess", t("spec.process"), t("spec.process_hint"));
-  const scale = [
+  // An existing function has its own controls for these.
+  const scale = locked ? [] : [
     field(MIN, t("spec.min_replicas"), null, { inputmode: "numeric", placeholder: "1" }),
     field(MAX, t("spec.max_replicas"), null, { inputmode: "numeric" }),
   ];
   const env = rows("envVars", t("spec.env"), null, t("spec.variable"), t("spec.value"));
-  const labels = rows("labels", t("spec.labels"), t("spec.labels_hint"), t("spec.key"), t("spec.value"));
+  const labels = rows("labels", t("spec.labels"), locked ? t("spec.labels_shared") : t("spec.labels_hint"), t("spec.key"), t("spec.value"));
   const annotations = rows("annotations", t("spec.annotations"), null, t("spec.key"), t("spec.value"));
   const secrets = rows("secrets", t("spec.secrets"), t("spec.secrets_hint"), t("spec.secret"));
   const constraints = rows("constraints", t("spec.constraints"), t("spec.constraints_hint"), t("spec.constraint"));
@@ -69,7 +72,7 @@ export function specForm(form, { button, locked = false, loading = locked, send 
   const where = h("ul", { class: "pis", "aria-label": t("fit.pis") });
   const aside = h("p", { class: "hint unknown" });
   const all = h("fieldset", { class: "spec", disabled: loading },
-    h("div", { class: "asked" }, service.element, namespace.element, image.element, process.element, side(scale), more, news),
+    h("div", { class: "asked" }, !locked && [service.element, namespace.element], image.element, process.element, !locked && side(scale), more, news),
     h("div", { class: "forecast", "data-needs": "change_functions" }, judged, h("p", { class: "line" }, press), summary, where, aside));
 
   namespace.element.hidden = true;
@@ -82,16 +85,20 @@ export function specForm(form, { button, locked = false, loading = locked, send 
   /** All that the form shows of a function. */
   const settings = (fn) => JSON.stringify([fn.image, fn.envProcess, fn.readOnlyRootFilesystem, fn.limits, fn.requests, fn.secrets, fn.constraints, ...maps.map((map) => fn[map.name])]);
   let shown;
+  /** The form's values before the user edited them, and the function as it is now. */
+  let base;
+  let latest;
 
   /** Follows what others make of the function; what somebody has typed here stays, with a word of what that means. */
   function follow(fn) {
-    if (settings(fn) === shown) return;
+    latest = fn;
+    if (settings(fn) === shown || press.hasAttribute("aria-busy")) return;
     if (!("typed" in form.dataset)) {
       show(fn);
       return;
     }
-    const theirs = h("button", { type: "button", onclick: () => show(fn) }, t("spec.load_new"));
-    news.replaceChildren(t("spec.changed_elsewhere", { button }), " ", theirs);
+    const theirs = h("button", { type: "button", onclick: () => show(latest) }, t("spec.load_new"));
+    news.replaceChildren(t("spec.changed_elsewhere"), " ", theirs);
   }
 
   function show(fn) {
@@ -104,7 +111,7 @@ export function specForm(form, { button, locked = false, loading = locked, send 
     for (const one of scale) one.input.value = fn.labels?.[one.name] ?? "";
     for (const map of maps) {
       map.clear();
-      const hasField = (key) => map === labels && [MIN, MAX].includes(key);
+      const hasField = (key) => map === labels && scale.some((one) => one.name === key);
       for (const [key, value] of Object.entries(fn[map.name] ?? {})) if (!hasField(key)) map.make(key, value);
     }
     for (const names of [secrets, constraints]) {
@@ -119,7 +126,8 @@ export function specForm(form, { button, locked = false, loading = locked, send 
     const special = [...maps, secrets, constraints].some((part) => part.read().length) || amounts.some((amount) => amount.input.value) || readOnly.checked;
     if (special) more.open = true;
     delete form.dataset.typed;
-    all.disabled = false;
+    base = read();
+    all.disabled = locked && !may("change_functions");
     again(0);
   }
 
@@ -152,7 +160,7 @@ export function specForm(form, { button, locked = false, loading = locked, send 
 
   /** The field that a refusal is about, if any, and its words. */
   function understand(message, id) {
-    const about = fields.find((one) => one.name === fieldOf(id));
+    const about = fields.find((one) => one.name === fieldOf(id)) ?? ([MIN, MAX].includes(fieldOf(id)) ? labels : undefined);
     const words = inWords(message, id);
     // The form shows the field's label instead of its name in the API.
     return { about, words: about && words.startsWith(`${about.name}: `) ? words.slice(about.name.length + 2) : words };
@@ -246,7 +254,8 @@ export function specForm(form, { button, locked = false, loading = locked, send 
     set(press, "aria-busy", true);
     const deployment = read();
     try {
-      await send(deployment);
+      await send(locked ? patchOf(base, deployment, latest) : deployment);
+      base = deployment;
       // What was typed meanwhile is still unsent.
       if (JSON.stringify(read()) === JSON.stringify(deployment)) delete form.dataset.typed;
       news.replaceChildren();
@@ -257,6 +266,7 @@ export function specForm(form, { button, locked = false, loading = locked, send 
       refuse(refused);
     } finally {
       set(press, "aria-busy", null);
+      if (latest && !("typed" in form.dataset)) follow(latest);
     }
     return undefined;
   });

@@ -15,6 +15,9 @@ export function tabs(strip, chosen) {
       $(panelOf(each)).hidden = !is;
     }
     if (focus) tab.focus();
+    // On a narrow screen, the strip scrolls. Centring the tab also reveals its neighbours.
+    strip.scrollLeft += tab.getBoundingClientRect().left - strip.getBoundingClientRect().left - (strip.clientWidth - tab.offsetWidth) / 2;
+    if (tab.dataset.guide) $("guide")?.setAttribute("href", tab.dataset.guide);
     chosen(panelOf(tab));
   }
 

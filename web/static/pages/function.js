@@ -3,21 +3,25 @@
 import "../shell.js";
 import { $, h, list, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { Refusal, get, send } from "../api.js";
+import { Refusal, get, may, send } from "../api.js";
 import { bytes, count, pageOf, pageOfPi, status } from "../format.js";
+import { onDemand } from "../on-demand.js";
+import { withCode } from "../controls/form.js";
+import { settingsPanel } from "../controls/settings.js";
+import { triggersPanel } from "../controls/triggers.js";
 import { byNode, dots, drawn, mark } from "../dots.js";
-import { described, emblem, entryOf } from "../emblem.js";
+import { emblem, entryOf } from "../emblem.js";
 import { events } from "../events.js";
 import { isFirstRun } from "../first-run.js";
 import { FUNCTION, graphs } from "../graphs.js";
 import { invokePanel } from "../invoke.js";
 import { logView } from "../logs.js";
 import { translateEvents } from "../messages.js";
-import { queue } from "../queue.js";
 import { scaleForm } from "../scale.js";
 import { specForm } from "../spec-form.js";
+import { showAbout } from "../store/about.js";
 import { tabs } from "../tabs.js";
-import { LANGUAGE, parts, t } from "../texts.js";
+import { parts, t } from "../texts.js";
 
 const { name, namespace } = $("function").dataset;
 const full = { name, namespace };
@@ -25,7 +29,6 @@ const path = `/api/v1/functions/${encodeURIComponent(namespace)}/${encodeURIComp
 const DETAILS_EVERY_MS = 1000;
 
 let summary = null;
-let settled = false;
 /** Whether the example is still to run by itself. */
 let isDue = isFirstRun(full);
 
@@ -49,15 +52,16 @@ if (isDue) {
 const logs = logView(full);
 const drawGraphs = graphs($("plots"), FUNCTION);
 const showWanted = scaleForm(full);
-const showQueue = queue($("queue"), $("queue-sum"), full);
-const spec = specForm($("spec"), {
-  button: t("function.save"),
-  locked: true,
-  async send(deployment) {
-    await send("PUT", "/system/functions", deployment);
-    notify(t("function.changed", { name }));
-  },
-});
+const spec = specForm($("spec"), { button: t("function.save"), locked: true, send: save });
+const triggers = triggersPanel({ ...full, path, save, reload: () => summary && details() });
+const settings = settingsPanel({ namespace, save });
+
+/** Changes the settings that `patch` names, and shows the result. */
+async function save(patch) {
+  await send("PATCH", path, patch);
+  notify(t("function.changed", { name }));
+  await fetchDetails();
+}
 
 // Where its replicas are, at a glance.
 const showWhere = list($("where"), ({ node }) => node, ({ node }) => {
@@ -89,18 +93,22 @@ function showSummary(fn, before) {
   if (gone) return;
   if (fn.image !== before?.image) {
     emblem($("mark"), fn);
+    showAbout(fn);
     $("image").replaceChildren(...parts("function.image", { image: h("code", null, fn.image) }));
   }
   const [text, kind] = status(fn.status);
   const { sentence } = fn;
   set(say($("status"), text), "class", `status ${kind}`);
-  set(say($("sentence"), sentence), "title", sentence);
+  const error = fn.status === "failing" ? fn.error : undefined;
+  set(say($("sentence"), sentence), "title", sentence).hidden = Boolean(error);
+  if (error && $("last-error").title !== error) $("last-error-text").replaceChildren(...withCode(error));
+  set($("last-error"), "title", error).hidden = !error;
   // The head of the page keeps its height, and may cut the sentence: its end has the cure.
-  say($("hindrance"), sentence).hidden = !["waiting", "failing", "partly_ready"].includes(fn.status);
-  say($("usage"), fn.usage ? t("function.usage", { cpu: count(fn.usage.cpu), memory: bytes(fn.usage.totalMemoryBytes) }) : "");
+  say($("hindrance"), sentence).hidden = Boolean(error) || !["waiting", "failing", "partly_ready"].includes(fn.status);
+  say($("usage"), fn.usage ? t("function.usage", { cpu: Math.round(fn.usage.cpu) / 10, memory: bytes(fn.usage.totalMemoryBytes) }) : "");
   showWanted(fn.replicas ?? 0);
   showWhere([...byNode(fn.placements)].sort(([a], [b]) => (a < b ? -1 : 1)).map(([node, phases]) => ({ node, phases })));
-  if (isDue && (fn.ready > 0 || fn.status === "scaled_to_zero")) {
+  if (isDue && (fn.ready > 0 || !fn.replicas)) {
     isDue = false;
     // What somebody has typed meanwhile is theirs to send.
     if (panel.isOwn()) say($("unanswered"), t("run.unanswered"));
@@ -109,49 +117,27 @@ function showSummary(fn, before) {
 }
 
 function showDetails(fn) {
-  panel.aim({ ...full, ending: fn.labels["com.openfaas.ui.ext"] });
+  panel.aim({ ...full, ending: fn.labels["com.openfaas.ui.ext"], hasSource: Boolean(fn.source) });
   $("source").hidden = !fn.source;
   set($("source").firstChild, "href", `${pageOf(full)}/code`);
   showPlacements(fn.placements);
   logs.replicas(fn.placements);
   const why = fn.why ?? fn.sentences;
-  $("why").replaceChildren(...why.map((sentence) => h("li", null, sentence)));
-  say($("runs"), runs(fn.trigger));
+  $("why").replaceChildren(...why.map((sentence) => h("li", null, withCode(sentence))));
+  if (fn.error_response) $("why").append(h("li", null, parts("function.error_response", { response: h("code", null, fn.error_response) })));
   const codes = Object.entries(fn.invocations_by_code ?? {}).map(([code, times]) => `${count(times)} × ${code}`).join(", ");
   say($("codes"), codes ? t("function.codes", { codes }) : t("function.not_called"));
   translateEvents(fn.events).then(showEvents);
   $("no-events").hidden = fn.events.length > 0;
-  showQueue();
-  if (!settled) {
-    settled = true;
-    spec.show(fn);
-  } else {
-    spec.follow(fn);
-  }
-}
-
-/** When it runs by itself. */
-function runs(trigger) {
-  if (!trigger) return "";
-  const { by, last, next, problem, notice, dropped } = trigger;
-  const at = (time) => ({ time: new Date(time).toLocaleString(LANGUAGE) });
-  return [
-    t("function.runs_by", { by }),
-    next && t("function.runs_next", at(next)),
-    last && t("function.ran_last", at(last)),
-    problem && t("function.runs_problem", { problem }),
-    notice && t("function.runs_notice", { notice }),
-    dropped && t("function.runs_dropped", { runs: count(dropped.count), ...at(dropped.last), reason: dropped.reason }),
-  ].filter(Boolean).join(" ");
+  spec.follow(fn);
+  const isPupil = Boolean(summary?.pupil) && may("change_functions") && !may("change_images");
+  for (const controls of [triggers, settings]) controls.follow(fn, isPupil);
 }
 
 /** What the store says about trying it. */
 async function prefill(fn) {
   const entry = await entryOf(fn);
-  if (!entry) return;
-  $("described").replaceChildren(...described(entry.description));
-  $("described").hidden = false;
-  if (entry.example) panel.example(entry.example);
+  if (entry?.example) panel.example(entry.example);
 }
 
 let asked = 0;
@@ -163,8 +149,19 @@ function details() {
     again = setTimeout(details, wait);
     return;
   }
-  asked = performance.now();
-  get(path).then(showDetails, () => {});
+  fetchDetails();
+}
+
+/** The time of the latest request whose response was shown. An older response must not bring back old settings. */
+let answered = 0;
+function fetchDetails() {
+  const time = performance.now();
+  asked = time;
+  return get(path).then((fn) => {
+    if (time < answered) return;
+    answered = time;
+    showDetails(fn);
+  }, () => {});
 }
 
 on("functions", (functions) => {
@@ -203,8 +200,18 @@ $("remove").addEventListener("submit", async (event) => {
   }
 });
 
+const panels = {
+  logs,
+  triggers,
+  settings,
+  data: onDemand(async () => (await import("../data/panel.js")).dataPanel(full)),
+  queued: onDemand(async () => (await import("../queue/table.js")).queueTable(full)),
+};
+let shown;
 tabs(document.querySelector("[role=tablist]"), (panelName) => {
-  if (panelName === "logs") logs.start();
-  else logs.stop();
   if (panelName === "graphs" && summary) drawGraphs(path);
+  if (panels[panelName] === shown) return;
+  shown?.stop();
+  shown = panels[panelName];
+  shown?.start();
 });

@@ -146,11 +146,8 @@ fn an_invalid_form_keeps_its_input_and_shows_the_error(visit: &Visit) {
 
 fn a_function_is_changed_called_and_removed(visit: &Visit) {
     let browser = &visit.browser;
-    // Queued calls are given up after their first answer.
-    let annotations = json!({"com.openfaas.retry.codes": "200", "com.openfaas.retry.attempts": "1"});
     visit.demo.deploy(json!({
         "service": "env", "image": "bramble/env:latest", "envVars": {"COLOUR": "green"}, "labels": {"kept": "yes"},
-        "annotations": annotations,
     }));
     visit.open("/ui/functions/openfaas-fn/env#settings");
     browser.wait(
@@ -193,10 +190,9 @@ fn a_function_is_changed_called_and_removed(visit: &Visit) {
         !answer.contains("bramble_session"),
         "functions do not get the session: {answer}"
     );
-    assert!(browser.text("#answer .result").contains("200"));
+    assert_eq!(browser.text("#answer .status"), "Done");
     assert!(browser.text("#answer .took").contains('s'));
 
-    clear_queue(visit);
     visit.no_complaints("changing", &[]);
 
     // Removing asks for the name.
@@ -217,41 +213,6 @@ fn a_function_is_changed_called_and_removed(visit: &Visit) {
     let gone =
         "functions/openfaas-fn/env - Failed to load resource: the server responded with a status of 404";
     visit.no_complaints("removing", &[gone]);
-}
-
-/// Retries a dead letter of `env`, deletes it, and then deletes two more at once.
-fn clear_queue(visit: &Visit) {
-    let (browser, client) = (&visit.browser, visit.demo.client());
-    assert_eq!(client.post("/async-function/env", "").status, 202);
-    let given_up = || client.get("/api/v1/calls?state=failed").json() != json!([]);
-    visit
-        .demo
-        .wait("the call to be given up", || given_up().then_some(()));
-    visit.open("/ui/");
-    visit.open("/ui/functions/openfaas-fn/env#replicas");
-    browser.wait(
-        "the call",
-        "document.querySelector('#queue .status')?.textContent === 'failed'",
-    );
-    assert!(browser.text("#queue").contains("it failed with status 200"));
-    browser.click("#queue .line button:first-child");
-    browser.wait("the answer", "document.body.innerText.includes('Retrying call')");
-    // The second press means it.
-    browser.click("#queue .line button:last-child");
-    browser.click("#queue .line button:last-child");
-    browser.wait("an empty queue", "!document.querySelector('#queue li')");
-
-    for _ in 0..2 {
-        assert_eq!(client.post("/async-function/env", "").status, 202);
-    }
-    browser.wait(
-        "both calls",
-        "document.querySelectorAll('#queue li').length === 2",
-    );
-    browser.click("#queue-sum + p button");
-    browser.click("#queue-sum + p button");
-    browser.wait("all to be deleted", "!document.querySelector('#queue li')");
-    assert_eq!(client.get("/api/v1/calls").json(), json!([]));
 }
 
 fn every_type_of_response_is_shown(visit: &Visit) {
