@@ -104,6 +104,8 @@ pub(crate) fn show(frame: Frame, path: &str) -> Response {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use regex_lite::Regex;
 
     use super::*;
@@ -134,6 +136,19 @@ mod tests {
             broken.extend(links.filter(|link| !exists(link)).map(|link| (name, link)));
         }
         assert!(broken.is_empty(), "{broken:#?}");
+    }
+
+    #[test]
+    fn other_links_lead_to_files_for_contributors() {
+        let mention = Regex::new(r"\(<code>([^<]+)</code> in the source code\)").unwrap();
+        let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        for found in guides().flat_map(|guide| mention.captures_iter(guide.html)) {
+            let path = &found[1];
+            assert!(repository.join(path).exists(), "{path} does not exist");
+            let folder = path.strip_prefix("docs/").and_then(|rest| rest.split('/').next());
+            let is_for_users = folder.is_some_and(|folder| !["internals", "pictures"].contains(&folder));
+            assert!(!is_for_users, "{path} is missing from the table of contents");
+        }
     }
 
     #[test]

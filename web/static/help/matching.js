@@ -9,29 +9,35 @@ const FILLER = new Set("a an and are can do does for how i in is it my of on or 
 const [SNIPPET, LEAD_IN] = [220, 60];
 
 /**
- * Returns a pattern for each word of `query`. It matches the start of a word, so "schedules" also finds "scheduled".
+ * Returns a pattern for each word of `query`. It matches the start of a word, so "schedules" also finds "scheduled". Hyphens
+ * are optional, and names such as `bramble.map` count as one word.
  * @param {string} query
  */
 export function patterns(query) {
-  const words = [...new Set(query.toLowerCase().match(/[\p{L}\p{N}]+/gu))];
+  const words = [...new Set(query.toLowerCase().replaceAll("-", "").match(/[\p{L}\p{N}]+([._][\p{L}\p{N}]+)*/gu))];
   const meaningful = words.filter((word) => !FILLER.has(word));
   const stems = (meaningful.length ? meaningful : words).map((word) => word.replace(/(?<=.{4})(ing|ed|es|s)$/, ""));
-  return stems.map((stem) => new RegExp(`(?<![\\p{L}\\p{N}])${stem}\\p{L}*`, "giu"));
+  const sources = stems.map((stem) => [...stem].join("-?").replaceAll(".", "\\."));
+  return sources.map((source) => new RegExp(`(?<![\\p{L}\\p{N}])${source}\\p{L}*`, "giu"));
 }
 
 /**
- * Returns the sections that contain all `words`, best first. Headings count most, then page titles.
+ * Returns the sections that contain all `words`, best first. Headings count most, especially short ones, then page titles.
  * @param {Section[]} sections
  * @param {RegExp[]} words
  */
 export function rank(sections, words) {
   const scored = sections.flatMap((section) => {
+    const heading = section.heading || section.title;
+    const headingWeight = 4 + 6 / heading.split(" ").length;
     const scores = words.map((word) => {
       /** @param {string} text */
       const count = (text) => text.match(word)?.length ?? 0;
-      return 6 * Math.sign(count(section.heading || section.title)) + 2 * Math.sign(count(section.title)) + Math.log2(1 + count(section.text));
+      return (count(heading) && headingWeight) + (count(section.title) && 2) + Math.log2(1 + count(section.text));
     });
-    return scores.includes(0) ? [] : [{ section, score: scores.reduce((sum, score) => sum + score, 0) }];
+    // The changelog mentions everything, but explains little.
+    const weight = section.address.includes("/changelog#") ? 0.3 : 1;
+    return scores.includes(0) ? [] : [{ section, score: weight * scores.reduce((sum, score) => sum + score, 0) }];
   });
   return scored.sort((one, other) => other.score - one.score).map(({ section }) => section);
 }

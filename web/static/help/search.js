@@ -46,6 +46,7 @@ function show(status, results = []) {
   $("results")?.replaceChildren(...results);
   $("found")?.toggleAttribute("hidden", !status);
   $("article")?.toggleAttribute("hidden", Boolean(status));
+  if (status) scrollTo(0, 0);
 }
 
 async function update() {
