@@ -3,6 +3,7 @@
 
 mod explain;
 mod log;
+mod output;
 
 use std::collections::HashMap;
 use std::io::{self, Read, Write};
@@ -16,6 +17,7 @@ use percent_encoding::percent_decode_str;
 
 use self::explain::Response;
 use self::log::Log;
+use self::output::Output;
 use super::TEXT;
 use super::channel::{self, ASK, CALL, Frame, Outbox, STOP};
 use crate::tools::Failure;
@@ -55,7 +57,7 @@ struct Calls {
 
 #[derive(Default)]
 struct State {
-    open: HashMap<u32, Log>,
+    open: HashMap<u32, (Log, Output)>,
     /// Whether the watchdog is waiting for a notification that it can send another call.
     is_asked: bool,
 }
@@ -67,11 +69,16 @@ impl Calls {
 
     /// Answers a call, unless that has been done.
     fn end(&self, call: u32, answer: io::Result<Response>) {
-        let log = self.state().open.remove(&call);
-        if let Some(log) = log {
+        let open = self.state().open.remove(&call);
+        if let Some((log, output)) = open {
             let cannot =
                 |why: io::Error| explain::failure(500, None, "cannot-run", &[("error", &why.to_string())]);
             let (head, body) = answer.unwrap_or_else(cannot);
+            // A successful call has taken its output as the response.
+            let unsent = output.take();
+            if log.is_marked() {
+                log.relay(&unsent[unsent.len().saturating_sub(LOGGED_OUTPUT)..], |_| ());
+            }
             log.finish();
             self.outbox.answer(call, &head, &body);
         }
@@ -102,10 +109,10 @@ pub(super) fn run() -> Result<u8, Failure> {
         let call = frame.call;
         match frame.kind {
             CALL => {
-                let log = Log::of(&frame.head);
-                calls.state().open.insert(call, log.clone());
+                let (log, output) = (Log::of(&frame.head), Output::default());
+                calls.state().open.insert(call, (log.clone(), output.clone()));
                 let its = calls.clone();
-                let begun = small_thread().spawn(move || its.end(call, answer(&frame, &log)));
+                let begun = small_thread().spawn(move || its.end(call, answer(&frame, &log, &output)));
                 if let Err(why) = begun {
                     calls.end(call, Err(why));
                 }
@@ -132,7 +139,7 @@ fn small_thread() -> Builder {
 }
 
 /// Runs the script.
-fn answer(frame: &Frame, log: &Log) -> io::Result<Response> {
+fn answer(frame: &Frame, log: &Log, mut output: &Output) -> io::Result<Response> {
     let template = env::var("handler_template").unwrap_or_default();
     if !matches!(template.as_str(), "" | "bramble") {
         return Ok(explain::failure(
@@ -159,7 +166,7 @@ fn answer(frame: &Frame, log: &Log) -> io::Result<Response> {
     let (Some(mut stdin), Some(stdout), Some(stderr)) = streams else {
         return Err(io::ErrorKind::BrokenPipe.into());
     };
-    let (mut output, mut error) = (Vec::new(), String::new());
+    let mut error = String::new();
     let note_error = |line: &str| {
         if !explain::is_bash_condition(&error) {
             line.clone_into(&mut error);
@@ -169,23 +176,21 @@ fn answer(frame: &Frame, log: &Log) -> io::Result<Response> {
         // A script may end before it has read everything.
         small_thread().spawn_scoped(scope, move || _ = stdin.write_all(&frame.body))?;
         small_thread().spawn_scoped(scope, || log.relay(stderr, note_error))?;
-        stdout.take(MOST_OUTPUT).read_to_end(&mut output)
+        io::copy(&mut stdout.take(MOST_OUTPUT), &mut output)
     });
     if read.is_err() {
         _ = child.kill();
     }
     let status = child.wait()?;
     // One that prints without end was ended by that.
-    if read? as u64 == MOST_OUTPUT || status.success() && !explain::is_bash_condition(&error) {
+    if read? == MOST_OUTPUT || status.success() && !explain::is_bash_condition(&error) {
+        let output = output.take();
         let kind = if template.is_empty() {
             page_or_text(&output)
         } else {
             detected(&output)
         };
         return Ok((format!("200\ncontent-type: {kind}"), output));
-    }
-    if log.is_marked() {
-        log.relay(&output[output.len().saturating_sub(LOGGED_OUTPUT)..], |_| ());
     }
     Ok(explain::failed(&script, &status.to_string(), &error))
 }

@@ -9,7 +9,7 @@ use crate::PATIENCE;
 use crate::table::{Case, escaped, readable};
 
 /// Headers that describe the server or the connection, or that only Bramble's editor reads.
-const IGNORED: [&str; 10] = [
+const IGNORED: [&str; 11] = [
     "connection",
     "date",
     "etag",
@@ -20,6 +20,7 @@ const IGNORED: [&str; 10] = [
     "x-duration-seconds",
     "x-function-error",
     "x-function-error-i18n",
+    "x-function-error-type",
 ];
 
 /// The compared parts of a response.

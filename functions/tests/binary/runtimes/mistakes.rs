@@ -190,3 +190,26 @@ fn explained(function: &Written, file: &str, cases: &[(String, u32, &str)]) {
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
+
+#[test]
+fn a_header_names_the_type_of_an_error() {
+    let type_of = |function: Written| {
+        let answer = function.running.get("");
+        assert_eq!(answer.status, 500, "{}", answer.text());
+        answer.headers.get("x-function-error-type").cloned()
+    };
+    for (code, expected) in [
+        ("print(nmae)", Some("NameError")),
+        ("def handle(req)", Some("SyntaxError")),
+        ("raise type('a\\nb: c', (Exception,), {})()", None),
+    ] {
+        assert_eq!(type_of(Written::python(code)).as_deref(), expected, "{code}");
+    }
+    for (code, expected) in [
+        ("console.log(nmae);", Some("ReferenceError")),
+        ("module.exports = () => {", Some("SyntaxError")),
+        ("throw Object.assign(new Error(), { name: 'a\\nb: c' });", None),
+    ] {
+        assert_eq!(type_of(Written::javascript(code)).as_deref(), expected, "{code}");
+    }
+}

@@ -87,3 +87,11 @@ fn handler_template_selects_content_type_detection() {
         );
     }
 }
+
+#[test]
+fn a_script_that_times_out_logs_what_it_has_printed_for_the_editor() {
+    let function = start("", "echo so far\nsleep 1000\n");
+    let headers = [("X-Timeout", "3s"), ("X-Function-Run", "0123abcd")];
+    assert_eq!(function.running.ask("GET", "/", &headers, b"").status, 504);
+    assert_eq!(function.log(), "[run 0123abcd] so far\n[run 0123abcd]\n");
+}

@@ -49,6 +49,18 @@ function failure(status, error, place) {
 }
 
 /**
+ * Adds the header that names the error's type, if a header can hold the name.
+ * @param {Reply} reply
+ * @param {Error} error
+ * @returns {Reply}
+ */
+function withErrorType(reply, error) {
+  const { name } = error;
+  if (error instanceof Mistake || typeof name !== "string" || !/^\w{1,200}$/.test(name)) return reply;
+  return { ...reply, headers: [...reply.headers, ["x-function-error-type", name]] };
+}
+
+/**
  * Returns the response for anything that the code has thrown.
  * @param {number} status
  * @param {unknown} reason
@@ -56,9 +68,9 @@ function failure(status, error, place) {
 function explained(status, reason) {
   if (!(reason instanceof Error)) return failure(status, new Mistake("thrown", { value: shown(reason).replace(/\.$/, "") }));
   const place = placeIn(reason.stack);
-  if ("i18n" in reason) return failure(status, reason, place ?? ["handler.js", 1]);
+  if ("i18n" in reason) return withErrorType(failure(status, reason, place ?? ["handler.js", 1]), reason);
   const [id, values, line] = require("../explain.js")(reason, place && sources.get(place[0]), place?.[1]) || [];
-  return failure(status, id ? new Mistake(id, values) : reason, place && [place[0], line ?? place[1]]);
+  return withErrorType(failure(status, id ? new Mistake(id, values) : reason, place && [place[0], line ?? place[1]]), reason);
 }
 
 /**

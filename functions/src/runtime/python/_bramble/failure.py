@@ -32,6 +32,12 @@ def translation(key: str, values: "dict[str, str]") -> str:
     return f"\nx-function-error-i18n: {text}" if len(text) <= MAX_HEADER else ""
 
 
+def error_type(error: BaseException) -> str:
+    """Returns the header line that names the exception's class, if a header can hold the name."""
+    name = type(error).__name__
+    return f"\nx-function-error-type: {name}" if name.isascii() and name.isidentifier() and len(name) <= MAX_VALUE else ""
+
+
 def explained(status: int, place: "Place | None", reason: "Mistake | str", log: "Log | None" = None) -> tuple[str, bytes]:
     """Returns a response with the reason and, if it is known, the line."""
     head = f"{status}\ncontent-type: {TEXT}"
@@ -77,7 +83,7 @@ def failed(error: BaseException, handle: object) -> tuple[str, bytes]:
         if hasattr(error, "i18n"):
             # The module `bramble` explains its own errors.
             head, body = explained(500, getattr(error, "place", None) or place, str(error))
-            return head + (translation(*error.i18n) if error.i18n else ""), body
+            return head + error_type(error) + (translation(*error.i18n) if error.i18n else ""), body
         from _bramble.explain import explain
 
         reason, line = explain(error, traces, handle)
@@ -87,7 +93,8 @@ def failed(error: BaseException, handle: object) -> tuple[str, bytes]:
     # In Flask, a missing query parameter is the caller's mistake.
     origin = traces[-1].tb_frame if traces else None
     is_missing = origin and (origin.f_globals.get("__name__"), origin.f_code.co_name) == ("_bramble.request", "__missing__")
-    return explained(400 if like_flask and is_missing else 500, place, reason or original(error))
+    head, body = explained(400 if like_flask and is_missing else 500, place, reason or original(error))
+    return head + error_type(error), body
 
 
 def original(error: BaseException) -> str:
