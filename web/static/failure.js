@@ -97,7 +97,7 @@ export async function failureOf({ status, headers }, body) {
 export const withCode = (text) => text.split(/`([^`\n]+)`/).map((part, index) => (index % 2 ? h("code", null, part) : part));
 
 /**
- * Returns the children of a failure's heading. Its location links to that line in the editor, if the function has source code.
+ * Returns the children of a failure's heading. Its location links to that line in the editor, unless the function runs an image.
  * @param {Failure} failure
  * @param {{ name: string, namespace: string, hasSource?: boolean }} fn
  */
@@ -105,7 +105,7 @@ export function failureHeading({ title, place }, fn) {
   if (!place) return [title];
   const words = t("answer.place", { file: place.file, line: String(place.line) });
   const href = `${pageOf(fn)}/code#${new URLSearchParams({ line: `${place.file}:${place.line}` })}`;
-  return parts("answer.error_at", { place: fn.hasSource ? h("a", { id: "error-place", href }, words) : words });
+  return parts("answer.error_at", { place: fn.hasSource === false ? words : h("a", { id: "error-place", href }, words) });
 }
 
 /**

@@ -156,7 +156,8 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
   }
 
   async function call(request, options, added, signal) {
-    const run = fn.hasSource && newRunId();
+    // A call can start before the page knows whether the function has source code.
+    const run = fn.hasSource !== false && newRunId();
     const headers = [...options.headers, ...added, ...traceHeaders(options.headers), ...(run ? [["x-function-run", run]] : [])];
     const began = performance.now();
     const answer = await fetch(base() + suffixOf(request), {
@@ -167,7 +168,7 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
     showHistory();
     await show(made);
     // Without this header, the call did not reach a replica.
-    if (run && answer.headers.has("x-bramble-node")) followPrinted(shown, run, made.took);
+    if (run && fn.hasSource !== false && answer.headers.has("x-bramble-node")) followPrinted(shown, run, made.took);
     await answered(answer, made.body.blob);
   }
 

@@ -43,18 +43,18 @@ const WORDINGS: [Wording; 2] = [
 ];
 
 /// Waits until the printed output is exactly `text`.
-fn prints(browser: &Browser, text: &str) {
+pub(crate) fn prints(browser: &Browser, text: &str) {
     let printed = "document.querySelector('#printed:not([aria-busy]) pre')?.textContent";
     browser.wait(text, &format!("{printed} === {}", json!(text)));
 }
 
 /// Returns the code in the editor.
-fn code(browser: &Browser) -> Value {
+pub(crate) fn code(browser: &Browser) -> Value {
     browser.value("[...document.querySelectorAll('.cm-line')].map((line) => line.textContent).join('\\n')")
 }
 
 /// Replaces the code in the editor by pasting.
-fn paste(browser: &Browser, text: &str) {
+pub(crate) fn paste(browser: &Browser, text: &str) {
     write(browser, "x");
     browser.type_into(".cm-content", BACKSPACE);
     let script = "const clipboardData = new DataTransfer();

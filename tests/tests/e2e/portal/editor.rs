@@ -1,0 +1,281 @@
+//! The editor's layout, its suggestions, and how it shows errors.
+
+use serde_json::{Value, json};
+use tests::browser::{Browser, Screen};
+
+use super::{
+    beginner::{code, paste, prints},
+    code::{run, shows},
+    visit::Visit,
+};
+
+// Keys, as WebDriver names them.
+const ESCAPE: &str = "\u{e00c}";
+const DOWN: &str = "\u{e015}";
+
+const SUGGESTED: &str =
+    "[...document.querySelectorAll('.cm-tooltip-autocomplete:not([class*=disabled]) .cm-completionLabel')]
+    .map((label) => label.textContent).sort().join(' ')";
+
+/// Phones upright, with the keyboard open, and in landscape, and a laptop.
+const SIZES: [(u32, u32); 5] = [(390, 844), (360, 640), (360, 330), (640, 360), (1366, 768)];
+
+/// Deploys a function that is named after its runtime, and opens it in the editor.
+fn open(visit: &Visit, runtime: &str, file: &str, code: &str) {
+    let source = json!({"runtime": runtime, "files": {file: code}});
+    visit.demo.deploy(json!({"service": runtime, "source": source}));
+    visit.open(&format!("/ui/functions/openfaas-fn/{runtime}/code"));
+    shows(&visit.browser, code.lines().next().unwrap());
+}
+
+/// Pastes `code`, types its last character, and waits for exactly these suggestions.
+fn suggests(browser: &Browser, code: &str, names: &str) {
+    let (pasted, typed) = code.split_at(code.len() - 1);
+    paste(browser, pasted);
+    browser.press(typed);
+    browser.wait(code, &format!("{SUGGESTED} === {}", json!(names)));
+}
+
+fn says(browser: &Browser, selector: &str, words: &str) {
+    let text = format!("document.querySelector({})?.innerText", json!(selector));
+    browser.wait(words, &format!("{text}?.includes({})", json!(words)));
+}
+
+/// Responds with the public names of the object that the request names. `__all__` deliberately omits two of the module's.
+const PYTHON_NAMES: &str = r#"import bramble
+
+def handle(event, context):
+    value = eval(event.body)
+    names = [*bramble.__all__, "map", "Executor"] if value is bramble else dir(value)
+    return " ".join(sorted(name for name in names if name[0] != "_" and hasattr(value, name)))
+"#;
+
+/// The same for JavaScript. The context's own fields are only storage for its methods.
+const JAVASCRIPT_NAMES: &str = r#"const bramble = require("bramble");
+
+module.exports = async (event, context) => {
+  const value = eval(event.body);
+  const names = Object.getOwnPropertyNames(value === context ? Object.getPrototypeOf(value) : value);
+  return names.filter((name) => name !== "constructor").sort().join(" ");
+};
+"#;
+
+fn suggestions_match_the_runtimes(visit: &Visit) {
+    let browser = &visit.browser;
+    for (runtime, file, program, start) in [
+        (
+            "javascript",
+            "handler.js",
+            JAVASCRIPT_NAMES,
+            "const bramble = require('bramble');\nmodule.exports = async (event, context) => {\n  ",
+        ),
+        (
+            "python",
+            "handler.py",
+            PYTHON_NAMES,
+            "import bramble\ndef handle(event, context):\n    ",
+        ),
+    ] {
+        open(visit, runtime, file, program);
+        let real = |path: &str| {
+            let client = visit.demo.client().with("content-type", "text/plain");
+            let answer = client.post(&format!("/function/{runtime}"), path.to_owned());
+            assert_eq!(answer.status, 200, "{path}: {}", answer.text());
+            answer.text()
+        };
+        for path in ["bramble", "bramble.kv", "event", "context"] {
+            suggests(browser, &format!("{start}{path}."), &real(path));
+        }
+        if runtime == "python" {
+            // Of these objects, only the most useful methods are suggested.
+            for member in ["body", "query", "form", "files", "headers"] {
+                let names = if member == "body" {
+                    "decode"
+                } else {
+                    "get getlist items"
+                };
+                suggests(browser, &format!("{start}event.{member}."), names);
+                let real = real(&format!("event.{member}"));
+                assert!(
+                    names
+                        .split(' ')
+                        .all(|name| real.split(' ').any(|other| other == name))
+                );
+            }
+        }
+    }
+}
+
+fn suggestions_follow_the_programs_own_names(visit: &Visit) {
+    let browser = &visit.browser;
+    for (code, names) in [
+        ("from bramble import call, p", "publish"),
+        (
+            "from bramble import (\n    call,\n    kv as store,\n)\nstore.k",
+            "keys",
+        ),
+        ("import os, bramble as b\nb.m", "map"),
+        (
+            "def handle(request: dict[str, str], where):\n    request.q",
+            "query",
+        ),
+        ("def handle(request, where):\n    print(f'{where.h", "hostname"),
+    ] {
+        suggests(browser, code, names);
+    }
+    visit.open("/ui/functions/openfaas-fn/javascript/code");
+    shows(browser, "require");
+    for (code, names) in [
+        ("kv.a", "add"),
+        ("const { kv: store } = require('bramble');\nstore.d", "delete"),
+        ("import * as b from 'bramble';\nb.p", "publish"),
+        ("require('bramble').c", "call"),
+        ("export default async function (req, res) {\n  req.m", "method"),
+        ("exports.handler = (req, res) => res.status(201).su", "succeed"),
+    ] {
+        suggests(browser, code, names);
+    }
+}
+
+fn keys_and_touch_accept_suggestions_but_enter_starts_a_line(visit: &Visit) {
+    let browser = &visit.browser;
+    browser.speak("de");
+    visit.open("/ui/functions/openfaas-fn/python/code");
+    shows(browser, "import bramble");
+    suggests(browser, "x = k", "kv");
+    says(browser, "[role=option]", "Speichert Werte");
+    assert_eq!(browser.barriers(), [""; 0]);
+    browser.press("\n");
+    assert_eq!(code(browser), "x = k\n");
+
+    suggests(browser, "kv.g", "get");
+    browser.press("\t");
+    assert_eq!(code(browser), "from bramble import kv\nkv.get");
+    suggests(browser, "import bramble\nbramble.c", "call");
+    browser.press(&format!("{DOWN}\n"));
+    assert_eq!(code(browser), "import bramble\nbramble.call");
+
+    suggests(browser, "import bramble\nbramble.p", "publish");
+    let middle = "(({ x, y, width, height }) => ({ x: x + width / 2, y: y + height / 2 }))";
+    let point = browser.value(&format!(
+        "{middle}(document.querySelector('[role=option]').getBoundingClientRect())"
+    ));
+    for (kind, points) in [("touchStart", json!([point])), ("touchEnd", json!([]))] {
+        browser.cdp(
+            "Input.dispatchTouchEvent",
+            json!({"type": kind, "touchPoints": points}),
+        );
+    }
+    shows(browser, "bramble.publish");
+
+    suggests(browser, "x = k", "kv");
+    browser.press(&format!("{ESCAPE}\t"));
+    assert_eq!(
+        browser.value("!!document.activeElement.closest('.cm-content')"),
+        false
+    );
+    assert_eq!(code(browser), "x = k");
+}
+
+#[test]
+fn the_editor_suggests_what_the_runtimes_offer() {
+    let visit = Visit::signed_in();
+    suggestions_match_the_runtimes(&visit);
+    suggestions_follow_the_programs_own_names(&visit);
+    keys_and_touch_accept_suggestions_but_enter_starts_a_line(&visit);
+    visit.no_complaints("suggestions", &[]);
+}
+
+fn code_and_output_are_visible_together(visit: &Visit) {
+    let browser = &visit.browser;
+    for (width, height) in SIZES {
+        browser.screen(Screen {
+            width,
+            height,
+            ..Screen::LAPTOP
+        });
+        browser.wait(
+            "the page to fit",
+            "Math.abs(document.body.offsetHeight - innerHeight) < 2",
+        );
+        run(visit, "Hello");
+        for part in [".cm-line", "#body", "#send", "#answer pre", "#page"] {
+            assert!(browser.is_in_view(part), "{part} at {width}×{height}");
+        }
+        let text = browser.text("main");
+        assert_eq!(text.contains("Ctrl"), width > 1000, "{text}");
+        assert!(!text.contains("200 OK") && !text.contains("/function/"), "{text}");
+    }
+    browser.click("#answer .http summary");
+    says(browser, "#answer .http", "200 OK");
+}
+
+/// Runs `code`, and checks the heading and the kind of its error.
+fn fails(visit: &Visit, code: &str, place: &str, kind: Option<&str>) {
+    let browser = &visit.browser;
+    paste(browser, code);
+    visit.invoke();
+    assert_eq!(
+        browser.text("#answer .status"),
+        format!("Error in the program{place}")
+    );
+    let shown = browser.value("document.querySelector('#answer .kind')?.textContent ?? null");
+    assert_eq!(shown, kind.map_or(Value::Null, Value::from), "{code}");
+    assert!(!browser.text("main").contains("Internal Server Error"), "{code}");
+}
+
+fn an_error_leads_to_its_line_from_the_history_and_the_functions_page(visit: &Visit) {
+    let browser = &visit.browser;
+    let place = ": handler.py, line 2";
+    fails(visit, "print('so far')\nprint(nmae)", place, Some("NameError"));
+    prints(browser, "so far\n");
+
+    visit.open("/ui/functions/openfaas-fn/python");
+    says(browser, "#earlier-calls .status", "Error");
+    browser.click("#earlier-calls button");
+    says(browser, "#answer .failure", "NameError");
+    prints(browser, "so far\n");
+    says(browser, "#error-place", "line 2");
+    visit.invoke();
+    prints(browser, "so far\n");
+    assert_eq!(browser.barriers(), [""; 0]);
+
+    browser.click("#error-place");
+    says(browser, ".cm-line.wrong", "print(nmae)");
+    visit.invoke();
+    browser.click("#error-place");
+    browser.press("#");
+    shows(browser, "print(nmae)#");
+}
+
+#[test]
+fn the_editor_shows_code_output_and_errors_without_http() {
+    let visit = Visit::signed_in();
+    let browser = &visit.browser;
+    open(&visit, "python", "handler.py", "print('Hello')");
+    code_and_output_are_visible_together(&visit);
+    an_error_leads_to_its_line_from_the_history_and_the_functions_page(&visit);
+    fails(
+        &visit,
+        "if True\n    pass",
+        ": handler.py, line 1",
+        Some("SyntaxError"),
+    );
+    fails(
+        &visit,
+        "raise MemoryError",
+        ": handler.py, line 1",
+        Some("Out of memory"),
+    );
+    let killed = "import os\ndef handle(req):\n    os.kill(os.getpid(), 9)";
+    fails(&visit, killed, "", Some("Crash"));
+
+    open(&visit, "javascript", "handler.js", "console.log(1);");
+    fails(&visit, "\nnull.size;", ": handler.js, line 2", Some("TypeError"));
+    open(&visit, "shell", "handler.sh", "echo 1");
+    fails(&visit, "shout", ": handler.sh, line 1", None);
+    browser.click("#request summary");
+    browser.fill("#headers", "X-Timeout: 1s");
+    fails(&visit, "sleep 100", "", Some("Time limit exceeded"));
+    visit.no_complaints("errors", &["500 (Internal", "504 (Gateway"]);
+}
