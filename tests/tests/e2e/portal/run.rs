@@ -111,7 +111,7 @@ fn a_function_that_cannot_run_says_why_at_once(visit: &Visit) {
     says(&visit.browser, "#hindrance", "memory");
     visit.invoke();
     says(&visit.browser, "#answer pre", "memory");
-    shows(&visit.browser, "#answer .status.bad, #earlier .status.bad", 2);
+    shows(&visit.browser, ".result .status.bad, #earlier .status.bad", 2);
 }
 
 #[test]
