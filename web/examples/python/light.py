@@ -5,7 +5,7 @@ from time import sleep
 from gpiozero import LED
 
 # On a real Pi, connect an LED and a resistor to GPIO 17, and ask an admin to allow the pins.
-# Then add the annotation bramble.devices with the value gpio under "Replicas and settings".
+# Then select "GPIO pins" in the "Settings" of this function.
 with LED(17) as led:
     for _ in range(3):
         led.on()
