@@ -147,10 +147,12 @@ export function settingsForm(form, { controls, content, save, update }) {
     refresh();
   }
 
-  form.addEventListener("input", () => {
-    clearProblems();
-    refresh();
-  });
+  for (const type of ["input", "change"]) {
+    form.addEventListener(type, () => {
+      clearProblems();
+      refresh();
+    });
+  }
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
     if (button.hasAttribute("aria-busy")) return;

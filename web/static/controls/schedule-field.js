@@ -41,7 +41,7 @@ export function scheduleField() {
     for (const [element, , kinds] of inputs) element.hidden = !kinds.includes(shownKind);
   }
 
-  kind.element.addEventListener("input", () => {
+  kind.element.addEventListener("change", () => {
     // The expression starts as the plan that was shown.
     if (kind.get() === "cron") cron.set(format({ ...plan(), kind: shownKind }) || cron.get());
     arrange();
