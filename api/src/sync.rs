@@ -24,7 +24,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    MessageId,
+    Message, MessageId, ToMessage,
     devices::Devices,
     gateway::GatewaySettings,
     ids::{FunctionName, Generation, NodeId, ReplicaId},
@@ -250,18 +250,44 @@ pub struct FunctionCounters {
     /// Number of invocations in progress right now, by replica.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replicas: BTreeMap<ReplicaId, u32>,
-    /// The last error in its source code, unless a later invocation succeeded.
+    /// The last error, unless a later invocation succeeded. Versions before 0.7 report only errors in source code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<CodeError>,
+    pub error: Option<CallError>,
 }
 
-/// An error that a function's source code returned.
+/// The reason why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CodeError {
+pub struct CallError {
     /// When, by the clock of the node that was asked.
     pub at: Timestamp,
-    /// A sentence, with file and line.
+    /// The explanation from a runtime or a gateway, or else the status.
     pub text: String,
+    /// The message id of `text`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub text_i18n: Option<MessageId>,
+    /// The first line of the function's own response. It may contain a caller's data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub response: Option<String>,
+    /// The number of calls that have failed at this gateway since the last success; 0 before version 0.7.
+    #[serde(default)]
+    pub in_a_row: u64,
+}
+
+impl CallError {
+    /// Returns the explanation for a failure of which only the status is known.
+    pub fn status_message(status: u16) -> Message {
+        crate::message!(
+            "gateway.error-status",
+            "the function responded with status {status}",
+            status
+        )
+    }
+}
+
+impl ToMessage for CallError {
+    fn message(&self) -> Message {
+        Message::from_parts(&self.text, self.text_i18n.clone())
+    }
 }
 
 impl FunctionCounters {
@@ -269,6 +295,12 @@ impl FunctionCounters {
     pub fn ended(&self) -> u64 {
         let finished = self.finished.values();
         finished.fold(0, |sum, ended| sum.saturating_add(*ended))
+    }
+
+    /// Number of invocations that succeeded: those that ended with a status below 400.
+    pub fn succeeded(&self) -> u64 {
+        let succeeded = self.finished.range(..400);
+        succeeded.fold(0, |sum, (_, ended)| sum.saturating_add(*ended))
     }
 
     /// Number of invocations that failed: those that ended with a status of 500 or above.

@@ -27,7 +27,7 @@ pub use events::Event;
 pub use functions::{Function, FunctionPhase, FunctionSummary, Placement, Refusal, ReplicaAt, Sleep};
 pub use history::{FunctionSample, History, NodeSample};
 pub use images::{Image, PushedImages};
-pub use kv::{KeptKey, KeptValue};
+pub use kv::{KeptKey, KeptValue, KvPreview, KvSummary};
 pub use lessons::{Copied, CopyFunction, Join, Joined, Lesson, NewLesson, PauseLesson, Pupil};
 pub use namespaces::{ChangeNamespace, Namespace, Quota, Share};
 pub use nodes::{
@@ -35,7 +35,10 @@ pub use nodes::{
     NewControllerPreference, NewLights, NewName, Node, NodeInWords, NodePhase, Power, Recover, WaitingNode,
 };
 pub use packages::{NewPackageIndex, PackageIndex, Python, Wheel};
-pub use queue::{CallState, DeletedCalls, DroppedRuns, QueuedCall, QueuedRequest, Trigger};
+pub use queue::{
+    CallCounts, CallSelection, CallState, DeletedCalls, DroppedRuns, QueuedCall, QueuedRequest, RetriedCalls,
+    Trigger,
+};
 pub use source::{
     FunctionSource, NewSource, SavedSource, SourceConflict, SourceInUse, SourceSaved, SourceVersion,
 };

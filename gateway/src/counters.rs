@@ -44,7 +44,7 @@ pub(crate) struct FunctionCounts {
     pub(crate) line: Arc<Line>,
     /// The leader's last explanation of why the function cannot run.
     pub(crate) problem: Problem,
-    /// The last error from the function's source code.
+    /// The reason why the last failed call failed.
     pub(crate) last_error: LastError,
 }
 
@@ -101,9 +101,11 @@ impl FunctionCounts {
             .collect()
     }
 
-    /// Returns the number of calls that finished with the usual status.
+    /// Returns the number of calls that finished with a status below 400.
     pub(crate) fn succeeded(&self) -> u64 {
-        self.ok.count()
+        let others = self.others.read().expect("no panic while held");
+        let others = others.range(..400).map(|(_, ended)| ended.count());
+        self.ok.count() + others.sum::<u64>()
     }
 
     /// Whether nothing was ever counted here.
@@ -118,6 +120,7 @@ impl FunctionCounts {
 
     /// The counts in the form that is reported, without the replicas.
     pub(crate) fn report(&self, function: &FunctionName, created: Option<Timestamp>) -> FunctionCounters {
+        let succeeded = self.succeeded();
         let others = self.others.read().expect("no panic while held");
         let mut finished: BTreeMap<u16, u64> = others
             .iter()
@@ -137,7 +140,7 @@ impl FunctionCounts {
             in_flight: self.in_flight.load(Relaxed),
             waiting: self.waiting.load(Relaxed),
             replicas: BTreeMap::new(),
-            error: self.last_error.report(ok),
+            error: self.last_error.report(succeeded),
         }
     }
 }

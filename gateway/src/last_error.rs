@@ -1,70 +1,172 @@
-//! Records the last error from each function's source code, for users who monitor many functions at once.
+//! Records each function's last error, so that the leader can show why it is failing.
 //!
-//! Runtimes mark error responses with a header. The start of such a response is copied as it streams through, and other
-//! responses are not inspected.
+//! The start of a failed response is copied as it streams through. Other responses are not inspected.
 
 use std::{
     pin::Pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll},
     time::SystemTime,
 };
 
-use api::{Timestamp, sync::CodeError};
+use api::{Message, MessageId, Timestamp, message, message::Argument, sync::CallError};
 use bytes::Bytes;
+use http::{HeaderMap, StatusCode};
 use http_body::{Body as HttpBody, Frame, SizeHint};
-use http1::Name;
+use http1::{Headers, Name};
 use transport::BoxError;
 
-use crate::{Body, answers::Answer, counters::FunctionCounts};
+use crate::{Body, Gateway, answers::Answer, counters::FunctionCounts, headers::I18N};
 
 /// File and line of what failed in the source code of a function.
 const FUNCTION_ERROR: Name = Name::new("x-function-error");
 
+/// The message id of a runtime's or watchdog's explanation.
+const FUNCTION_ERROR_I18N: Name = Name::new("x-function-error-i18n");
+
 /// The maximum stored length of an error, in bytes.
-const MOST_BYTES: usize = 300;
+const MAX_TEXT_BYTES: usize = 300;
+
+/// The maximum length of a message id, in bytes. An error with a longer one stays in English.
+const MAX_ID_BYTES: usize = 512;
 
 /// The last error of one function, with the number of calls that had succeeded before.
 #[derive(Debug, Default)]
-pub(crate) struct LastError(Mutex<Option<(CodeError, u64)>>);
+pub(crate) struct LastError(Mutex<Option<(CallError, u64)>>);
 
 impl LastError {
-    fn keep(&self, text: &[u8], succeeded: u64) {
-        let text = String::from_utf8_lossy(&text[..text.len().min(MOST_BYTES)]);
-        // The last letter may have been cut.
-        let line = text.trim_end_matches('\u{fffd}').lines().next();
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-        let millis = now.unwrap_or_default().as_millis();
-        let error = CodeError {
-            at: Timestamp::from_millis(u64::try_from(millis).unwrap_or(u64::MAX)),
-            text: line.unwrap_or_default().to_owned(),
-        };
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((error, succeeded));
+    fn lock(&self) -> MutexGuard<'_, Option<(CallError, u64)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the error, unless more calls have succeeded since it occurred, which means that the code was fixed.
-    pub(crate) fn report(&self, succeeded: u64) -> Option<CodeError> {
-        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (error, before) = kept.as_ref()?;
+    fn record(&self, error: CallError, succeeded: u64) {
+        let mut last = self.lock();
+        let run = last.as_ref().filter(|(_, before)| *before == succeeded);
+        let in_a_row = run.map_or(0, |(last, _)| last.in_a_row) + 1;
+        *last = Some((CallError { in_a_row, ..error }, succeeded));
+    }
+
+    /// Returns the error, unless more calls have succeeded since it occurred.
+    pub(crate) fn report(&self, succeeded: u64) -> Option<CallError> {
+        let last = self.lock();
+        let (error, before) = last.as_ref()?;
         (*before == succeeded).then(|| error.clone())
     }
 }
 
-/// Records the start of `answer` in `counts` if it reports an error in the function's source code.
+/// What the head of a failed response says about the error.
+struct Head {
+    status: StatusCode,
+    /// Whether the body is an explanation from a gateway or a runtime. Otherwise it is the function's own content.
+    is_explained: bool,
+    id: Option<MessageId>,
+    /// The file and line in the source code.
+    place: Option<(String, String)>,
+}
+
+impl Head {
+    fn of(status: StatusCode, headers: &Headers) -> Self {
+        let id = headers.get(I18N).or_else(|| headers.get(FUNCTION_ERROR_I18N));
+        let place = headers.get(FUNCTION_ERROR);
+        // A function can send any id, and a deeply nested one would make this node's reports unreadable.
+        let is_flat = |id: &MessageId| id.args.values().all(|value| matches!(value, Argument::Text(_)));
+        Self {
+            status,
+            is_explained: id.is_some() || place.is_some(),
+            id: id
+                .filter(|id| id.len() <= MAX_ID_BYTES)
+                .and_then(MessageId::from_header)
+                .filter(is_flat),
+            place: place
+                .and_then(|place| str::from_utf8(place).ok()?.rsplit_once(':'))
+                .map(|(file, line)| (file.to_owned(), line.to_owned())),
+        }
+    }
+
+    /// Returns the error, given the start of the body.
+    fn error(self, body: &[u8]) -> CallError {
+        let (message, response) = match first_line(body) {
+            Some(line) if self.is_explained => (self.explanation(line), None),
+            line => (CallError::status_message(self.status.as_u16()), line),
+        };
+        let (text, text_i18n) = message.into_parts();
+        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+        let millis = now.unwrap_or_default().as_millis();
+        CallError {
+            at: Timestamp::from_millis(u64::try_from(millis).unwrap_or(u64::MAX)),
+            text,
+            text_i18n,
+            response,
+            in_a_row: 1,
+        }
+    }
+
+    /// A runtime starts its `text` with the file and line, but its id covers only the rest.
+    fn explanation(self, text: String) -> Message {
+        if let Some((file, line)) = self.place
+            && let Some(rest) = text.strip_prefix(&format!("{file}, line {line}: "))
+        {
+            let error = Message::from_parts(rest, self.id);
+            return message!(
+                "gateway.error-in-code",
+                "{file}, line {line}: {error}",
+                file,
+                line,
+                error
+            );
+        }
+        Message::from_parts(text, self.id)
+    }
+}
+
+/// Returns the first line of `body` that is not blank, or `None` if the body is not text.
+fn first_line(body: &[u8]) -> Option<String> {
+    let text = String::from_utf8_lossy(&body[..body.len().min(MAX_TEXT_BYTES)]);
+    // The last letter may have been cut.
+    let line = text.trim_end_matches('\u{fffd}').trim().lines().next()?;
+    let is_binary = line.contains(['\u{fffd}', '\0']);
+    (!is_binary).then(|| line.replace(char::is_control, " "))
+}
+
+impl Gateway {
+    /// Describes a response that counts as a failure, given the start of its body.
+    pub fn describe_failure(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> CallError {
+        Head::of(status, &headers.into()).error(body)
+    }
+}
+
+/// Records the start of `answer` in `counts` if the call failed.
 pub(crate) fn capture(answer: &mut Answer, counts: &Arc<FunctionCounts>) {
-    if answer.status.is_server_error() && answer.headers.contains(FUNCTION_ERROR) {
+    if answer.status.is_server_error() {
         answer.body = Body::other(CapturedBody {
             body: std::mem::take(&mut answer.body),
-            counts: Some(Arc::clone(counts)),
+            head: Some(Head::of(answer.status, &answer.headers)),
+            counts: Arc::clone(counts),
         });
     }
 }
 
-/// A response body that records its first bytes.
+/// A response body that records its first bytes, or only the status if it is dropped without any.
 struct CapturedBody {
     body: Body,
     /// `None` once the error has been recorded.
-    counts: Option<Arc<FunctionCounts>>,
+    head: Option<Head>,
+    counts: Arc<FunctionCounts>,
+}
+
+impl CapturedBody {
+    fn record(&mut self, start: &[u8]) {
+        if let Some(head) = self.head.take() {
+            let succeeded = self.counts.succeeded();
+            self.counts.last_error.record(head.error(start), succeeded);
+        }
+    }
+}
+
+impl Drop for CapturedBody {
+    fn drop(&mut self) {
+        self.record(&[]);
+    }
 }
 
 impl HttpBody for CapturedBody {
@@ -78,9 +180,8 @@ impl HttpBody for CapturedBody {
         let frame = Pin::new(&mut self.body).poll_frame(context);
         if let Poll::Ready(Some(Ok(frame))) = &frame
             && let Some(data) = frame.data_ref()
-            && let Some(counts) = self.counts.take()
         {
-            counts.last_error.keep(data, counts.succeeded());
+            self.record(data);
         }
         frame
     }
@@ -96,54 +197,83 @@ impl HttpBody for CapturedBody {
 
 #[cfg(test)]
 mod tests {
-    use http::StatusCode;
+    use std::time::Duration;
+
     use http_body_util::BodyExt;
 
     use super::*;
-    use crate::counters::Call;
+    use crate::{answers, counters::Call};
 
-    fn answer(status: StatusCode, marked: bool, text: &str) -> Answer {
-        let body = Body::from(Bytes::from(text.to_owned()));
-        let mut answer = Box::new(http1::Response::new(status, body));
-        if marked {
-            answer.headers.append(FUNCTION_ERROR, "handler.py:3");
+    fn answer(status: u16, headers: &[(Name, &str)], body: impl Into<Bytes>) -> Answer {
+        let status = StatusCode::from_u16(status).unwrap();
+        let mut answer = Box::new(http1::Response::new(status, Body::from(body.into())));
+        for (name, value) in headers {
+            answer.headers.append(*name, value);
         }
         answer
     }
 
-    async fn told(counts: &Arc<FunctionCounts>, mut answer: Answer) -> Option<String> {
+    async fn reported(counts: &Arc<FunctionCounts>, mut answer: Answer) -> Option<CallError> {
+        let length = answer.body.size_hint().exact();
         capture(&mut answer, counts);
         let body = answer.body.collect().await.unwrap().to_bytes();
-        assert!(!body.is_empty(), "the client gets all of it");
-        let error = counts.last_error.report(counts.succeeded());
-        error.map(|error| error.text)
+        assert_eq!(Some(body.len() as u64), length, "the client gets all of it");
+        counts.last_error.report(counts.succeeded())
     }
 
     #[tokio::test]
     async fn a_code_error_is_reported_until_a_call_succeeds() {
         let counts = Arc::<FunctionCounts>::default();
         let sentence = "handler.py, line 3: there is nothing called `nmae`.";
-        let failed = answer(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            true,
-            &format!("{sentence}\nmore\n"),
-        );
-        assert_eq!(told(&counts, failed).await.as_deref(), Some(sentence));
+        let headers = [
+            (FUNCTION_ERROR, "handler.py:3"),
+            (
+                FUNCTION_ERROR_I18N,
+                r#"{"id":"python.name","args":{"name":"nmae"}}"#,
+            ),
+        ];
+        for in_a_row in [1, 2] {
+            let failed = answer(500, &headers, format!("{sentence}\nmore\n"));
+            let error = reported(&counts, failed).await.unwrap();
+            assert_eq!((error.text.as_str(), error.in_a_row), (sentence, in_a_row));
+            let id = error.text_i18n.unwrap();
+            assert!(matches!(&id.args["error"], Argument::Message(inner) if inner.id == "python.name"));
+        }
         let mut call = Call::begin(Arc::clone(&counts));
-        call.answered(StatusCode::OK);
+        call.answered(StatusCode::NO_CONTENT);
         drop(call);
         assert_eq!(counts.last_error.report(counts.succeeded()), None);
     }
 
     #[tokio::test]
-    async fn other_answers_are_not_kept_and_long_errors_are_cut() {
+    async fn a_functions_own_response_is_kept_apart_from_the_explanation() {
         let counts = Arc::<FunctionCounts>::default();
-        for (status, marked) in [(StatusCode::OK, true), (StatusCode::BAD_GATEWAY, false)] {
-            let other = answer(status, marked, "words");
-            assert_eq!(told(&counts, other).await, None);
+        assert_eq!(reported(&counts, answer(404, &[], "no")).await, None);
+        let long = "aä".repeat(1000);
+        for (body, expected) in [
+            (
+                &b"\nno \x1b[1mdatabase\nmore"[..],
+                Some("no  [1mdatabase".to_owned()),
+            ),
+            (long.as_bytes(), Some("aä".repeat(MAX_TEXT_BYTES / 3))),
+            (b"\x89PNG", None),
+            (b"", None),
+        ] {
+            let error = reported(&counts, answer(503, &[], body.to_vec())).await.unwrap();
+            assert_eq!(error.text, "the function responded with status 503");
+            assert_eq!(error.response, expected);
         }
-        let long = answer(StatusCode::GATEWAY_TIMEOUT, true, &"aä".repeat(1000));
-        let text = told(&counts, long).await.unwrap();
-        assert_eq!(text, "aä".repeat(MOST_BYTES / 3));
+    }
+
+    #[tokio::test]
+    async fn the_gateways_errors_keep_their_id_and_nested_ids_are_dropped() {
+        let counts = Arc::<FunctionCounts>::default();
+        let timed_out = answers::timed_out("env", Duration::from_secs(5));
+        let error = reported(&counts, timed_out).await.unwrap();
+        assert_eq!(error.text_i18n.unwrap().id, "gateway.timed-out");
+
+        let nested = [(FUNCTION_ERROR_I18N, r#"{"id":"list","args":{"items":[[["a"]]]}}"#)];
+        let error = reported(&counts, answer(500, &nested, "oops")).await.unwrap();
+        assert_eq!((error.text.as_str(), error.text_i18n), ("oops", None));
     }
 }

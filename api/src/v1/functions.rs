@@ -46,6 +46,19 @@ pub struct Function {
     /// The message ids of `why`, in the same order, for translation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub why_i18n: Vec<Option<MessageId>>,
+    /// Whether the function's invocations are failing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub failing: bool,
+    /// The last error, if the function is failing or no invocation has succeeded since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The message id of `error`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_i18n: Option<MessageId>,
+    /// The first line of the response behind `error`, if the function wrote it. Only for users who may change the
+    /// function.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_response: Option<String>,
     /// Recent events, newest first.
     pub events: Vec<Event>,
     /// The number of completed invocations by HTTP status, since the leader started counting.
@@ -80,9 +93,12 @@ pub struct FunctionSummary {
     pub placements: Vec<ReplicaAt>,
     /// Completed invocations per second, averaged over the last few seconds.
     pub rate: f64,
-    /// The last error from the source code, unless an invocation has succeeded since.
+    /// The last error, if the function is failing or no invocation has succeeded since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// The message id of `error`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_i18n: Option<MessageId>,
     /// The pupil who owns the function, if it is part of a lesson.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pupil: Option<Pupil>,
@@ -109,7 +125,8 @@ pub enum FunctionPhase {
     Starting,
     /// No replica is ready, because there is no capacity or the image is not available yet.
     Waiting,
-    /// No replica is ready, because they are failing.
+    /// The function's invocations are failing, or no replica is ready because they are failing. In the first case, the
+    /// function may have ready replicas or be asleep.
     Failing,
     /// The function has no replicas. The next invocation starts one.
     ScaledToZero,

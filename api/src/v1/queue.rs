@@ -1,5 +1,7 @@
 //! Queued calls, and the schedules and topics that trigger them.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -71,6 +73,20 @@ pub struct QueuedCall {
     /// The message id of `reason`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason_i18n: Option<MessageId>,
+    /// The error of the last attempt. Omitted if there was none under the current leader.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The message id of `error`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_i18n: Option<MessageId>,
+    /// The first line of the response behind `error`, if the function wrote it. Only for users who may change the
+    /// function.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_response: Option<String>,
+    /// The number of seconds until the next attempt, if the call is waiting for a retry. Otherwise a waiting call runs
+    /// as soon as it is its turn.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_attempt_seconds: Option<u64>,
 }
 
 /// The state of a queued call.
@@ -108,9 +124,49 @@ pub struct QueuedRequest {
     pub redacted: bool,
 }
 
-/// Response to DELETE `/api/v1/calls`.
+/// Response to DELETE `/api/v1/calls` and POST `/api/v1/calls/delete`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DeletedCalls {
     /// The number of deleted calls.
     pub deleted: usize,
+}
+
+/// Body of POST `/api/v1/calls/retry` and `/api/v1/calls/delete`. A call must match every filter. A misspelt filter is
+/// refused, because ignoring it would select too much.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CallSelection {
+    /// Only include the calls with these numbers. Calls that are no longer in the queue are skipped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub numbers: Option<BTreeSet<u64>>,
+    /// Only include calls to this function: `NAME` or `NAME.NAMESPACE`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub function: Option<String>,
+    /// Only include calls to functions in this namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// Only include calls in this state.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<CallState>,
+    /// Must be `true` if there is no filter.
+    #[serde(default)]
+    pub all: bool,
+}
+
+/// Response to POST `/api/v1/calls/retry`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RetriedCalls {
+    /// The number of calls that will run as soon as possible. Calls that are already running are not counted.
+    pub retried: usize,
+}
+
+/// Response to GET `/api/v1/calls/count`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CallCounts {
+    /// The number of calls that are waiting for their first attempt or for a retry.
+    pub waiting: usize,
+    /// The number of running calls.
+    pub running: usize,
+    /// The number of dead letters.
+    pub failed: usize,
 }

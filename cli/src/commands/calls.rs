@@ -1,6 +1,8 @@
 //! `bramble calls`: queued calls and dead letters.
 
-use api::v1::{CallState, DeletedCalls, QueuedCall, QueuedRequest};
+use std::time::Duration;
+
+use api::v1::{CallSelection, CallState, DeletedCalls, QueuedCall, QueuedRequest, RetriedCalls};
 use clap::{ArgGroup, Args, Subcommand};
 use http::Method;
 
@@ -24,16 +26,19 @@ pub(crate) enum CallsCommand {
     /// Show the request of a queued call
     #[command(after_help = "Example:\n  bramble calls show 12")]
     Show(CallArgs),
-    /// Retry a dead letter (a queued call that failed permanently)
-    #[command(after_help = "Example:\n  bramble calls retry 12")]
-    Retry(CallArgs),
+    /// Retry dead letters (queued calls that failed permanently), and run waiting calls now
+    #[command(after_help = "Examples:
+  bramble calls retry 12 13
+  bramble calls retry --function figlet --failed
+  bramble calls retry --all")]
+    Retry(SelectArgs),
     /// Delete queued calls
     #[command(aliases = ["rm", "remove"], after_help = "Examples:
   bramble calls delete 12 13
   bramble calls delete --function figlet
   bramble calls delete --namespace lab --failed
   bramble calls delete --all")]
-    Delete(DeleteArgs),
+    Delete(SelectArgs),
 }
 
 /// Arguments of `calls list`.
@@ -50,27 +55,27 @@ pub(crate) struct ListArgs {
     failed: bool,
 }
 
-/// Arguments of `calls delete`.
+/// Arguments of `calls retry` and `calls delete`.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("calls").required(true).multiple(true)))]
-pub(crate) struct DeleteArgs {
-    /// Numbers of the calls to delete
+pub(crate) struct SelectArgs {
+    /// Numbers of the calls
     #[arg(group = "calls", conflicts_with_all = ["function", "namespace", "failed", "all"])]
     numbers: Vec<u64>,
 
-    /// Delete all calls to this function
+    /// Select all calls to this function
     #[arg(long, group = "calls")]
     function: Option<String>,
 
-    /// Delete all calls in this namespace
+    /// Select all calls in this namespace
     #[arg(short, long, group = "calls")]
     namespace: Option<String>,
 
-    /// Delete only dead letters (calls that failed permanently)
+    /// Select only dead letters (calls that failed permanently)
     #[arg(long, group = "calls")]
     failed: bool,
 
-    /// Delete all calls to functions that you are allowed to change
+    /// Select all calls to functions that you are allowed to change
     #[arg(long, group = "calls")]
     all: bool,
 
@@ -95,13 +100,20 @@ pub(crate) async fn run(command: CallsCommand, out: &Out) -> Result<(), Failure>
     match command {
         CallsCommand::List(args) => list(args, out).await,
         CallsCommand::Show(args) => show(args, out).await,
-        CallsCommand::Retry(args) => {
-            let api = args.target.connect(None).await?;
-            let path = format!("{PATH}/{}/retry", args.number);
-            api.send_json(Method::POST, &path, &()).await?;
-            out.line(format!("Call {} will be retried.", args.number))
-        }
+        CallsCommand::Retry(args) => retry(args, out).await,
         CallsCommand::Delete(args) => delete(args, out).await,
+    }
+}
+
+impl SelectArgs {
+    fn selection(&self) -> CallSelection {
+        CallSelection {
+            numbers: (!self.numbers.is_empty()).then(|| self.numbers.iter().copied().collect()),
+            function: self.function.clone(),
+            namespace: self.namespace.clone(),
+            state: self.failed.then_some(CallState::Failed),
+            all: self.all,
+        }
     }
 }
 
@@ -124,28 +136,75 @@ fn filtered(function: Option<&str>, namespace: Option<&str>, failed: bool, all: 
     )
 }
 
-async fn delete(args: DeleteArgs, out: &Out) -> Result<(), Failure> {
+fn calls(count: usize) -> String {
+    format!("{count} {}", if count == 1 { "call" } else { "calls" })
+}
+
+/// Fails if fewer calls were changed than the user listed by number.
+fn check_all_found(selection: &CallSelection, changed: usize, cause: &str) -> Result<(), Failure> {
+    match selection
+        .numbers
+        .as_ref()
+        .map(|numbers| numbers.len().saturating_sub(changed))
+    {
+        None | Some(0) => Ok(()),
+        Some(skipped) => Err(Failure::failed(format!(
+            "skipped {} that had already {cause}; run `bramble calls list` to see the queue",
+            calls(skipped)
+        ))),
+    }
+}
+
+async fn retry(args: SelectArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
-    for number in &args.numbers {
+    let selection = args.selection();
+    // Bramble 0.6 has only the route for a single dead letter.
+    let is_done = match args.numbers[..] {
+        [number] => api
+            .send_json(Method::POST, &format!("{PATH}/{number}/retry"), &())
+            .await
+            .is_ok(),
+        _ => false,
+    };
+    let RetriedCalls { retried } = if is_done {
+        RetriedCalls { retried: 1 }
+    } else {
+        let path = format!("{PATH}/retry");
+        let answer = api.send_json(Method::POST, &path, &selection).await?;
+        answer.json(&path).map_err(|error| api.failure(error))?
+    };
+    match args.numbers[..] {
+        [number] if retried == 1 => out.line(format!("Call {number} will be retried."))?,
+        _ => out.line(format!("{} will be retried.", calls(retried)))?,
+    }
+    check_all_found(&selection, retried, "started or left the queue")
+}
+
+async fn delete(args: SelectArgs, out: &Out) -> Result<(), Failure> {
+    let api = args.target.connect(None).await?;
+    if let [number] = args.numbers[..] {
         api.send_json(Method::DELETE, &format!("{PATH}/{number}"), &())
             .await?;
-        out.line(format!("Deleted: call {number}."))?;
+        return out.line(format!("Deleted: call {number}."));
     }
-    if !args.numbers.is_empty() {
-        return Ok(());
-    }
-    let path = filtered(
-        args.function.as_deref(),
-        args.namespace.as_deref(),
-        args.failed,
-        args.all,
-    );
-    let answer = api.send_json(Method::DELETE, &path, &()).await?;
+    let selection = args.selection();
+    // Bramble 0.6 takes filters, but not several numbers.
+    let (method, path) = match selection.numbers {
+        Some(_) => (Method::POST, format!("{PATH}/delete")),
+        None => (
+            Method::DELETE,
+            filtered(
+                args.function.as_deref(),
+                args.namespace.as_deref(),
+                args.failed,
+                args.all,
+            ),
+        ),
+    };
+    let answer = api.send_json(method, &path, &selection).await?;
     let DeletedCalls { deleted } = answer.json(&path).map_err(|error| api.failure(error))?;
-    out.line(format!(
-        "Deleted: {deleted} {}.",
-        if deleted == 1 { "call" } else { "calls" }
-    ))
+    out.line(format!("Deleted: {}.", calls(deleted)))?;
+    check_all_found(&selection, deleted, "left the queue")
 }
 
 async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
@@ -161,7 +220,9 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
         Column::new("CALL").right(),
         Column::new("FUNCTION"),
         Column::new("STATE"),
-        Column::new("QUEUED"),
+        Column::new("QUEUED").spare(1),
+        Column::new("ATTEMPTS").right().spare(3),
+        Column::new("NEXT").spare(2),
         Column::new("REASON").flexible(),
     ]);
     for call in &calls {
@@ -170,12 +231,24 @@ async fn list(args: ListArgs, out: &Out) -> Result<(), Failure> {
             CallState::Running => ("running", Tone::Good),
             CallState::Failed => ("dead letter", Tone::Bad),
         };
+        let next = call.next_attempt_seconds.map(Duration::from_secs);
+        let next = next.map(|delay| format!("in {}", human::duration(delay)));
+        let reason = Some(call.reason.as_str()).filter(|reason| !reason.is_empty());
+        let (error, response) = (call.error.as_deref(), call.error_response.as_deref());
+        // With a response, the error only gives the status, which a dead letter's reason already has.
+        let reasons = match response {
+            Some(_) => [reason.or(error), response],
+            None => [reason, error],
+        };
+        let reasons: Vec<&str> = reasons.into_iter().flatten().collect();
         table.row([
             call.number.to_string().into(),
             call.function.as_str().into(),
             Cell::toned(state, tone),
             human::ago(&call.queued_at, human::now()).into(),
-            call.reason.as_str().into(),
+            call.attempts.to_string().into(),
+            next.unwrap_or_default().into(),
+            reasons.join(": ").into(),
         ]);
     }
     out.table(&table)

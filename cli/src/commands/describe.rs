@@ -115,6 +115,10 @@ fn print(function: &v1::Function, url: &str, out: &Out) -> Result<(), Failure> {
     for (i, sentence) in sentences(function).iter().enumerate() {
         field(if i == 0 { "Status" } else { "" }, sentence)?;
     }
+    // The status of a failing function already includes the error.
+    let error = function.error.as_deref().filter(|_| !function.failing);
+    field("Last error", error.unwrap_or_default())?;
+    field("Response", function.error_response.as_deref().unwrap_or_default())?;
     field("URL", url)?;
     field("Image", &status.image)?;
     field("Command", status.env_process.as_deref().unwrap_or_default())?;

@@ -230,7 +230,12 @@ pub(crate) async fn functions(args: FunctionsArgs, out: &Out) -> Result<(), Fail
         out.note("There are no functions yet. Run `bramble store list` to find one to deploy.");
         return Ok(());
     }
-    out.table(&function_table(&functions))
+    out.table(&function_table(&functions))?;
+    for summary in functions.iter().filter(|it| it.status == FunctionPhase::Failing) {
+        let name = shown(&summary.function.name, &summary.function.namespace);
+        out.note(super::table::plain(&format!("{name}: {}", summary.sentence)));
+    }
+    Ok(())
 }
 
 fn function_table(functions: &[FunctionSummary]) -> Table {

@@ -9,7 +9,7 @@ use api::{
     FunctionName, NodeId, NodeVitals, ReplicaId, Revision,
     light::Light,
     sandboxes::Pool,
-    sync::{CodeError, FunctionCounters, Orders, Phase, ReplicaReport, SyncRequest},
+    sync::{FunctionCounters, Orders, Phase, ReplicaReport, SyncRequest},
 };
 
 use crate::{
@@ -19,6 +19,7 @@ use crate::{
     jobs::Jobs,
     leader::{
         departures::Departures,
+        failures::Failures,
         history::History,
         lights,
         rates::Rates,
@@ -69,6 +70,8 @@ pub struct LeaderMemory {
     pub totals: LiveTotals,
     /// The current call rates.
     pub rates: Rates,
+    /// The functions whose calls fail, and their last errors.
+    pub failures: Failures,
     /// The CPU and memory that functions have used.
     pub usage: UsageTotals,
     /// The last hour of functions and nodes.
@@ -122,6 +125,7 @@ impl LeaderMemory {
             liveness: Liveness::new(now),
             totals: LiveTotals::new(state, now),
             rates: Rates::default(),
+            failures: Failures::new(now),
             usage: UsageTotals::default(),
             history: History::default(),
             decisions: BTreeMap::new(),
@@ -184,6 +188,7 @@ impl LeaderMemory {
             self.rates
                 .record(from, request.incarnation, &request.counters, now);
         }
+        self.failures.record(state, from, request, now);
         if let Some(replicas) = &request.replicas {
             self.usage.record(state, from, replicas, now);
         }
@@ -279,6 +284,7 @@ impl LeaderMemory {
             actions.extend(self.rebalancer.decide(state, unavailable, now));
         }
         actions.extend(plan.actions);
+        actions.extend(self.failures.judge(state, now));
         let actions = actions.into_iter();
         actions.map(|action| with_preconditions(state, action)).collect()
     }
@@ -345,6 +351,7 @@ impl LeaderMemory {
         self.decisions
             .retain(|(name, _), _| state.function(name).is_some());
         self.rates.forget_removed(state);
+        self.failures.forget_removed(state);
         self.usage.forget_removed(state);
         self.totals.forget_removed(state);
     }
@@ -470,22 +477,6 @@ impl LeaderMemory {
             }
         }
         waiting
-    }
-
-    /// Returns the latest source code error of each function that has not succeeded since.
-    pub(crate) fn code_errors(&self, state: &State) -> BTreeMap<&FunctionName, &CodeError> {
-        let mut latest = BTreeMap::<&FunctionName, &CodeError>::new();
-        for counters in self.heard.values().flat_map(|heard| &heard.counters) {
-            let name = &counters.function;
-            let function = state.function(name);
-            if let Some(error) = &counters.error
-                && function.is_some_and(|function| counters.is_since(function.created))
-                && latest.get(name).is_none_or(|other| other.at < error.at)
-            {
-                latest.insert(name, error);
-            }
-        }
-        latest
     }
 
     /// Finished invocations of the function `name`, by HTTP status, as counted by the running processes of all nodes.

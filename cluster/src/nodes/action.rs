@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use api::{Devices, Message, MessageId, NodeFacts, NodeId, Timestamp, join::BrambleId, power::PowerAction};
+use api::{
+    Devices, FunctionName, Message, MessageId, NodeFacts, NodeId, Timestamp, join::BrambleId,
+    power::PowerAction,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -42,8 +45,11 @@ pub enum NodeAction {
         /// The name that it reports.
         name: String,
     },
-    /// Add an event about nodes to the activity list: a rejected join attempt, or clocks that were set.
+    /// Add an event to the activity list, such as a rejected join attempt or a function that started failing.
     NoteAttempt {
+        /// The function that the event is about. Earlier releases record the event without it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        function: Option<FunctionName>,
         /// A sentence, such as which node was rejected and why.
         text: String,
         /// The message id of `text`, for translation.
@@ -165,7 +171,21 @@ impl NodeAction {
     /// Creates a [`Self::NoteAttempt`].
     pub fn note_attempt(text: impl Into<Message>) -> Self {
         let (text, text_i18n) = stored(text.into());
-        Self::NoteAttempt { text, text_i18n }
+        Self::NoteAttempt {
+            function: None,
+            text,
+            text_i18n,
+        }
+    }
+
+    /// Creates a [`Self::NoteAttempt`] about `function`.
+    pub(crate) fn note_about(function: &FunctionName, text: Message) -> Self {
+        let (text, text_i18n) = stored(text);
+        Self::NoteAttempt {
+            function: Some(function.clone()),
+            text,
+            text_i18n,
+        }
     }
 }
 
@@ -186,8 +206,12 @@ impl FeatureAction for NodeAction {
                 change.refuse_node(id, &name);
                 Ok(())
             }
-            Self::NoteAttempt { text, text_i18n } => {
-                change.record(None, None, Message::from_parts(text, text_i18n));
+            Self::NoteAttempt {
+                function,
+                text,
+                text_i18n,
+            } => {
+                change.record(function, None, Message::from_parts(text, text_i18n));
                 Ok(())
             }
             Self::SetController { id, controller } => change.set_controller(id, controller),

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{FunctionName, message};
+use api::{FunctionName, message, sync::CallError, v1::CallState};
 
-use super::{Answer, Queue, RetryPolicy, Settled, Verdict, slots::Slots};
+use super::{Answer, Queue, QueuedCall, RetryPolicy, Settled, Verdict, slots::Slots};
 use crate::{
     access::shares::{Resource, Tier, pool, share},
     state::State,
@@ -32,8 +32,23 @@ pub struct Dispatcher {
     learned: u64,
     retries: u64,
     lines: BTreeMap<FunctionName, Line>,
-    attempts: BTreeMap<u64, u32>,
+    attempts: BTreeMap<u64, Attempts>,
+    /// The attempts of the calls that became dead letters under this leader.
+    given_up: BTreeMap<u64, Attempts>,
+    /// Whether `given_up` has grown since deleted calls were last removed from it.
+    has_given_up: bool,
     figures: BTreeMap<FunctionName, Figures>,
+}
+
+/// The finished attempts of one call.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Attempts {
+    /// Their number.
+    pub count: u32,
+    /// The reason why the last one failed.
+    pub error: Option<CallError>,
+    /// The time of the retry, while the call waits for it.
+    pub next: Option<Moment>,
 }
 
 /// Queued calls of one function since this leader's start, for metrics.
@@ -80,11 +95,15 @@ impl Dispatcher {
                 let line = self.lines.entry(call.function.clone()).or_default();
                 let is_known = line.under_way.contains(number) || self.attempts.contains_key(number);
                 if !is_known {
+                    self.given_up.remove(number);
                     line.waiting.insert(*number);
                 }
             }
         }
         self.learned = queue.next;
+        if std::mem::take(&mut self.has_given_up) {
+            self.given_up.retain(|number, _| queue.call(*number).is_some());
+        }
     }
 
     /// Returns the calls to start now, with each function's oldest first.
@@ -106,6 +125,7 @@ impl Dispatcher {
             while let Some(&(at, number)) = line.later.first().filter(|(at, _)| *at <= now) {
                 line.later.remove(&(at, number));
                 line.waiting.insert(number);
+                self.attempts.entry(number).or_default().next = None;
             }
             // The calls of a suspended function wait until it resumes.
             if line.waiting.is_empty() || state.is_suspended(name) {
@@ -150,6 +170,16 @@ impl Dispatcher {
         self.learned = 0;
     }
 
+    /// Lets these calls run without waiting for the time of their retry.
+    pub fn end_delays(&mut self, numbers: &BTreeSet<u64>) {
+        for line in self.lines.values_mut() {
+            for (_, number) in line.later.extract_if(.., |(_, number)| numbers.contains(number)) {
+                line.waiting.insert(number);
+                self.attempts.entry(number).or_default().next = None;
+            }
+        }
+    }
+
     /// Returns the time of the next retry.
     pub fn wakes_at(&self) -> Option<Moment> {
         let first = self.lines.values().filter_map(|line| line.later.first());
@@ -161,8 +191,9 @@ impl Dispatcher {
         let Some(name) = self.line_of(number) else {
             return Verdict::Done;
         };
-        let attempts = self.attempts.get(&number).map_or(1, |before| before + 1);
-        self.attempts.insert(number, attempts);
+        let record = self.attempts.entry(number).or_default();
+        record.count += 1;
+        let attempts = record.count;
         let verdict = match state.function(&name) {
             None if answer.by_gateway && attempts >= ATTEMPTS_IF_UNKNOWN => {
                 Verdict::GivenUp(message!("queue.function-missing", "the function does not exist"))
@@ -174,8 +205,16 @@ impl Dispatcher {
         if let Verdict::Again(pause) = verdict {
             line.under_way.remove(&number);
             line.later.insert((now.after(pause), number));
+            record.next = Some(now.after(pause));
         }
         verdict
+    }
+
+    /// Records why the last attempt of a call failed, or that it did not.
+    pub fn record_error(&mut self, number: u64, error: Option<CallError>) {
+        if let Some(attempts) = self.attempts.get_mut(&number) {
+            attempts.error = error;
+        }
     }
 
     /// Reserves slots for the result of the call `number`, whose size is `bytes`.
@@ -205,7 +244,12 @@ impl Dispatcher {
     /// Forgets calls once their results are in the state.
     pub fn settled(&mut self, settled: &Settled) {
         for number in settled.done.iter().chain(settled.failed.keys()) {
-            self.attempts.remove(number);
+            if let Some(attempts) = self.attempts.remove(number)
+                && settled.failed.contains_key(number)
+            {
+                self.given_up.insert(*number, attempts);
+                self.has_given_up = true;
+            }
             for (name, line) in &mut self.lines {
                 if line.under_way.remove(number) {
                     self.figures.entry(name.clone()).or_default().settled += 1;
@@ -226,10 +270,26 @@ impl Dispatcher {
         Figures { running, ..figures }
     }
 
-    /// Returns whether a call is currently running, and the number of earlier attempts.
-    pub fn progress(&self, number: u64) -> (bool, u32) {
-        let attempts = self.attempts.get(&number).copied().unwrap_or_default();
-        (self.line_of(number).is_some(), attempts)
+    /// Returns the state of a call.
+    pub fn state_of(&self, number: u64, call: &QueuedCall) -> CallState {
+        let line = self.lines.get(&call.function);
+        if call.failed.is_some() {
+            CallState::Failed
+        } else if line.is_some_and(|line| line.under_way.contains(&number)) {
+            CallState::Running
+        } else {
+            CallState::Waiting
+        }
+    }
+
+    /// Returns the attempts of a call. Of an earlier leader's dead letter, only their number is known.
+    pub fn attempts_of(&self, number: u64, call: &QueuedCall) -> Attempts {
+        let given_up = self.given_up.get(&number).filter(|_| call.failed.is_some());
+        let known = self.attempts.get(&number).or(given_up);
+        known.cloned().unwrap_or_else(|| Attempts {
+            count: call.recorded_attempts().unwrap_or_default(),
+            ..Attempts::default()
+        })
     }
 
     fn line_of(&self, number: u64) -> Option<FunctionName> {

@@ -23,13 +23,13 @@ pub mod triggers;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{FunctionName, Message, MessageId, Revision, Timestamp};
+use api::{FunctionName, Message, MessageId, Revision, Timestamp, message::Argument};
 use serde::{Deserialize, Serialize};
 
 use crate::state::State;
 
 pub use action::QueueAction;
-pub use dispatcher::{CallbackSlot, Dispatcher, Figures};
+pub use dispatcher::{Attempts, CallbackSlot, Dispatcher, Figures};
 pub use retry::{Answer, RetryPolicy, Verdict};
 pub use settled::Settled;
 
@@ -94,6 +94,14 @@ impl QueuedCall {
     pub fn failure(&self) -> Option<Message> {
         let reason = Message::from_parts(self.failed.as_ref()?, self.failed_i18n.clone());
         Some(without_credentials(reason))
+    }
+
+    /// Returns the number of attempts that a dead letter's reason mentions.
+    fn recorded_attempts(&self) -> Option<u32> {
+        match self.failed_i18n.as_ref()?.args.get("count")? {
+            Argument::Text(count) => count.parse().ok(),
+            _ => None,
+        }
     }
 }
 

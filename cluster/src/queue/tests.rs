@@ -167,6 +167,33 @@ fn a_deleted_call_is_neither_started_nor_retried() {
 }
 
 #[test]
+fn a_delay_can_be_ended_and_a_dead_letter_keeps_its_attempts() {
+    let mut leader = Leader::new(bramble().does(queued(&["a", "b"])));
+    let attempts = |leader: &Leader| {
+        let (call, ..) = leader.world.state.queue().call(0).unwrap();
+        let Attempts { count, next, .. } = leader.dispatcher.attempts_of(0, call);
+        (count, next)
+    };
+    assert_eq!(leader.next(), [0, 1]);
+    leader.answer(0, BUSY);
+    leader.answer(1, BUSY);
+    assert_eq!(attempts(&leader), (1, Some(moment(10_000))));
+    for count in 1..10 {
+        leader.dispatcher.end_delays(&[0].into());
+        assert_eq!(attempts(&leader), (count, None));
+        assert_eq!(leader.next(), [0], "the other call still waits");
+        leader.answer(0, BUSY);
+    }
+    assert_eq!(attempts(&leader), (10, None));
+    let mut successor = Leader::new(leader.world);
+    assert_eq!(attempts(&successor), (10, None));
+    successor
+        .world
+        .apply(QueueAction::RetryCalls { calls: [0].into() });
+    assert_eq!(attempts(&successor), (0, None));
+}
+
+#[test]
 fn the_calls_of_a_function_are_counted() {
     let mut leader = Leader::new(bramble().deployed("env").does(queued(&["env", "env"])));
     (0..2).for_each(|_| leader.dispatcher.accepted(&name("env")));

@@ -8,13 +8,14 @@ mod why;
 use std::{collections::BTreeMap, time::Duration};
 
 use api::{
-    FunctionName, Message, NodeId, NodeVitals, Timestamp, ToMessage, message,
+    FunctionName, Message, MessageId, NodeId, NodeVitals, Timestamp, ToMessage, message,
     openfaas::{FunctionNumbers, FunctionStatus, FunctionUsage},
     sync::{Phase, ReplicaReport},
     v1,
 };
 
 use crate::{
+    access::permissions::{Permission, allows},
     functions::{Function, images},
     leader::{memory::LeaderMemory, usage},
     nodes::{Node, NodePhase},
@@ -94,6 +95,7 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
         .filter(|event| event.function.as_ref() == Some(name));
     let (sentences, sentences_i18n) = Message::unzip(sentences(state, memory, name));
     let (why, why_i18n) = Message::unzip(why::why(state, memory, name, function));
+    let (error, error_i18n) = last_error(memory, name, function);
     Some(v1::Function {
         status: FunctionStatus {
             usage: function_usage(state, memory, name),
@@ -106,6 +108,10 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
         sentences_i18n,
         why,
         why_i18n,
+        failing: memory.failures.failing(name, function).is_some(),
+        error,
+        error_i18n,
+        error_response: None,
         events: about.take(EVENTS_SHOWN).map(|one| event(state, one)).collect(),
         invocations_by_code: memory.ended_by_code(name, function),
         trigger: None,
@@ -114,6 +120,29 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
             version: current.version,
         }),
     })
+}
+
+/// Returns the text and id of a function's last error.
+fn last_error(
+    memory: &LeaderMemory,
+    name: &FunctionName,
+    function: &Function,
+) -> (Option<String>, Option<MessageId>) {
+    let error = memory.failures.last_error(name, function);
+    let (text, id) = error.map(|error| error.message.clone().into_parts()).unzip();
+    (text, id.flatten())
+}
+
+/// Returns the start of the response behind a function's last error, if `user` may change the function.
+pub fn error_response(
+    state: &State,
+    memory: &LeaderMemory,
+    name: &FunctionName,
+    user: &str,
+) -> Option<String> {
+    allows(state, user, Permission::ChangeFunctions, Some(name.namespace())).ok()?;
+    let error = memory.failures.last_error(name, state.function(name)?)?;
+    error.response.clone()
 }
 
 /// Returns the reason for a replica's phase, which may be empty. Its node's `report` is more recent than the state.

@@ -9,7 +9,7 @@ use api::{
     v1,
 };
 
-use super::{count, refusals, sentences, status};
+use super::{count, last_error, refusals, sentences, status};
 use crate::{
     functions::Function,
     leader::{memory::LeaderMemory, usage},
@@ -25,17 +25,25 @@ pub fn function_summaries(state: &State, memory: &LeaderMemory) -> Vec<v1::Funct
         replicas.entry(&replica.function).or_default().push(replica);
     }
     let used = usage::of_functions(state, memory);
-    let errors = memory.code_errors(state);
     let summary = |(name, function): (&FunctionName, &std::sync::Arc<Function>)| {
         let its = replicas.get(name).map(Vec::as_slice).unwrap_or_default();
         let ready = its.iter().filter(|replica| state.is_serving(replica)).count();
-        let (sentence, sentence_i18n) = sentence(state, memory, name).into_parts();
+        let phase = phase(state, memory, name, function, its, count(ready));
+        // If no replica can run, that is the cause of any failed calls.
+        let has_other_cause = matches!(phase, v1::FunctionPhase::Failing | v1::FunctionPhase::Waiting);
+        let failing = memory.failures.failing(name, function);
+        let (phase, sentence) = match failing.filter(|_| !has_other_cause) {
+            Some(failing) => (v1::FunctionPhase::Failing, failing),
+            None => (phase, sentence(state, memory, name)),
+        };
+        let (sentence, sentence_i18n) = sentence.into_parts();
+        let (error, error_i18n) = last_error(memory, name, function);
         v1::FunctionSummary {
             function: FunctionStatus {
                 usage: used.get(name).map(roughly),
                 ..status(state, memory, name, function)
             },
-            status: phase(state, memory, name, function, its, count(ready)),
+            status: phase,
             sentence,
             sentence_i18n,
             ready: count(ready),
@@ -48,7 +56,8 @@ pub fn function_summaries(state: &State, memory: &LeaderMemory) -> Vec<v1::Funct
                 })
                 .collect(),
             rate: (memory.rates.rate(name) * 10.0).round() / 10.0,
-            error: errors.get(name).map(|error| error.text.clone()),
+            error,
+            error_i18n,
             pupil: owner(state, name.namespace()),
         }
     };
@@ -70,6 +79,7 @@ fn sentence(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Messag
     worst.cloned().unwrap_or_default()
 }
 
+/// The status according to the replicas alone.
 fn phase(
     state: &State,
     memory: &LeaderMemory,

@@ -17,7 +17,8 @@ pub(super) fn why(
     name: &FunctionName,
     function: &Function,
 ) -> Vec<Message> {
-    let mut why = sentences(state, memory, name);
+    let mut why = Vec::from_iter(memory.failures.failing(name, function));
+    why.extend(sentences(state, memory, name));
     why.extend(scaling(state, name, function));
     for (id, replica) in state.replicas_of(name) {
         let node = state.node_name(replica.node);

@@ -1,8 +1,6 @@
-//! The routes for listing, inspecting, retrying and deleting queued calls.
+//! The routes for listing, inspecting, retrying and deleting queued calls. [`super::bulk`] changes many at once.
 
-use std::collections::BTreeSet;
-
-use api::{FunctionName, ToMessage, message, v1};
+use api::{FunctionName, Message, ToMessage, message, v1};
 use axum::{
     Extension, Json,
     extract::{Path, Query, State},
@@ -38,37 +36,39 @@ const HARMLESS: [&str; 5] = [
     "x-connector",
 ];
 
-/// The query of GET `/api/v1/calls`.
+/// The filters in the query of GET `/api/v1/calls`.
 #[derive(Debug, Deserialize, JsonSchema)]
-struct Filter {
+pub(super) struct Filter {
     /// Only include calls to this function: `NAME` or `NAME.NAMESPACE`.
-    function: Option<String>,
+    pub(super) function: Option<String>,
     /// Only include calls to functions in this namespace.
-    namespace: Option<String>,
+    pub(super) namespace: Option<String>,
     /// Only include calls in this state.
-    state: Option<v1::CallState>,
+    pub(super) state: Option<v1::CallState>,
 }
 
-/// The query of DELETE `/api/v1/calls`. A misspelt filter is refused, because ignoring it would delete too much.
+/// The part of the list that GET `/api/v1/calls` returns.
 #[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-struct Selection {
-    /// Only include calls to this function: `NAME` or `NAME.NAMESPACE`.
-    function: Option<String>,
-    /// Only include calls to functions in this namespace.
-    namespace: Option<String>,
-    /// Only include calls in this state.
-    state: Option<v1::CallState>,
-    /// Must be `true` if there is no filter.
+struct Page {
+    /// The number of matching calls to skip.
     #[serde(default)]
-    all: bool,
+    offset: usize,
+    /// The maximum number of calls to return, up to the default of 1000.
+    limit: Option<usize>,
+}
+
+/// A call in the queue.
+pub(super) struct Found<'a> {
+    pub(super) number: u64,
+    pub(super) call: &'a QueuedCall,
+    pub(super) state: v1::CallState,
+    batch: &'a CallBatch,
 }
 
 pub(super) fn routes() -> Vec<Route<Queue>> {
     vec![
         get("/api/v1/calls", ViewFunctions, list).doc(Tag::Invocations, "List queued calls, oldest first"),
-        delete("/api/v1/calls", ChangeFunctions, remove_many)
-            .doc(Tag::Invocations, "Delete the queued calls that match a filter"),
+        get("/api/v1/calls/count", ViewFunctions, count).doc(Tag::Invocations, "Count queued calls by state"),
         get("/api/v1/calls/{number}", ViewFunctions, show)
             .doc(Tag::Invocations, "Get a queued call and its request"),
         delete("/api/v1/calls/{number}", ChangeFunctions, remove)
@@ -79,7 +79,7 @@ pub(super) fn routes() -> Vec<Route<Queue>> {
 }
 
 impl Filter {
-    fn function(&self) -> Result<Option<FunctionName>, ApiError> {
+    pub(super) fn function(&self) -> Result<Option<FunctionName>, ApiError> {
         let parse = |name: &String| match &self.namespace {
             Some(namespace) if !name.contains('.') => FunctionName::new(name, namespace),
             _ => name.parse(),
@@ -89,49 +89,97 @@ impl Filter {
     }
 
     /// Returns the matching calls, the oldest first.
-    fn calls<'a>(
+    pub(super) fn calls<'a>(
         &'a self,
         queue: &'a Queue,
         state: &'a cluster::State,
-    ) -> Result<impl Iterator<Item = (&'a QueuedCall, v1::QueuedCall)>, ApiError> {
+    ) -> Result<impl Iterator<Item = Found<'a>>, ApiError> {
         let function = self.function()?;
         let calls = state.queue().calls().filter(move |(_, call, _)| {
             let is_in = |namespace: &String| call.function.namespace() == namespace;
             function.as_ref().is_none_or(|name| call.function == *name)
                 && self.namespace.as_ref().is_none_or(is_in)
         });
-        let views = calls.map(|(number, call, batch)| (call, view(queue, number, call, batch)));
-        Ok(views.filter(|(_, view)| self.state.is_none_or(|state| view.state == state)))
+        let found = calls.map(|(number, call, batch)| Found::new(queue, number, call, batch));
+        Ok(found.filter(|found| self.state.is_none_or(|state| found.state == state)))
+    }
+}
+
+impl<'a> Found<'a> {
+    fn new(queue: &Queue, number: u64, call: &'a QueuedCall, batch: &'a CallBatch) -> Self {
+        let state = queue.dispatcher().state_of(number, call);
+        Self {
+            number,
+            call,
+            state,
+            batch,
+        }
+    }
+
+    fn may_change(&self, state: &cluster::State, user: &str) -> bool {
+        allows(state, user, ChangeFunctions, Some(self.call.function.namespace())).is_ok()
+    }
+
+    /// A response can repeat anything in the request, so only users who may change the function see it.
+    fn view(&self, queue: &Queue, may_change: bool) -> v1::QueuedCall {
+        let attempts = queue.dispatcher().attempts_of(self.number, self.call);
+        let (reason, reason_i18n) = self.call.failure().unwrap_or_default().into_parts();
+        let (error, error_i18n, response) = match attempts.error {
+            Some(error) => (Some(error.text), error.text_i18n, error.response),
+            None => (None, None, None),
+        };
+        let delay = attempts.next.map(|next| next.since(queue.bramble.clock.now()));
+        v1::QueuedCall {
+            number: self.number,
+            id: self.call.id.clone(),
+            function: self.call.function.to_string(),
+            queued_at: self.batch.at.to_rfc3339(),
+            state: self.state,
+            attempts: attempts.count,
+            reason,
+            reason_i18n,
+            error,
+            error_i18n,
+            error_response: response.filter(|_| may_change),
+            next_attempt_seconds: delay.map(|delay| delay.as_secs() + 1),
+        }
     }
 }
 
 async fn list(
-    State(bramble): State<Bramble>,
     State(queue): State<Queue>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
     Query(filter): Query<Filter>,
+    Query(page): Query<Page>,
 ) -> Result<Json<Vec<v1::QueuedCall>>, V1Error> {
-    let state = bramble.state();
-    let calls = filter.calls(&queue, &state)?.take(SHOWN);
-    Ok(Json(calls.map(|(_, view)| view).collect()))
+    let state = queue.bramble.state();
+    let limit = page.limit.map_or(SHOWN, |limit| limit.min(SHOWN));
+    let calls = filter.calls(&queue, &state)?.skip(page.offset).take(limit);
+    let views = calls.map(|found| found.view(&queue, found.may_change(&state, &user)));
+    Ok(Json(views.collect()))
 }
 
-fn view(queue: &Queue, number: u64, call: &QueuedCall, batch: &CallBatch) -> v1::QueuedCall {
-    let (runs, attempts) = queue.dispatcher().progress(number);
-    let (reason, reason_i18n) = call.failure().unwrap_or_default().into_parts();
-    v1::QueuedCall {
-        number,
-        id: call.id.clone(),
-        function: call.function.to_string(),
-        queued_at: batch.at.to_rfc3339(),
-        state: match (&call.failed, runs) {
-            (Some(_), _) => v1::CallState::Failed,
-            (None, true) => v1::CallState::Running,
-            (None, false) => v1::CallState::Waiting,
-        },
-        attempts,
-        reason,
-        reason_i18n,
+async fn count(
+    State(queue): State<Queue>,
+    Query(filter): Query<Filter>,
+) -> Result<Json<v1::CallCounts>, V1Error> {
+    let state = queue.bramble.state();
+    let mut counts = v1::CallCounts::default();
+    for found in filter.calls(&queue, &state)? {
+        match found.state {
+            v1::CallState::Waiting => counts.waiting += 1,
+            v1::CallState::Running => counts.running += 1,
+            v1::CallState::Failed => counts.failed += 1,
+        }
     }
+    Ok(Json(counts))
+}
+
+pub(super) fn request_lost() -> Message {
+    message!(
+        "queue.request-lost",
+        "the stored request for this call has been lost"
+    )
 }
 
 fn no_such_call(number: u64) -> ApiError {
@@ -151,17 +199,17 @@ async fn show(
     let (call, file, place, may_change) = {
         let state = bramble.state();
         let (call, batch, place) = state.queue().call(number).ok_or_else(|| no_such_call(number))?;
-        let may_change = allows(&state, &user, ChangeFunctions, Some(call.function.namespace())).is_ok();
-        let call = view(&queue, number, call, batch);
-        (call, batch.file.clone(), place, may_change)
+        let found = Found::new(&queue, number, call, batch);
+        let may_change = found.may_change(&state, &user);
+        (
+            found.view(&queue, may_change),
+            batch.file.clone(),
+            place,
+            may_change,
+        )
     };
     let request = queue.queued_request(&file, place).await;
-    let request = request.ok_or_else(|| {
-        ApiError::not_found(message!(
-            "queue.request-lost",
-            "the stored request for this call has been lost"
-        ))
-    })?;
+    let request = request.ok_or_else(|| ApiError::not_found(request_lost()))?;
     Ok(Json(request_view(call, request, may_change)))
 }
 
@@ -231,48 +279,4 @@ async fn remove(
     }
     bramble.change(&user, delete_calls([number].into())).await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-/// Deletes the matching calls of all functions that the user may change.
-async fn remove_many(
-    State(bramble): State<Bramble>,
-    State(queue): State<Queue>,
-    Extension(SignedIn { user }): Extension<SignedIn>,
-    Query(Selection {
-        function,
-        namespace,
-        state,
-        all,
-    }): Query<Selection>,
-) -> Result<Json<v1::DeletedCalls>, V1Error> {
-    if !all && function.is_none() && namespace.is_none() && state.is_none() {
-        return Err(ApiError::bad_request(message!(
-            "queue.filter-missing",
-            "select the calls to delete with function, namespace or state, or add all=true"
-        ))
-        .into());
-    }
-    let filter = Filter {
-        function,
-        namespace,
-        state,
-    };
-    let numbers: BTreeSet<u64> = {
-        let state = bramble.state();
-        let may_change = |namespace: &str| allows(&state, &user, ChangeFunctions, Some(namespace));
-        let function = filter.function()?;
-        let named = function.as_ref().map(FunctionName::namespace);
-        named
-            .or(filter.namespace.as_deref())
-            .map(may_change)
-            .transpose()?;
-        let calls = filter.calls(&queue, &state)?;
-        let own = calls.filter(|(call, _)| may_change(call.function.namespace()).is_ok());
-        own.map(|(_, view)| view.number).collect()
-    };
-    let deleted = numbers.len();
-    if deleted > 0 {
-        bramble.change(&user, delete_calls(numbers)).await?;
-    }
-    Ok(Json(v1::DeletedCalls { deleted }))
 }

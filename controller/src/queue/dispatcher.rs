@@ -5,9 +5,10 @@
 
 use std::{future::pending, time::Duration};
 
-use api::Message;
+use api::{Message, message, sync::CallError};
 use bytes::Bytes;
 use cluster::queue::{Answer, CallbackSlot, Settled, Verdict};
+use gateway::Gateway;
 use http::{HeaderName, Request, StatusCode};
 use http_body_util::BodyExt;
 use tokio::{
@@ -20,6 +21,7 @@ use tracing::warn;
 use super::{
     CALLER, Queue,
     callback::{self, CallResult},
+    calls::request_lost,
     results::ResultError,
 };
 use crate::outbound::retry_after;
@@ -36,8 +38,8 @@ const BY_GATEWAY: HeaderName = HeaderName::from_static("x-openfaas-internal");
 
 /// A task that has finished.
 enum Ended {
-    /// A call, with its result if there is a callback for it.
-    Call(u64, Answer, Option<Box<CallResult>>),
+    /// A call, with its error in case it counts as failed, and its result if there is a callback for it.
+    Call(u64, Answer, Box<CallError>, Option<Box<CallResult>>),
     /// The delivery of a result.
     Callback(u64, Option<CallbackSlot>, Result<(), Message>),
     /// A state change, and whether it succeeded.
@@ -96,12 +98,14 @@ pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
                 Err(_) => return,
             },
             () = async { match pause { Some(pause) => sleep(pause).await, None => pending().await } } => continue,
+            () = queue.delays_ended.notified() => continue,
             Some(ended) = tasks.join_next() => ended,
         };
         let now = queue.bramble.clock.now();
         match ended {
-            Ok(Ended::Call(number, answer, result)) => {
+            Ok(Ended::Call(number, answer, error, result)) => {
                 let verdict = dispatcher().answered(&state.borrow(), number, answer, now);
+                dispatcher().record_error(number, (verdict != Verdict::Done).then_some(*error));
                 match (verdict, result) {
                     (Verdict::Again(_), _) => {}
                     (Verdict::GivenUp(reason), None) => _ = settled.failed.insert(number, reason),
@@ -161,23 +165,26 @@ async fn make_call(queue: &Queue, number: u64) -> Ended {
         let call = state.queue().call(number);
         call.map(|(call, batch, place)| (call.clone(), batch.file.clone(), place))
     };
-    let lost = Answer {
-        status: 410,
-        by_gateway: true,
-        retry_after: None,
+    let lost = || {
+        let answer = Answer {
+            status: 410,
+            by_gateway: true,
+            retry_after: None,
+        };
+        Ended::Call(number, answer, own_error(queue, request_lost()), None)
     };
     let Some((call, file, place)) = found else {
-        return Ended::Call(number, lost, None);
+        return lost();
     };
     let Some(stored) = queue.queued_request(&file, place).await else {
-        return Ended::Call(number, lost, None);
+        return lost();
     };
     let context = callback::Context::of(&stored.headers, &super::http::call_id(&stored.headers));
     let url = stored.headers.get(callback::URL);
     let url = url.and_then(|url| callback::read_url(url).ok());
     let name = super::http::name_in(&stored.path).to_owned();
     let Ok(mut request) = Request::post(&stored.path).body(stored.body) else {
-        return Ended::Call(number, lost, None);
+        return lost();
     };
     *request.headers_mut() = stored.headers;
     let caller = request.headers_mut().remove(CALLER);
@@ -189,26 +196,40 @@ async fn make_call(queue: &Queue, number: u64) -> Ended {
         retry_after: retry_after(response.headers()),
     };
     let (parts, body) = response.into_parts();
+    let describe = |start: &[u8]| Box::new(Gateway::describe_failure(parts.status, &parts.headers, start));
+    let interrupted = || {
+        own_error(
+            queue,
+            message!("queue.response-interrupted", "the response was interrupted"),
+        )
+    };
     match url {
-        None => {
-            let read = timeout(LIMIT, read_to_end(body, answer)).await;
-            Ended::Call(number, read.unwrap_or(answer), None)
-        }
+        None => match timeout(LIMIT, read_to_end(body)).await {
+            Ok(Some(start)) => Ended::Call(number, answer, describe(&start), None),
+            Ok(None) => Ended::Call(number, broken(answer), interrupted(), None),
+            Err(_) => Ended::Call(number, answer, describe(&[]), None),
+        },
         Some(url) => {
             let read = timeout(LIMIT, queue.read_result(&call.function, body)).await;
-            let (answer, status, body) = match read {
-                Ok(Ok(body)) => (answer, parts.status, body),
+            let (answer, error, status, body) = match read {
+                Ok(Ok(body)) => (answer, describe(&body), parts.status, body),
                 // A retry would not make it shorter.
                 Ok(Err(ResultError::TooLong)) => {
                     let status = StatusCode::PAYLOAD_TOO_LARGE;
-                    (function_status(status), status, Bytes::new())
+                    (function_status(status), describe(&[]), status, Bytes::new())
                 }
-                _ => (broken(answer), StatusCode::BAD_GATEWAY, Bytes::new()),
+                _ => (
+                    broken(answer),
+                    interrupted(),
+                    StatusCode::BAD_GATEWAY,
+                    Bytes::new(),
+                ),
             };
             let headers = callback::headers(parts.headers, status, &name, context, began.elapsed());
             Ended::Call(
                 number,
                 answer,
+                error,
                 Some(Box::new(CallResult {
                     url,
                     headers,
@@ -221,14 +242,26 @@ async fn make_call(queue: &Queue, number: u64) -> Ended {
     }
 }
 
-/// Discards a response body. It must be read to the end, because the function keeps working until then.
-async fn read_to_end(mut body: gateway::Body, answer: Answer) -> Answer {
+/// Returns the first part of a response body, or `None` if the body was interrupted. It must be read to the end, because
+/// the function keeps working until then.
+async fn read_to_end(mut body: gateway::Body) -> Option<Bytes> {
+    let mut start = None;
     while let Some(frame) = body.frame().await {
-        if frame.is_err() {
-            return broken(answer);
-        }
+        start = start.or(frame.ok()?.into_data().ok());
     }
-    answer
+    Some(start.unwrap_or_default())
+}
+
+/// Returns the error for an attempt that failed without a usable response.
+fn own_error(queue: &Queue, message: Message) -> Box<CallError> {
+    let (text, text_i18n) = message.into_parts();
+    Box::new(CallError {
+        at: queue.bramble.clock.wall(),
+        text,
+        text_i18n,
+        response: None,
+        in_a_row: 1,
+    })
 }
 
 fn function_status(status: StatusCode) -> Answer {

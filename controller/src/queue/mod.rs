@@ -12,6 +12,7 @@
 //! includes them in backups.
 
 mod backup;
+mod bulk;
 mod callback;
 mod calls;
 mod dispatcher;
@@ -33,7 +34,7 @@ use std::{
 
 use cluster::queue::{Dispatcher, triggers};
 use gateway::Gateway;
-use tokio::time::sleep;
+use tokio::{sync::Notify, time::sleep};
 use tokio_util::sync::CancellationToken;
 use transport::Client;
 
@@ -70,6 +71,8 @@ pub(crate) struct Queue {
     results: Permits,
     /// The leader's record of running and waiting calls.
     dispatcher: Arc<Mutex<Dispatcher>>,
+    /// Wakes the dispatcher's loop when a user has ended the delay before a retry.
+    delays_ended: Arc<Notify>,
     /// The leader's record of schedules and the MQTT connection.
     triggers: Arc<Mutex<triggers::Memory>>,
     /// Publishes the MQTT messages of functions.
@@ -95,6 +98,7 @@ impl Queue {
             intake: Intake::new(),
             results: Permits::new(results::TOTAL_BYTES),
             dispatcher: Arc::default(),
+            delays_ended: Arc::default(),
             triggers: Arc::default(),
             outbox: mqtt::Outbox::default(),
         }
@@ -102,7 +106,10 @@ impl Queue {
 
     /// Returns the feature's management API routes.
     pub(crate) fn routes(&self) -> Vec<Route> {
-        bind(self, [calls::routes(), http::routes(), mqtt::routes()])
+        bind(
+            self,
+            [calls::routes(), bulk::routes(), http::routes(), mqtt::routes()],
+        )
     }
 
     /// Returns the feature's routes on the node-to-node port.

@@ -51,6 +51,16 @@ fn a_dead_letter_is_listed_shown_retried_and_deleted() {
         assert_eq!(demo.client().post("/async-function/env", "").status, 202);
     }
     assert_eq!(operator.does("calls delete").code, 2);
+    demo.wait("two dead letters", || {
+        (demo.client().get("/api/v1/calls/count").json()["failed"] == 2).then_some(())
+    });
+    assert_eq!(
+        operator.succeeds("calls retry --function env --failed"),
+        "2 calls will be retried.\n"
+    );
+    for missing in ["calls retry 98", "calls delete 98 99"] {
+        assert_eq!(operator.does(missing).code, 1, "{missing}");
+    }
     assert_eq!(
         operator.succeeds("calls delete --function env"),
         "Deleted: 2 calls.\n"

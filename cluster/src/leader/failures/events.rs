@@ -1,0 +1,150 @@
+//! Records in the activity list that a function started failing or recovered, and limits how often that happens.
+//!
+//! Only the first of these events is ever delayed. The second follows it at most once.
+
+use std::time::Duration;
+
+use api::{FunctionName, Message, Timestamp, message};
+
+use crate::{
+    functions::Function,
+    state::{State, activity::QUIET},
+    time::Moment,
+};
+
+/// The longest pause between a function's recovery and its next event.
+const LONGEST_PAUSE: Duration = Duration::from_secs(24 * 3600);
+
+/// The number of failures that a [`Budget`] allows at once: one for each pupil in a class.
+const BURST: u32 = 32;
+
+/// The time in which a [`Budget`] regains one event.
+const REFILL: Duration = Duration::from_secs(15 * 60);
+
+pub(super) fn failing(function: &FunctionName, error: &Message) -> Message {
+    message!(
+        "status.started-failing",
+        "Calls to {function} are failing. Last error: {error}",
+        function,
+        error
+    )
+}
+
+pub(super) fn recovered(function: &FunctionName) -> Message {
+    message!(
+        "status.recovered",
+        "Calls to {function} are succeeding again.",
+        function
+    )
+}
+
+/// What the activity list says about one function.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Announced {
+    /// Whether its last event says that it is failing.
+    pub(super) is_failing: bool,
+    /// The time of the last recovery that an earlier leader recorded.
+    pub(super) recovered_at: Option<Timestamp>,
+    /// No failure is recorded before this moment.
+    quiet_until: Moment,
+    /// The pause after the last recovery. It doubles while the function keeps flapping.
+    pause: Duration,
+}
+
+impl Announced {
+    /// Reads what earlier leaders recorded. This matches the text, because stored events may have lost their id.
+    pub(super) fn read(state: &State, name: &FunctionName, function: &Function) -> Self {
+        let (failing, recovered) = (failing(name, &Message::default()), recovered(name));
+        let last = state
+            .activity()
+            .rev()
+            .filter(|event| event.function.as_ref() == Some(name) && event.time >= function.created)
+            .find(|event| event.text.starts_with(failing.as_str()) || recovered == event.text);
+        let recovery = last.filter(|event| recovered == event.text);
+        Self {
+            is_failing: last.is_some() && recovery.is_none(),
+            recovered_at: recovery.map(|event| event.time),
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether to record now that the function is failing.
+    pub(super) fn fail(&mut self, budget: &mut Budget, now: Moment) -> bool {
+        let is_due = !self.is_failing && now >= self.quiet_until && budget.take(now);
+        if is_due && now.since(self.quiet_until) >= LONGEST_PAUSE {
+            self.pause = Duration::ZERO;
+        }
+        self.is_failing |= is_due;
+        is_due
+    }
+
+    /// Returns whether to record now that the function has recovered.
+    pub(super) fn recover(&mut self, now: Moment) -> bool {
+        if self.is_failing {
+            self.pause = (self.pause * 2).clamp(QUIET, LONGEST_PAUSE);
+            self.quiet_until = now.after(self.pause);
+        }
+        std::mem::take(&mut self.is_failing)
+    }
+}
+
+/// Limits the events of many functions together.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Budget {
+    /// When all spent events will have been regained.
+    full_at: Moment,
+}
+
+impl Budget {
+    fn take(&mut self, now: Moment) -> bool {
+        let full_at = self.full_at.max(now).after(REFILL);
+        let has_room = full_at.since(now) <= REFILL * BURST;
+        if has_room {
+            self.full_at = full_at;
+        }
+        has_room
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::{state::activity::MAX_EVENTS, testing::moment};
+
+    /// Returns the number of events about `functions` that fail and recover every `seconds` for a day.
+    fn events_in_a_day(functions: usize, seconds: u64) -> usize {
+        let (mut all, mut budget) = (vec![Announced::default(); functions], Budget::default());
+        let mut events = 0;
+        for step in 0..86_400 / seconds {
+            let now = moment(step * seconds * 1000);
+            for announced in &mut all {
+                events += usize::from(match step % 2 {
+                    0 => announced.fail(&mut budget, now),
+                    _ => announced.recover(now),
+                });
+            }
+        }
+        events
+    }
+
+    #[test]
+    fn a_whole_class_can_fail_at_once() {
+        assert_eq!(events_in_a_day(30, 43_200), 60);
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(32))]
+
+        #[test]
+        fn a_flapping_function_causes_few_events(seconds in 5..20_000_u64) {
+            prop_assert!((2..=16).contains(&events_in_a_day(1, seconds)));
+        }
+
+        #[test]
+        fn many_flapping_functions_leave_room_for_other_events(functions in 1..300_usize, seconds in 60..20_000_u64) {
+            prop_assert!(events_in_a_day(functions, seconds) <= MAX_EVENTS * 2 / 3);
+        }
+    }
+}

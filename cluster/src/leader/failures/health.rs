@@ -1,0 +1,229 @@
+//! Decides from the outcomes of a function's calls whether it is failing.
+//!
+//! A run of failures or successes decides for a function that is rarely called, and the share of failures decides for a
+//! busy one. If neither is clear, the verdict stays as it was.
+
+use std::time::Duration;
+
+use crate::time::Moment;
+
+/// The number of equal outcomes in a row that change the verdict.
+const RUN: u64 = 3;
+
+/// How long the other outcome must be absent before a run counts. Every gateway reports within this time, so one
+/// gateway's run cannot outweigh the calls of the others.
+pub(super) const SETTLE: Duration = Duration::from_secs(3);
+
+/// The time without a failure after which a single success ends the failing state.
+const CALM: Duration = Duration::from_secs(30);
+
+/// The smallest number of calls whose share of failures is meaningful.
+const SAMPLE: u64 = 10;
+
+/// The recent outcomes of calls to one version of a function.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Health {
+    is_failing: bool,
+    last_success: Option<Moment>,
+    last_failure: Option<Moment>,
+    successes_in_a_row: u64,
+    failures_in_a_row: u64,
+    /// The failures since the function last recovered.
+    failures: u64,
+    sample: Option<Sample>,
+}
+
+/// The calls since the last verdict.
+#[derive(Clone, Copy, Debug)]
+struct Sample {
+    began: Moment,
+    calls: u64,
+    failed: u64,
+}
+
+impl Health {
+    /// Returns the last verdict.
+    pub(super) const fn is_failing(&self) -> bool {
+        self.is_failing
+    }
+
+    /// Whether the last call failed.
+    pub(super) const fn last_call_failed(&self) -> bool {
+        self.failures_in_a_row > 0
+    }
+
+    /// Whether the last call succeeded.
+    pub(super) const fn last_call_succeeded(&self) -> bool {
+        self.successes_in_a_row > 0
+    }
+
+    /// Records `count` successful calls.
+    pub(super) fn succeeded(&mut self, count: u64, now: Moment) {
+        if count > 0 {
+            self.last_success = Some(now);
+            self.successes_in_a_row = self.successes_in_a_row.saturating_add(count);
+            self.failures_in_a_row = 0;
+            self.add_to_sample(count, 0, now);
+        }
+    }
+
+    /// Records `count` failed calls.
+    pub(super) fn failed(&mut self, count: u64, now: Moment) {
+        if count > 0 {
+            self.last_failure = Some(now);
+            self.failures_in_a_row = self.failures_in_a_row.saturating_add(count);
+            self.failures = self.failures.saturating_add(count);
+            self.successes_in_a_row = 0;
+            self.add_to_sample(count, count, now);
+        }
+    }
+
+    /// Records that calls succeeded at some time before `now`, so that one failure is not taken for the only call.
+    pub(super) fn succeeded_earlier(&mut self, now: Moment) {
+        self.last_success.get_or_insert(now);
+    }
+
+    fn add_to_sample(&mut self, calls: u64, failed: u64, now: Moment) {
+        let sample = self.sample.get_or_insert(Sample {
+            began: now,
+            calls: 0,
+            failed: 0,
+        });
+        sample.calls = sample.calls.saturating_add(calls);
+        sample.failed = sample.failed.saturating_add(failed);
+    }
+
+    /// Updates the verdict. Samples continue while nothing fails, because one that began with a failure would be biased.
+    pub(super) fn judge(&mut self, now: Moment) {
+        let is_complete = |sample: &mut Sample| sample.calls >= SAMPLE && now.since(sample.began) >= SETTLE;
+        if self.failures > 0 && self.only_succeeds(now) {
+            (self.is_failing, self.failures, self.sample) = (false, 0, None);
+        } else if self.only_fails(now) {
+            (self.is_failing, self.sample) = (true, None);
+        } else if let Some(Sample { calls, failed, .. }) = self.sample.take_if(is_complete) {
+            self.is_failing = match self.is_failing {
+                true => failed > calls / 4,
+                false => failed >= calls.div_ceil(2),
+            };
+        }
+    }
+
+    fn only_succeeds(&self, now: Moment) -> bool {
+        let is_run = self.successes_in_a_row >= self.failures.min(RUN);
+        let needed = if is_run { SETTLE } else { CALM };
+        self.last_call_succeeded() && self.last_failure.is_none_or(|at| now.since(at) >= needed)
+    }
+
+    fn only_fails(&self, now: Moment) -> bool {
+        match self.last_success {
+            None => self.last_call_failed(),
+            Some(at) => self.failures_in_a_row >= RUN && now.since(at) >= SETTLE,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::testing::moment;
+
+    /// A function whose health is judged after every report.
+    #[derive(Default)]
+    struct Watched {
+        health: Health,
+        ms: u64,
+    }
+
+    impl Watched {
+        /// Waits, records successes and then failures, and returns the verdict.
+        fn after(&mut self, ms: u64, succeeded: u64, failed: u64) -> bool {
+            self.ms += ms;
+            let now = moment(self.ms);
+            self.health.judge(now);
+            self.health.succeeded(succeeded, now);
+            self.health.failed(failed, now);
+            self.health.judge(now);
+            self.health.is_failing()
+        }
+    }
+
+    fn any_history() -> impl Strategy<Value = Vec<(u64, u64, u64)>> {
+        prop::collection::vec((0..20_000_u64, 0..30_u64, 0..30_u64), 0..30)
+    }
+
+    fn with_history(history: Vec<(u64, u64, u64)>) -> Watched {
+        let mut function = Watched::default();
+        for (ms, succeeded, failed) in history {
+            function.after(ms, succeeded, failed);
+        }
+        function
+    }
+
+    #[test]
+    fn a_function_whose_only_call_failed_is_failing_until_one_succeeds() {
+        let mut function = Watched::default();
+        assert!(!function.after(1000, 0, 0));
+        assert!(function.after(0, 0, 1));
+        assert!(function.after(86_400_000, 0, 0), "time alone fixes nothing");
+        assert!(!function.after(0, 1, 0));
+    }
+
+    #[test]
+    fn one_success_after_many_failures_counts_only_after_a_while() {
+        let mut function = Watched::default();
+        function.after(0, 0, 20);
+        assert!(function.after(5000, 1, 0));
+        assert!(!function.after(25_000, 0, 0));
+    }
+
+    proptest! {
+        #[test]
+        fn stray_failures_among_successes_never_count(
+            rounds in prop::collection::vec((0..100_000_u64, 5..1000_u64, 0..100_000_u64), 1..50),
+        ) {
+            let mut function = Watched::default();
+            for (pause, succeeded, later) in rounds {
+                prop_assert!(!function.after(pause, succeeded, 0));
+                prop_assert!(!function.after(later, 0, 1));
+            }
+        }
+
+        #[test]
+        fn three_failures_in_a_row_count_after_any_history(history in any_history(), pause in 0..100_000_u64) {
+            let mut function = with_history(history);
+            (0..RUN).for_each(|_| _ = function.after(pause, 0, 1));
+            prop_assert!(function.after(3000, 0, 0));
+        }
+
+        #[test]
+        fn three_successes_in_a_row_count_after_any_history(history in any_history(), pause in 0..100_000_u64) {
+            let mut function = with_history(history);
+            (0..RUN).for_each(|_| _ = function.after(pause, 1, 0));
+            prop_assert!(!function.after(3000, 0, 0));
+        }
+
+        /// One gateway reports only successes, and another only failures.
+        #[test]
+        fn a_steady_share_of_failures_gives_a_steady_verdict(percent in 1..100_u64, was_failing in any::<bool>()) {
+            let mut function = Watched::default();
+            function.after(0, u64::from(!was_failing), u64::from(was_failing));
+            let verdicts: Vec<bool> = (0..60)
+                .map(|_| {
+                    function.after(1000, 100 - percent, 0);
+                    function.after(0, 0, percent)
+                })
+                .collect();
+            let expected = match percent {
+                ..20 => Some(false),
+                33..42 => Some(was_failing),
+                58.. => Some(true),
+                _ => None,
+            };
+            if let Some(expected) = expected {
+                prop_assert!(verdicts[10..].iter().all(|verdict| *verdict == expected), "{verdicts:?}");
+            }
+        }
+    }
+}

@@ -1,0 +1,174 @@
+use api::v1::FunctionPhase;
+
+use super::*;
+use crate::{
+    LeaderMemory,
+    testing::{World, bramble, counters, moment, name, pi, report},
+    views,
+};
+
+/// A leader, and the gateways of two nodes that call the function `env`.
+struct Scene {
+    world: World,
+    memory: LeaderMemory,
+    gateways: [FunctionCounters; 2],
+    ms: u64,
+}
+
+impl Scene {
+    fn new() -> Self {
+        let world = bramble().nodes(2).deployed("env").settled();
+        let mut scene = Self {
+            memory: LeaderMemory::new(&world.state, moment(0)),
+            world,
+            gateways: [counters("env", 0, 0), counters("env", 0, 0)],
+            ms: 0,
+        };
+        scene.wait();
+        scene
+    }
+
+    /// Lets the gateways report for five seconds.
+    fn wait(&mut self) {
+        for _ in 0..5 {
+            self.ms += 1000;
+            self.world.wait_ms(1000);
+            let (state, now) = (&self.world.state, moment(self.ms));
+            for (node, counters) in (1..).zip(&self.gateways) {
+                let mut request = report(state, node);
+                request.counters = vec![counters.clone()];
+                self.memory.record_report(state, pi(node), &request, now);
+            }
+            for action in self.memory.failures.judge(state, now) {
+                self.world.apply(action);
+            }
+        }
+    }
+
+    /// Finishes calls at a gateway of an earlier release, which reports only their status.
+    fn count(&mut self, gateway: usize, status: u16, calls: u64) {
+        *self.gateways[gateway].finished.entry(status).or_default() += calls;
+    }
+
+    fn fail(&mut self, gateway: usize, calls: u64) {
+        self.count(gateway, 500, calls);
+        self.gateways[gateway].error = Some(CallError {
+            at: self.world.state.activity().last().unwrap().time,
+            text: "handler.py, line 3: oops".to_owned(),
+            text_i18n: None,
+            response: Some("private".to_owned()),
+            in_a_row: calls,
+        });
+        self.wait();
+    }
+
+    fn succeed(&mut self, gateway: usize, calls: u64) {
+        self.count(gateway, 204, calls);
+        self.gateways[gateway].error = None;
+        self.wait();
+    }
+
+    fn elect(&mut self) {
+        self.memory = LeaderMemory::new(&self.world.state, moment(self.ms));
+        self.wait();
+    }
+
+    fn summary(&self) -> api::v1::FunctionSummary {
+        views::function_summaries(&self.world.state, &self.memory).remove(0)
+    }
+
+    fn events(&self) -> Vec<&str> {
+        let texts = self.world.state.activity().map(|event| event.text.as_str());
+        texts.filter(|text| text.starts_with("Calls to")).collect()
+    }
+}
+
+const FAILING: &str = "Calls to env.openfaas-fn are failing. Last error: handler.py, line 3: oops";
+const RECOVERED: &str = "Calls to env.openfaas-fn are succeeding again.";
+
+#[test]
+fn a_function_fails_at_one_gateway_and_recovers_at_another() {
+    let mut scene = Scene::new();
+    scene.fail(0, 1);
+    let summary = scene.summary();
+    assert_eq!((summary.status, summary.ready), (FunctionPhase::Failing, 1));
+    assert_eq!(
+        summary.sentence,
+        "Calls are failing. Last error: handler.py, line 3: oops"
+    );
+    scene.succeed(1, 1);
+    let summary = scene.summary();
+    assert_eq!((summary.status, summary.error), (FunctionPhase::Ready, None));
+    assert_eq!(scene.events(), [FAILING, RECOVERED]);
+
+    scene.elect();
+    assert_eq!(scene.summary().status, FunctionPhase::Ready);
+}
+
+#[test]
+fn the_response_is_in_no_view_that_every_user_gets() {
+    let mut scene = Scene::new();
+    scene.fail(0, 1);
+    let (state, memory) = (&scene.world.state, &scene.memory);
+    let details = views::function(state, memory, &name("env")).unwrap();
+    assert!(details.failing);
+    let shown = serde_json::to_string(&(scene.summary(), details, views::events(state))).unwrap();
+    assert!(!shown.contains("private"), "{shown}");
+    // Gateways pass these sentences on to anonymous callers.
+    let sentences = views::sentences(state, memory, &name("env"));
+    assert!(!sentences.iter().any(|sentence| sentence.contains("oops")));
+}
+
+#[test]
+fn a_new_leader_keeps_the_verdict_and_does_not_repeat_the_event() {
+    let mut scene = Scene::new();
+    scene.fail(0, 1);
+    scene.world.wait_ms(3_600_000);
+    scene.elect();
+    assert_eq!(scene.summary().status, FunctionPhase::Failing);
+    scene.succeed(0, 1);
+    assert_eq!(scene.events(), [FAILING, RECOVERED]);
+}
+
+#[test]
+fn sleep_keeps_the_verdict_and_a_new_version_clears_it() {
+    let mut scene = Scene::new();
+    scene.fail(0, 5);
+    scene.world = scene.world.scaled("env", 0).settled();
+    scene.wait();
+    assert_eq!(scene.summary().status, FunctionPhase::Failing);
+
+    scene.world = scene.world.deployed(r#"env,"envVars":{"fixed":"yes"}"#).settled();
+    assert_eq!(scene.summary().error, None);
+    scene.elect();
+    assert_ne!(scene.summary().status, FunctionPhase::Failing);
+    assert_eq!(scene.events(), [FAILING], "no call has succeeded yet");
+}
+
+#[test]
+fn client_errors_do_not_count_and_older_gateways_do() {
+    let mut scene = Scene::new();
+    for status in [404, 429, 499] {
+        scene.count(0, status, 50);
+    }
+    scene.wait();
+    assert_eq!(scene.summary().status, FunctionPhase::Ready);
+    scene.count(1, 502, 1);
+    scene.wait();
+    let summary = scene.summary();
+    assert_eq!(summary.status, FunctionPhase::Failing);
+    assert_eq!(summary.error.unwrap(), "the function responded with status 502");
+}
+
+#[test]
+fn a_stray_failure_is_shown_but_changes_nothing_else() {
+    let mut scene = Scene::new();
+    scene.succeed(0, 50);
+    scene.fail(1, 1);
+    for _ in 0..2 {
+        let summary = scene.summary();
+        assert_eq!(summary.status, FunctionPhase::Ready);
+        assert!(summary.error.is_some() && scene.events().is_empty());
+        scene.elect();
+    }
+}
