@@ -5,6 +5,7 @@ import { $, say } from "../dom.js";
 import { on } from "../live.js";
 import { get } from "../api.js";
 import { events } from "../events.js";
+import { pupilName } from "../lessons/pupils.js";
 import { translateEvents } from "../messages.js";
 import { search } from "../search.js";
 import { t } from "../texts.js";
@@ -23,6 +24,7 @@ const matches = search(show);
 const showEvents = events($("events"));
 
 const keyOf = ({ time, text }) => `${time} ${text}`;
+const pupilsOf = (event) => [event.actor, event.function?.split(".")[1]].map((name) => pupilName(name) ?? "");
 
 /** Asks for all events. */
 async function ask() {
@@ -45,7 +47,7 @@ function show() {
   const later = newest.filter((event) => !known.has(keyOf(event)));
   // Where the two do not meet, events between them are missing.
   if ((words || whole) && later.length > 0 && later.length === newest.length) ask();
-  const found = [...later, ...whole ?? []].filter((event) => matches(event.actor, event.function ?? "", event.node ?? "", event.text));
+  const found = [...later, ...whole ?? []].filter((event) => matches(event.actor, event.function ?? "", event.node ?? "", event.text, ...pupilsOf(event)));
   showEvents(found);
   $("more").hidden = whole !== null;
   say($("count"), found.length ? t("activity.count", { count: found.length }) : words ? t("functions.not_found", { words }) : t("activity.none"));
