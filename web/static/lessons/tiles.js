@@ -63,8 +63,8 @@ function showDialog() {
 function noteOn({ stage, work }, more) {
   if (stage === "not_started") return work.length ? t("lessons.not_run") : t("lessons.nothing");
   if (stage === "working") return more ? `+${more}` : "";
-  // Nearly every error is in the handler, so its file name would only take up room.
-  return problemOf(work[0]).replace(/^handler\.\w+, /, "");
+  const others = work.slice(1).map((fn) => fn.name).join(", ");
+  return `${problemOf(work[0])} ${others && t("lessons.also", { names: others })}`;
 }
 
 /** @param {Seat} seat */

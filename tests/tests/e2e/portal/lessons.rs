@@ -110,7 +110,7 @@ fn pupils_join_and_write_code_while_the_teacher_runs_the_lesson() {
     // An error is shown to both.
     write(&pupil, "def handle(event, context):\nreturn nmae");
     run(&pupil, "nmae");
-    shows(teacher, "Zoë B.", "line 2");
+    shows(teacher, "Zoë B.", "handler.py, line 2");
 
     // Others' functions can be read and run, and nothing is offered that would be refused.
     pupil.open(&format!("{}/ui/functions/zoe/hello/code", visit.origin));

@@ -1,0 +1,199 @@
+//! A class of thirty on the lessons page, in the function list and on the projector.
+
+use serde_json::{Value, json};
+use tests::{
+    browser::{Browser, Screen},
+    demo::Demo,
+    portal::{PUPILS, fill_class},
+};
+
+use super::visit::Visit;
+
+/// What a browser leaves of a 1366×768 screen.
+const LAPTOP: Screen = Screen {
+    name: "laptop",
+    width: 1366,
+    height: 650,
+    dark: false,
+};
+
+/// The pupils whose `hello` has a mistake, in alphabetical order.
+const FAILING: [&str; 4] = ["Ben", "Jörg", "Rosa", "Zoë"];
+
+/// A script that returns the texts of all elements that match `selector`.
+fn texts(selector: &str) -> String {
+    format!("[...document.querySelectorAll({selector:?})].map((it) => it.textContent)")
+}
+
+fn wait_for_texts(browser: &Browser, selector: &str, wanted: &[&str]) {
+    let script = format!("String({}) === String({})", texts(selector), json!(wanted));
+    browser.wait(&format!("{wanted:?} in {selector}"), &script);
+}
+
+/// Moves the pointer to the middle of an element.
+fn point_at(browser: &Browser, selector: &str) {
+    let place = browser.value(&format!(
+        "(({{ x, y, width, height }}) => [x + width / 2, y + height / 2])(document.querySelector({selector:?}).getBoundingClientRect())"
+    ));
+    let event = json!({"type": "mouseMoved", "x": place[0], "y": place[1]});
+    browser.cdp("Input.dispatchMouseEvent", event);
+}
+
+fn deploy(visit: &Visit, name: &str, namespace: &str, code: &str) {
+    let source = json!({"runtime": "python", "files": {"handler.py": code}});
+    let function = json!({"service": name, "namespace": namespace, "source": source});
+    let response = visit.demo.client().post_json("/system/functions", &function);
+    assert_eq!(response.status, 202);
+}
+
+/// Calls a function that has a mistake until it is reported as failing.
+fn make_failing(visit: &Visit, name: &str, namespace: &str) {
+    let client = visit.demo.client();
+    visit.demo.wait("the function to fail", || {
+        client.get(&format!("/function/{name}.{namespace}"));
+        let is_it = |it: &Value| it["name"] == name && it["namespace"] == namespace;
+        let all = client.get("/api/v1/functions").json();
+        (all.as_array()?.iter().find(|it| is_it(it))?["status"] == "failing").then_some(())
+    });
+}
+
+#[test]
+fn a_class_of_thirty_fits_on_one_screen() {
+    let visit = Visit::of(Demo::builder().nodes(4).controllers(1).engine("process").start());
+    let code = fill_class(&visit.demo);
+    for namespace in ["ben", "jorg", "rosa", "zoe"] {
+        make_failing(&visit, "hello", namespace);
+    }
+    visit.browser.screen(LAPTOP);
+    visit.open("/ui/");
+    visit.sign_in();
+
+    the_teacher_sees_everyone_and_who_needs_help_first(&visit);
+    the_projector_names_pupils_and_marks_failures_without_their_errors(&visit);
+    tiles_stay_under_the_pointer(&visit);
+    users_are_found_by_their_typed_names(&visit);
+    a_pupil_sees_their_own_functions_first_and_can_filter_and_sort(&visit, &code);
+    visit.no_complaints("with a class", &["401 (Unauthorized)", "409 (Conflict)"]);
+}
+
+fn the_teacher_sees_everyone_and_who_needs_help_first(visit: &Visit) {
+    let browser = &visit.browser;
+    visit.open("/ui/lessons");
+    wait_for_texts(browser, "#pupils > :nth-child(-n + 4) h3", &FAILING);
+    wait_for_texts(
+        browser,
+        "#pupils > :nth-child(n + 5):nth-child(-n + 7) h3",
+        &["Grace", "Quentin", "Софія"],
+    );
+    assert!(browser.text("#pupils > li").contains("nmae"));
+    assert_eq!(browser.text("#need-help"), "4 need help");
+    for selector in ["#pupils > :nth-child(30)", "#code", "#pause", "#export"] {
+        assert!(browser.is_in_view(selector), "{selector}");
+    }
+    assert_eq!(browser.barriers(), [""; 0]);
+
+    browser.click("#pupils h3 button");
+    wait_for_texts(browser, "#pupil-work a", &["dice", "hello"]);
+    assert!(browser.text("#pupil-work").contains("handler.py, line 2"));
+    browser.click("#pupil button");
+}
+
+fn the_projector_names_pupils_and_marks_failures_without_their_errors(visit: &Visit) {
+    let browser = &visit.browser;
+    let link = visit.demo.client().post("/api/v1/show-link", "").json();
+    let code = link["code"].as_str().unwrap();
+    visit.open(&format!("/ui/show?code={code}"));
+    browser.wait(
+        "the failing functions",
+        &format!(
+            "String({}.sort()) === String({})",
+            texts(".replicas .failing"),
+            json!(FAILING)
+        ),
+    );
+    let names = browser.value(&format!("[...new Set({})]", texts(".replicas bdi")));
+    let names = names.as_array().unwrap();
+    assert_eq!(names.len(), PUPILS.len() - 3, "three have no functions");
+    for name in ["Anna", "Anna B.", "Annika"] {
+        assert!(names.contains(&json!(name)), "{name} in {names:?}");
+    }
+    browser.wait(
+        "large, whole names",
+        "[...document.querySelectorAll('.replicas bdi')].every((it) => parseFloat(getComputedStyle(it).fontSize) >= 14 && it.scrollWidth <= it.clientWidth)",
+    );
+    assert_eq!(browser.barriers(), [""; 0]);
+
+    let scene = browser.value(&format!(
+        "new Promise((done) => new EventSource('/api/v1/show/{code}').addEventListener('scene', (event) => {{ event.target.close(); done(event.data); }}))"
+    ));
+    let scene = scene.as_str().unwrap();
+    assert!(
+        scene.contains(r#""failing":true"#) && !scene.contains("nmae"),
+        "{scene}"
+    );
+}
+
+fn tiles_stay_under_the_pointer(visit: &Visit) {
+    let browser = &visit.browser;
+    visit.open("/ui/lessons");
+    wait_for_texts(browser, "#pupils > :nth-child(-n + 4) h3", &FAILING);
+    point_at(browser, "#pupils > li");
+    deploy(visit, "oops", "anna", "print(1 / 0)");
+    make_failing(visit, "oops", "anna");
+    wait_for_texts(browser, "#need-help", &["5 need help"]);
+    assert_eq!(browser.text("#pupils h3"), "Ben");
+    point_at(browser, "h1");
+    wait_for_texts(browser, "#pupils > :first-child h3", &["Anna"]);
+}
+
+fn users_are_found_by_their_typed_names(visit: &Visit) {
+    visit.open("/ui/people");
+    visit.browser.fill("#search", "jörg");
+    for list in ["#users", "#namespaces"] {
+        wait_for_texts(&visit.browser, &format!("{list} bdi"), &["Jörg (jorg)"]);
+    }
+}
+
+fn a_pupil_sees_their_own_functions_first_and_can_filter_and_sort(visit: &Visit, code: &str) {
+    let browser = &visit.browser;
+    browser.click("[aria-label^='Sign out']");
+    browser.wait(
+        "the sign-in page",
+        "!!document.querySelector('input[name=password]')",
+    );
+    visit.open(&format!("/join?code={code}"));
+    browser.fill("input[name=name]", "Zoë");
+    browser.click("#join button");
+    browser.click("#yes");
+    browser.wait("the editor", "location.pathname.startsWith('/ui/functions/zoe/')");
+
+    let owners = "#rows td:nth-child(2)";
+    visit.open("/ui/functions");
+    wait_for_texts(
+        browser,
+        "#rows > :nth-child(-n + 3) td:nth-child(2)",
+        &["Zoë", "Zoë", "Anna"],
+    );
+    assert_eq!(browser.barriers(), [""; 0]);
+    browser.click("#filters [value=mine]");
+    wait_for_texts(browser, "#rows th", &["dice", "hello"]);
+    browser.click("#filters [value=failing]");
+    wait_for_texts(browser, owners, &["Zoë", "Anna", "Ben", "Jörg", "Rosa"]);
+    assert!(browser.text("#rows tr").contains("nmae"));
+
+    // The keyboard reverses the order, which is then kept in the address and remembered without it.
+    browser.run("document.querySelector('[data-sort=owner]').focus()", vec![]);
+    browser.press(" ");
+    let reversed = ["Rosa", "Jörg", "Ben", "Anna", "Zoë"];
+    wait_for_texts(browser, owners, &reversed);
+    wait_for_texts(browser, "[aria-sort=descending]", &["Owner"]);
+    assert!(browser.address().ends_with("?filter=failing&sort=-owner"));
+    visit.open("/ui/functions?filter=failing&view=unknown");
+    wait_for_texts(browser, owners, &reversed);
+
+    browser.fill("#search", "jorg");
+    browser.click("#views [value=cards]");
+    wait_for_texts(browser, "#list .name .faint", &["by Jörg"]);
+    browser.fill("#search", "nobody");
+    browser.wait("the hint", "!document.querySelector('#unmatched').hidden");
+}
