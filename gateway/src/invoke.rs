@@ -147,9 +147,6 @@ impl Inner {
         };
         let known = table.find(called.function).cloned();
         drop(table);
-        if known.is_none() {
-            outgoing.enter(Step::Wait);
-        }
         let entry = match known {
             Some(entry) => entry,
             None => match Box::pin(self.arrives(called.function, |_| true)).await {
