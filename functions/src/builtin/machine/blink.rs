@@ -19,9 +19,8 @@ use crate::builtin::call::{Answer, Call, Refusal, Reply};
 const LABELS: [&str; 3] = ["pinctrl-bcm2835", "pinctrl-bcm2711", "pinctrl-rp1"];
 
 /// Explains how to deploy it with pins.
-const NO_PINS: &str = "this function has no access to GPIO pins. Deploy it with the annotation \
-     bramble.devices=gpio, as the store does, and ask an admin to run: bramble nodes devices NAME --allow \
-     gpio";
+const NO_PINS: &str = "this function has no access to GPIO pins. Select GPIO pins under Devices in its \
+     settings, and ask an admin to allow them on a Pi.";
 
 /// The options of a call.
 #[derive(Debug, PartialEq, Eq)]

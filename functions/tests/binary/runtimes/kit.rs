@@ -154,7 +154,7 @@ fn gpiozero_without_a_grant_explains_how_to_get_one() {
     let (status, place, text) = told(&answer);
     assert_eq!((status, place), (500, "handler.py:3"));
     assert!(
-        text.contains("bramble.devices=gpio") && text.contains("admin"),
+        text.contains("GPIO pins under Devices") && text.contains("admin"),
         "{text}"
     );
 }

@@ -139,7 +139,7 @@ TEXTS = {
     "map-other-python": "this Pi has Python {worker}, but the program runs on Python {caller}. Ask an admin to install the same system on all Pis.",
     "kit-missing": "`{module}` is part of the Python kit, but this node does not have it. Ask an admin to install the Debian package `{debian}`, or add the package `{package}` to `requirements.txt`.",
     "kit-other-python": "this node's `{module}` does not fit the Python in the function's image. Build the image again.",
-    "pins-not-granted": "this function has no access to the pins. Give it the annotation `bramble.devices=gpio`, and ask an admin to allow `gpio` on a Pi. To simulate the pins instead, set the environment variable `GPIOZERO_PIN_FACTORY=mock`.",
+    "pins-not-granted": "this function has no access to the pins. Select GPIO pins under Devices in its settings, and ask an admin to allow them on a Pi. To simulate the pins instead, set the environment variable `GPIOZERO_PIN_FACTORY=mock`.",
     "pins-no-permission": "this function may not open `{path}`. Ask an admin to give the device a group other than `root`.",
     "pins-old-library": "the pins need version 2 of `python3-libgpiod`. Upgrade this node to Debian 13 or later.",
     "pins-other-board": "gpiozero needs the pins of a Raspberry Pi. On other boards, use the module `gpiod`.",
