@@ -87,7 +87,8 @@ export function withTags({ pis, functions }) {
   const labels = pupilLabels(functions);
   const isCrowded = pis.some((pi) => pi.replicas.length > CROWDED);
   return pis.map((pi) => {
-    const each = pi.replicas.map((replica) => {
+    // A removed function's replicas stay until they have finished their calls.
+    const each = pi.replicas.filter((replica) => functions[replica.function]).map((replica) => {
       const fn = functions[replica.function];
       const phase = fn.failing && replica.phase === "ready" ? "failing" : replica.phase;
       const label = labels.get(namespaceOf(replica.function)) ?? (labels.size ? fn.name : monogram(fn.name));
