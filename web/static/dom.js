@@ -32,6 +32,15 @@ export function say(element, text) {
   return element;
 }
 
+/** Splits `text` into children, in which the parts in backticks are code. */
+export const withCode = (text) => text.split(/`([^`\n]+)`/).map((part, index) => (index % 2 ? h("code", null, part) : part));
+
+/** Like `say`, but shows the parts in backticks as code. */
+export function sayWithCode(element, text) {
+  if (element.textContent !== text.replaceAll("`", "")) element.replaceChildren(...withCode(text));
+  return element;
+}
+
 /** Sets an attribute where it changed; takes it off for null and false. */
 export function set(element, name, value) {
   if (value === null || value === undefined || value === false) element.removeAttribute(name);

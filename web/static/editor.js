@@ -6,8 +6,7 @@ import {
   lineNumbers, python, shell, syntaxHighlighting, tags,
 } from "./vendor/codemirror.js";
 import { completion } from "./completion/extension.js";
-import { h } from "./dom.js";
-import { withCode } from "./failure.js";
+import { h, withCode } from "./dom.js";
 import { CURLY, curlyDelimiters } from "./quotes.js";
 
 /** Language and indentation by the ending of a file's name. */

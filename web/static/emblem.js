@@ -10,9 +10,6 @@ export const entryOf = ({ image }) => store().then((entries) => entries.find((en
 /** The icon of an entry of the store, from the address at which this browser reaches the bramble. */
 export const icon = (entry, size) => h("img", { src: new URL(entry.icon, location.href).pathname, alt: "", width: size, height: size, loading: "lazy" });
 
-/** A description as children, in which text in backticks is shown as code. */
-export const described = (text) => text.split(/`([^`]+)`/).map((part, at) => (at % 2 ? h("code", null, part) : part));
-
 /** Makes the dot `element` the mark of `fn`: its icon, or else its two letters. Answers it. */
 export function emblem(element, fn) {
   entryOf(fn).then((entry) => entry && element.replaceChildren(icon(entry, 42)));

@@ -1,6 +1,6 @@
 // What happened, as a list: what, to which function and Pi, by whom, when.
 
-import { drawing, h, list, say, set } from "./dom.js";
+import { drawing, h, list, say, sayWithCode, set } from "./dom.js";
 import { DEFAULT_NAMESPACE, ago, pageOf, pageOfPi } from "./format.js";
 import { onPupils, pupilName } from "./lessons/pupils.js";
 import { on } from "./live.js";
@@ -41,7 +41,7 @@ export function events(parent) {
       element,
       update() {
         const named = fn ? event.text.replace(event.function, () => functionName(event.function)) : event.text;
-        say(text, named.replaceAll(`.${DEFAULT_NAMESPACE}`, ""));
+        sayWithCode(text, named.replaceAll(`.${DEFAULT_NAMESPACE}`, ""));
         say(actor, own ? t("activity.automatically") : t("activity.by", { user: pupilName(event.actor) ?? event.actor }));
         say(when, ago(event.time));
         fn?.update();

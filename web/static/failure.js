@@ -1,6 +1,6 @@
 // Describes a failed call as an error in the program instead of as an HTTP status, in the page's language.
 
-import { h } from "./dom.js";
+import { h, withCode } from "./dom.js";
 import { pageOf } from "./format.js";
 import { translate } from "./messages.js";
 import { parts, t } from "./texts.js";
@@ -94,8 +94,6 @@ export async function failureOf({ status, headers }, body) {
  * Returns the children for an element that shows `text`, with the parts between backticks as code.
  * @param {string} text
  */
-export const withCode = (text) => text.split(/`([^`\n]+)`/).map((part, index) => (index % 2 ? h("code", null, part) : part));
-
 /**
  * Returns the children of a failure's heading. Its location links to that line in the editor, unless the function runs an image.
  * @param {Failure} failure

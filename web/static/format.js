@@ -22,7 +22,7 @@ export function bytes(value) {
 }
 
 export function milliseconds(value) {
-  if (value < 10) return `${tenths.format(value)} ms`;
+  if (value > 0 && value < 10) return `${tenths.format(value)} ms`;
   return value < 10_000 ? `${Math.round(value)} ms` : `${tenths.format(value / 1000)} s`;
 }
 

@@ -404,7 +404,7 @@ impl<E: Engine> Reconciler<E> {
         if let Some(facts) = engine_facts.as_mut().filter(|facts| facts.is_open && are_closed) {
             facts.warnings.insert(message!(
                 "engine.network-unrestricted",
-                "Functions on this Pi can reach the whole network, even if their access is restricted: \
+                "Functions can reach the whole network, even if their access is restricted: \
                  restrictions need Docker"
             ));
         }

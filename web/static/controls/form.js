@@ -1,7 +1,7 @@
 // A form whose fields each edit one label, annotation or environment variable of a function. It saves only the fields
 // that the user has changed, so all other settings keep their values and their spelling.
 
-import { h, say, set } from "../dom.js";
+import { h, say, set, withCode } from "../dom.js";
 import { Refusal, may } from "../api.js";
 import { inWords } from "../fit.js";
 import { t } from "../texts.js";
@@ -32,9 +32,6 @@ const bindTo = (group) => (/** @type {string} */ key, /** @type {import("./field
 export const label = bindTo("labels");
 export const annotation = bindTo("annotations");
 export const variable = bindTo("envVars");
-
-/** Returns the nodes for a message, with code elements instead of backticks. @param {string} message */
-export const withCode = (message) => message.split(/`([^`]+)`/).map((piece, at) => (at % 2 ? h("code", null, piece) : piece));
 
 /** Like `withCode`, for a message that starts a sentence. @param {string} message */
 export const sentence = (message) => withCode(message.replace(/^./, (first) => first.toUpperCase()));

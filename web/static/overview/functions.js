@@ -1,6 +1,6 @@
 // The overview's short list of functions: the user's own first, then those that are failing.
 
-import { $, h, list, say, set } from "../dom.js";
+import { $, h, list, say, sayWithCode, set } from "../dom.js";
 import { mark } from "../dots.js";
 import { called, pageOf, rate, status } from "../format.js";
 import { t } from "../texts.js";
@@ -22,7 +22,7 @@ function entry(fn) {
       const [text, kind] = status(now.status);
       const error = now.status === "failing" && now.error;
       set(say(badge, text), "class", `status ${kind}`);
-      say(note, error || `${t("overview.of", { some: now.ready, all: now.replicas ?? 0 })} · ${rate(now.rate)}`);
+      sayWithCode(note, error || `${t("overview.of", { some: now.ready, all: now.replicas ?? 0 })} · ${rate(now.rate)}`);
       set(note, "class", error ? "note problem" : "note");
       set(link, "title", error);
     },

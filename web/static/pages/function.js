@@ -1,12 +1,11 @@
 // One function: how it stands, trying it, its graphs, logs, replicas and settings.
 
 import "../shell.js";
-import { $, h, list, notify, say, set } from "../dom.js";
+import { $, h, list, notify, say, set, withCode } from "../dom.js";
 import { on } from "../live.js";
 import { Refusal, get, may, send } from "../api.js";
-import { bytes, count, pageOf, pageOfPi, status } from "../format.js";
+import { bytes, called, count, pageOf, pageOfPi, status } from "../format.js";
 import { onDemand } from "../on-demand.js";
-import { withCode } from "../controls/form.js";
 import { settingsPanel } from "../controls/settings.js";
 import { triggersPanel } from "../controls/triggers.js";
 import { byNode, dots, drawn, mark } from "../dots.js";
@@ -98,6 +97,7 @@ function showSummary(fn, before) {
   }
   const [text, kind] = status(fn.status);
   const { sentence } = fn;
+  set(say($("name"), called(fn)), "title", called(fn));
   set(say($("status"), text), "class", `status ${kind}`);
   const error = fn.status === "failing" ? fn.error : undefined;
   set(say($("sentence"), sentence), "title", sentence).hidden = Boolean(error);

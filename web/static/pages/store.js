@@ -1,10 +1,10 @@
 // The built-in functions: one press deploys one and leads to its page, where the example runs.
 
 import "../shell.js";
-import { $, h, list, say, set } from "../dom.js";
+import { $, h, list, say, set, withCode } from "../dom.js";
 import { on } from "../live.js";
 import { HOME, Refusal, deploymentOf, send, store } from "../api.js";
-import { described, icon } from "../emblem.js";
+import { icon } from "../emblem.js";
 import { runOnArrival } from "../first-run.js";
 import { pageOf } from "../format.js";
 import { search } from "../search.js";
@@ -47,7 +47,7 @@ function card(entry) {
   const state = h("span", { class: "status good" }, t("store.deployed"));
   const element = h("li", { class: "card entry", "data-name": entry.name },
     icon(entry, 40),
-    h("div", { class: "words" }, h("h2", null, title, " ", h("code", null, entry.name), state), h("p", null, described(entry.description))),
+    h("div", { class: "words" }, h("h2", null, title, " ", h("code", null, entry.name), state), h("p", null, withCode(entry.description))),
     h("p", { class: "actions" }, button, open, more), problem);
   return {
     element,

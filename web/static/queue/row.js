@@ -1,7 +1,6 @@
 // One row in the table of queued calls.
 
-import { h, say, set } from "../dom.js";
-import { withCode } from "../failure.js";
+import { h, say, set, withCode } from "../dom.js";
 import { LANGUAGE, t } from "../texts.js";
 
 /** @typedef {"waiting" | "running" | "failed"} State */

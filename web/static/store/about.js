@@ -1,8 +1,8 @@
 // Shows a function's address and, if it comes from the store, its title, description and options.
 
 import { copyButton } from "../copy.js";
-import { $, h, say } from "../dom.js";
-import { described, entryOf } from "../emblem.js";
+import { $, h, say, withCode } from "../dom.js";
+import { entryOf } from "../emblem.js";
 import { addressOf } from "./address.js";
 import { showOptions } from "./options.js";
 
@@ -18,6 +18,6 @@ export async function showAbout(fn) {
   say(element("about-address"), addressOf(fn));
   const entry = await entryOf(fn);
   element("described").hidden = !entry;
-  if (entry) element("described").replaceChildren(h("b", null, entry.title), " ", ...described(entry.description));
+  if (entry) element("described").replaceChildren(h("b", null, entry.title), " ", ...withCode(entry.description));
   await showOptions(entry?.name, entry?.options ?? []);
 }
