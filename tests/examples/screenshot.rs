@@ -1,8 +1,12 @@
-//! `make screenshot`: every page of the portal in `docs/pictures/`, of a demo with some work to do; and what each page weighs.
+//! `make screenshot`: takes pictures of every page of the portal, in a demo with a class of thirty, and prints each page's size.
+//!
+//! The pictures for the manual go to `docs/pictures/`. `target/screenshots/` gets every page at three sizes, in light and dark.
 
 #![expect(clippy::print_stdout, reason = "says where the pictures are")]
 
 use std::{
+    fs,
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     path::Path,
     sync::atomic::{AtomicBool, Ordering},
     thread,
@@ -18,41 +22,38 @@ use tests::{
 };
 
 /// The functions and their replica counts.
-const FUNCTIONS: [(&str, u32); 6] = [
-    ("cows", 4),
-    ("figlet", 3),
-    ("guestbook", 1),
-    ("nodeinfo", 6),
-    ("primes", 5),
-    ("qrcode", 2),
-];
+const FUNCTIONS: [(&str, u32); 4] = [("cows", 4), ("figlet", 3), ("guestbook", 1), ("nodeinfo", 4)];
 
 /// The functions that are called to generate activity.
 const INVOKED: [&str; 3] = ["cows", "figlet", "nodeinfo"];
 
-/// The whole stack at once.
-const TALL: Screen = Screen {
-    height: 900,
-    ..Screen::projector(false)
-};
-
 fn main() {
-    let pictures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/pictures");
-    std::fs::create_dir_all(pictures.join("pages")).expect("docs/ can be written");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let (pictures, all) = (root.join("docs/pictures"), root.join("target/screenshots"));
+    for folder in [&pictures.join("pages"), &all] {
+        fs::create_dir_all(folder).expect("the repository can be written");
+    }
     first_visit(&pictures.join("pages"));
-    let demo = Demo::builder().nodes(4).engine("auto").start();
-    for (name, _) in FUNCTIONS {
-        demo.deploy(json!({
-            "service": name, "image": format!("bramble/{name}:latest"), "requests": {"memory": "48Mi"},
-        }));
-    }
+    let demo = Demo::builder()
+        .nodes(4)
+        .controllers(3)
+        .engine("auto")
+        .cpu("auto")
+        .start();
+    let browser = Browser::start();
+    browser.screen(Screen::LAPTOP);
+    browser.open(&format!("{}/ui/", demo.portal));
+    browser.fill("input[name=password]", &demo.password);
+    browser.click("form button");
+    browser.wait("the overview", "!!document.querySelector('.board')");
+    race(&demo, &browser, &pictures);
+
     for (name, replicas) in FUNCTIONS {
+        demo.deploy(json!({"service": name, "image": format!("bramble/{name}:latest")}));
         demo.scale(name, replicas);
-    }
-    for (name, replicas) in FUNCTIONS {
         demo.wait_for_ready(name, replicas as usize);
     }
-
+    furnish(&demo);
     let done = AtomicBool::new(false);
     thread::scope(|scope| {
         scope.spawn(|| {
@@ -61,13 +62,20 @@ fn main() {
                 for name in INVOKED {
                     client.post(&format!("/function/{name}"), "bramble");
                 }
-                thread::sleep(Duration::from_millis(60));
+                thread::sleep(Duration::from_millis(200));
             }
         });
-        draw(&demo, &pictures);
+        // The calls must also stop after a panic, or the scope would never end.
+        let drawn = catch_unwind(AssertUnwindSafe(|| every_page(&demo, &browser, &pictures, &all)));
         done.store(true, Ordering::Relaxed);
+        drawn.unwrap_or_else(|panic| resume_unwind(panic));
     });
-    println!("The pictures are in {}.", pictures.display());
+    projector(&demo, &browser, &pictures);
+    println!(
+        "The pictures are in {} and {}.",
+        pictures.display(),
+        all.display()
+    );
 }
 
 /// The pages of a new Pi, and how far it is from there to the first answer.
@@ -86,7 +94,7 @@ fn first_visit(pictures: &Path) {
     let keys = format!("{}\t{PASSWORD}\t{PASSWORD}\n", pi.code());
     let began = Instant::now();
     browser.press(&keys);
-    browser.click("#newcomer a.primary");
+    browser.click("#newcomer a[href$=store]");
     browser.click("[data-name=figlet] button.primary");
     browser.wait("the answer", "!!document.querySelector('#answer pre')");
     println!(
@@ -97,37 +105,10 @@ fn first_visit(pictures: &Path) {
     );
 }
 
-fn draw(demo: &Demo, pictures: &Path) {
-    let browser = Browser::start();
-    browser.screen(TALL);
-    browser.open(&format!("{}/ui/", demo.portal));
-    browser.fill("input[name=password]", &demo.password);
-    browser.click("form button");
-    let drawn = "document.querySelectorAll('.dot.ready').length > 20";
-    browser.wait("all replicas", drawn);
-    // Rates are those of the last seconds.
-    thread::sleep(Duration::from_secs(8));
-    browser.picture(&pictures.join("portal.png"));
-    browser.screen(Screen {
-        height: 820,
-        ..Screen::projector(true)
-    });
-    browser.open(&format!("{}/ui/functions/openfaas-fn/cows", demo.portal));
-    browser.wait("the example", "document.querySelector('#body')?.value !== ''");
-    browser.click("#send");
-    browser.wait("the answer", "!!document.querySelector('#answer pre')");
-    browser.run("document.activeElement.blur(); scrollTo(0, 0);", Vec::new());
-    browser.picture(&pictures.join("portal-dark.png"));
-    browser.screen(Screen::phone(false));
-    browser.open(&format!("{}/ui/", demo.portal));
-    browser.wait("all replicas", drawn);
-    thread::sleep(Duration::from_secs(1));
-    browser.picture(&pictures.join("portal-phone.png"));
-
-    furnish(demo);
-    browser.screen(Screen::LAPTOP);
+fn every_page(demo: &Demo, browser: &Browser, pictures: &Path, all: &Path) {
     println!("| page | bytes of a first visit | requests |");
     for page in PAGES {
+        browser.screen(Screen::LAPTOP);
         browser.open("about:blank");
         browser.cdp("Network.clearBrowserCache", json!({}));
         browser.requests();
@@ -139,16 +120,30 @@ fn draw(demo: &Demo, pictures: &Path) {
         let sent = browser.requests();
         let bytes: u64 = sent.iter().map(|request| request.bytes).sum();
         println!("| {} | {bytes} | {} |", page.name, sent.len());
-    }
 
+        for (dark, colours) in [(false, "light"), (true, "dark")] {
+            for screen in Screen::SIZES {
+                browser.screen(Screen { dark, ..screen });
+                // Colours fade in.
+                thread::sleep(Duration::from_millis(200));
+                browser.picture(&all.join(format!("{}-{}-{colours}.png", page.name, screen.width)));
+            }
+        }
+    }
+}
+
+fn race(demo: &Demo, browser: &Browser, pictures: &Path) {
     browser.open(&format!("{}/ui/race", demo.portal));
     browser.click("#race:enabled");
     for round in 0..3 {
         let has_result = format!("!!document.querySelectorAll('.factor')[{round}].textContent");
         browser.wait("a round of the race", &has_result);
     }
-    browser.picture(&pictures.join("pages/race.png"));
+    browser.picture(&pictures.join("race.png"));
+}
 
+fn projector(demo: &Demo, browser: &Browser, pictures: &Path) {
+    browser.screen(Screen::LAPTOP);
     browser.open(&format!("{}/ui/show", demo.portal));
     browser.click("#make-load");
     // The graphs get a sample every ten seconds.

@@ -2,7 +2,10 @@
 
 use serde_json::json;
 
-use crate::demo::Demo;
+use crate::{
+    classroom::{change, python},
+    demo::{Client, Demo},
+};
 
 /// One page, or one state of it.
 #[derive(Clone, Copy, Debug)]
@@ -28,9 +31,13 @@ pub const PAGES: &[Page] = &[
     page("overview", "/ui/", "document.querySelectorAll('.board').length === 4 && !!document.querySelector('.legend .dot')"),
     page("overview-manage", "/ui/#managed", "document.querySelectorAll('.manage:not([hidden])').length === 4 && [...document.querySelectorAll('.manage')].every((it) => it.open = true)"),
     page("add-pi", "/ui/add-pi", "document.querySelector('#members').textContent.includes('4') && document.querySelector('[name=country]').length > 100"),
-    page("functions", "/ui/functions", "document.querySelectorAll('#list > li').length >= 3"),
-    page("functions-search", "/ui/functions?search=sleep", "document.querySelectorAll('#list > li').length === 1"),
+    page("functions", "/ui/functions?view=table", "document.querySelectorAll('#rows > tr').length >= 3"),
+    page("functions-search", "/ui/functions?view=cards&search=sleep", "document.querySelectorAll('#list > li').length === 1"),
     page("function", "/ui/functions/openfaas-fn/env", "document.querySelectorAll('#where .dot.ready').length === 3"),
+    page("function-triggers", "/ui/functions/openfaas-fn/env#triggers", "!!document.querySelector('#schedule-words').textContent"),
+    page("function-data", "/ui/functions/openfaas-fn/env#data", "document.querySelector('#data').checkVisibility()"),
+    page("function-queue", "/ui/functions/openfaas-fn/env#queued", "document.querySelector('#queued').checkVisibility()"),
+    page("function-graphs", "/ui/functions/openfaas-fn/env#graphs", "document.querySelector('#graphs').checkVisibility()"),
     page("function-replicas", "/ui/functions/openfaas-fn/broken#replicas", "document.querySelectorAll('#why > li').length > 0"),
     page("function-logs", "/ui/functions/openfaas-fn/env#logs", "document.querySelector('#lines').checkVisibility()"),
     page("function-settings", "/ui/functions/openfaas-fn/env#settings", "document.querySelector('[name=image]')?.value === 'bramble/env:latest'"),
@@ -49,11 +56,15 @@ pub const PAGES: &[Page] = &[
     page("settings", "/ui/settings", "!document.querySelector('fieldset:disabled')"),
     page("projector", "/ui/show", "document.querySelectorAll('.pi').length === 4"),
     page("race", "/ui/race", "document.querySelectorAll('#lanes > li').length === 4"),
+    page("help", "/ui/help", "!!document.querySelector('#newcomer')"),
+    page("help-guide", "/ui/help/functions/triggers", "!!document.querySelector('.prose h2')"),
+    page("help-search", "/ui/help?search=schedule", "!!document.querySelector('#results li')"),
+    page("help-glossary", "/ui/help/glossary", "!!document.querySelector('#glossary dt')"),
     page("api", "/docs#get_api_v1_nodes", "document.querySelectorAll('#calls details').length > 60"),
     page("sign-in", "/ui/sign-in", "!!document.querySelector('[name=password]')"),
 ];
 
-/// Deploys functions that run, sleep and cannot run, and starts a lesson.
+/// Deploys functions that run, sleep and cannot run, and starts a lesson with a class.
 pub fn furnish(demo: &Demo) {
     for (name, replicas) in FUNCTIONS {
         demo.deploy(json!({"service": name, "image": format!("bramble/{name}:latest")}));
@@ -62,9 +73,59 @@ pub fn furnish(demo: &Demo) {
     let client = demo.client();
     let broken = json!({"service": "broken", "image": "bramble/env:latest", "constraints": ["node=nowhere"]});
     assert_eq!(client.post_json("/system/functions", &broken).status, 202);
-    let lesson = json!({"title": "Class 7b"});
-    assert_eq!(client.post_json("/api/v1/lessons", &lesson).status, 201);
+    fill_class(demo);
     for (name, replicas) in FUNCTIONS {
         demo.wait_for_ready(name, replicas as usize);
     }
+}
+
+/// Thirty first names, including similar, long and accented ones.
+#[rustfmt::skip]
+pub const PUPILS: [&str; 30] = [
+    "Anna", "Annika", "Anna B.", "Ben", "Chloé", "Dmitri", "Elif", "Finn", "Grace", "Hassan", "Isla", "Jörg", "Kofi", "Léa",
+    "Maximilian-Alexander", "Noah", "Olivia", "Priya", "Quentin", "Rosa", "Sam", "Tomás", "Uma", "Viktor", "Wei", "Xavier",
+    "Yasmin", "Zoë", "Софія", "Oliver",
+];
+
+/// Starts a lesson with [`PUPILS`], and returns its code. Most pupils have run one or two functions, four have a mistake in
+/// theirs, and three have not started.
+pub fn fill_class(demo: &Demo) -> String {
+    let client = demo.client();
+    let lesson = client
+        .post_json("/api/v1/lessons", &json!({"title": "Class 7b"}))
+        .json();
+    let mut functions = Vec::new();
+    for (number, name) in PUPILS.into_iter().enumerate() {
+        let request = json!({"code": lesson["code"], "name": name});
+        let joined = Client::new(&demo.portal)
+            .post_json("/api/v1/join", &request)
+            .json();
+        let namespace = joined["namespace"].as_str().expect("the pupil joined");
+        let hello = match number % 8 {
+            3 => "name = 'Ada'\nprint('Hello', nmae)",
+            _ => "print('Hello')",
+        };
+        let programs = [
+            ("hello", hello),
+            ("dice", "import random\nprint(random.randint(1, 6))"),
+        ];
+        let written = if number % 10 == 8 { 0 } else { 1 + number % 2 };
+        for (name, code) in &programs[..written] {
+            change(
+                &client,
+                "POST",
+                "/system/functions",
+                &python(name, namespace, code),
+            );
+            functions.push(format!("/function/{name}.{namespace}"));
+        }
+    }
+    for function in functions {
+        demo.wait(&function, || {
+            [200, 500]
+                .contains(&client.get(&function).status.as_u16())
+                .then_some(())
+        });
+    }
+    lesson["code"].as_str().expect("the lesson started").to_owned()
 }

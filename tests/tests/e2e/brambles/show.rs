@@ -66,7 +66,7 @@ fn the_link_shows_only_the_scene_to_a_limited_number_of_viewers_until_it_is_revo
     assert_eq!(keys(&pi["replicas"][0]), ["calls", "function", "id", "phase"]);
     assert_eq!(
         keys(&scene["functions"]["env.openfaas-fn"]),
-        ["calls", "name", "rate", "ready", "wanted"]
+        ["calls", "failing", "name", "rate", "ready", "wanted"]
     );
     assert_eq!(guest.get(&stream).status, 503);
     assert_eq!(

@@ -38,7 +38,10 @@ pub(super) fn the_last_hour_is_drawn_for_a_function_and_a_pi(visit: &Visit) {
     assert!(in_the_middle.contains("total: "), "{in_the_middle}");
     browser.press(END);
     let latest = browser.text("#graphs .tip");
-    assert!(latest != in_the_middle && latest.contains("failed: 0/s"), "{latest}");
+    assert!(
+        latest != in_the_middle && latest.contains("failed: 0/s"),
+        "{latest}"
+    );
     assert_eq!(browser.barriers(), [""; 0]);
     let fits = "document.documentElement.scrollWidth <= innerWidth";
     assert_eq!(browser.value(fits), true);

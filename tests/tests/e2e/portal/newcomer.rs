@@ -35,7 +35,7 @@ fn path_of_a_newcomer(screen: Screen, language: &str) {
     let sent = whole();
     let weight: u64 = sent.iter().map(|request| request.bytes).sum();
 
-    browser.click("#newcomer a.primary");
+    browser.click("#newcomer a[href$=store]");
     browser.click("[data-name=figlet] button.primary");
     browser.wait("the answer", "!!document.querySelector('#answer pre')");
     let node = browser.text("#answer .node");
@@ -117,7 +117,7 @@ fn a_newcomer_gets_the_first_response_with_only_the_keyboard() {
     browser.wait("the cursor", "document.activeElement.name === 'password'");
     browser.press(&format!("{}\n", visit.demo.password));
     a_second_visit_uses_cached_files(&visit);
-    go_to("#newcomer a.primary");
+    go_to("#newcomer a[href$=store]");
     go_to("#cards > li:first-child button.primary");
     browser.wait("the answer", "!!document.querySelector('#answer .node')");
     go_to("#menu summary");
@@ -128,21 +128,19 @@ fn a_newcomer_gets_the_first_response_with_only_the_keyboard() {
 fn a_second_visit_uses_cached_files(visit: &Visit) {
     let browser = &visit.browser;
     browser.wait("nodes", "document.querySelectorAll('.board').length === 1");
+    let look_around = || {
+        visit.open("/ui/functions");
+        browser.wait("the page", "document.body.innerText.includes('No functions yet')");
+        visit.open("/ui/");
+        browser.wait("nodes", "document.querySelectorAll('.board').length === 1");
+    };
+    look_around();
     browser.requests();
-    visit.open("/ui/functions");
-    browser.wait("the page", "document.body.innerText.includes('No functions yet')");
-    visit.open("/ui/");
-    browser.wait("nodes", "document.querySelectorAll('.board').length === 1");
+    look_around();
     let files: Vec<_> = browser
         .requests()
         .into_iter()
         .filter(|request| request.bytes > 0 && request.url.contains("/ui/static/"))
-        // Only the list of functions needs these.
-        .filter(|request| {
-            !["functions.js", "search.js", "emblem.js"]
-                .iter()
-                .any(|file| request.url.ends_with(file))
-        })
         .collect();
     assert!(files.is_empty(), "{files:#?}");
 }

@@ -55,8 +55,8 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
         browser.screen(screen);
         browser.run("scrollTo(0, 0)", vec![]);
         assert!(
-            browser.is_in_view("#power-shutdown") && browser.is_in_view("#power-reboot"),
-            "{name}"
+            !browser.is_in_view("#power-shutdown"),
+            "dangerous actions come last"
         );
         browser.fill("#portal-name input", name);
         browser.click("#portal-name button");

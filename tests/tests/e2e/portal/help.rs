@@ -1,0 +1,150 @@
+//! The first steps, the guides with their search, and the explanations of terms.
+
+use serde_json::json;
+use tests::{
+    browser::{Browser, Screen},
+    demo::Demo,
+};
+
+use super::visit::Visit;
+
+const ESCAPE: &str = "\u{e00c}";
+
+fn start(nodes: u16) -> Visit {
+    Visit::of(Demo::builder().nodes(nodes).engine("process").start())
+}
+
+fn assert_first_steps(browser: &Browser, paths: [&str; 3]) {
+    browser.wait(
+        "the first steps",
+        "document.querySelector('#newcomer')?.checkVisibility()",
+    );
+    let links = "[...document.querySelectorAll('#newcomer a')].map((link) => link.pathname)";
+    assert_eq!(browser.value(links), json!(paths));
+}
+
+fn assert_accessible(browser: &Browser) {
+    assert_eq!(browser.barriers(), Vec::<String>::new(), "{}", browser.address());
+}
+
+#[test]
+fn each_user_gets_first_steps_a_guide_for_the_page_and_explanations_of_terms() {
+    let visit = start(1);
+    let browser = &visit.browser;
+    visit.open("/ui/");
+    assert!(browser.text("#about").starts_with("Bramble turns Raspberry Pis"));
+    visit.sign_in();
+    let for_admins = ["/ui/store", "/ui/new", "/ui/lessons"];
+    assert_first_steps(browser, for_admins);
+
+    // The steps stay dismissed on the overview, but remain in the help.
+    browser.click("#dismiss");
+    browser.reload();
+    assert_eq!(browser.value("document.querySelector('#newcomer').hidden"), true);
+    browser.click("#menu summary");
+    browser.click("#menu a[href='/ui/help']");
+    assert_first_steps(browser, for_admins);
+
+    // A term opens with the keyboard, and Escape returns to it.
+    visit.open("/ui/images");
+    browser.run("document.querySelector('.term').focus()", Vec::new());
+    browser.press("\n");
+    assert!(browser.text("#term[open]").contains("A container image is"));
+    assert_accessible(browser);
+    browser.press(ESCAPE);
+    browser.wait(
+        "the focus on the term",
+        "!document.querySelector('#term').open && document.activeElement.matches('.term')",
+    );
+    browser.click("#guide");
+    assert_eq!(browser.text(".prose h1"), "Using container images");
+
+    // Another user of the same browser has not dismissed anything.
+    let admin = visit.demo.client();
+    let viewer = json!({"name": "vera", "role": "viewer", "password": visit.demo.password});
+    assert_eq!(admin.post_json("/api/v1/users", &viewer).status, 201);
+    visit.open("/ui/sign-in");
+    browser.fill("input[name=user]", "vera");
+    visit.sign_in();
+    assert_first_steps(browser, ["/ui/functions", "/ui/show", "/ui/help/glossary"]);
+
+    let lesson = admin.post_json("/api/v1/lessons", &json!({})).json();
+    browser.speak("de");
+    browser.screen(Screen::LAPTOP);
+    visit.open(&format!("/ui/join?code={}", lesson["code"].as_str().unwrap()));
+    assert!(browser.text("#about").starts_with("Bramble verbindet"));
+    browser.fill("input[name=name]", "Zoë-Marie Müller");
+    browser.click("#join button");
+    assert_eq!(browser.text("header .user"), "Zoë-Marie Müller");
+    let is_cut =
+        "[...document.querySelectorAll('header .user span')].some((it) => it.scrollWidth > it.clientWidth)";
+    assert_eq!(browser.value(is_cut), false);
+    assert_eq!(browser.text("#guide[href$=writing]"), "Hilfe");
+    visit.open("/ui/help");
+    assert_first_steps(browser, ["/ui/new", "/ui/functions", "/ui/help/functions/python"]);
+
+    browser.screen(Screen::phone(true));
+    visit.open("/ui/images");
+    browser.click(".term");
+    assert!(browser.text("#term[open]").contains("Ein Container-Image ist"));
+    assert!(browser.is_in_view("#term"));
+    browser.click("#term button");
+    visit.no_complaints("first steps and terms", &[]);
+}
+
+#[test]
+fn guides_can_be_read_and_searched_without_a_session_or_a_controller() {
+    let visit = start(2);
+    let (browser, demo) = (&visit.browser, &visit.demo);
+    visit.open("/ui/");
+    browser.click("#guide");
+    browser.click(".topic a[href$=race]");
+    browser.wait(
+        "the picture",
+        "document.querySelector('.prose img')?.naturalWidth > 0",
+    );
+    assert_accessible(browser);
+    for request in browser.requests() {
+        assert!(request.url.starts_with(&visit.origin), "{request:?}");
+        assert!(!request.url.contains("search-index"), "{request:?}");
+    }
+
+    browser.fill("#search", "How do I replace a card?");
+    browser.wait(
+        "the best result",
+        "document.querySelector('#results a')?.hash === '#replace-a-card'",
+    );
+    assert!(!browser.text("#results mark").is_empty());
+    assert_accessible(browser);
+    browser.click("#results a");
+    assert_eq!(browser.text("h2:target"), "Replace a card");
+    browser.fill("#search", "<b>xyzzy(");
+    browser.wait(
+        "no results",
+        "document.querySelector('#result-count').textContent.startsWith('No results')",
+    );
+
+    browser.speak("de");
+    browser.screen(Screen::phone(true));
+    visit.open("/ui/help/reference/openfaas");
+    assert!(browser.text("#in-english").contains("Englisch"));
+    assert_eq!(browser.value("document.querySelector('article').lang"), "en");
+    assert_eq!(
+        browser.value("document.documentElement.scrollWidth <= innerWidth"),
+        true
+    );
+    visit.open("/ui/help?search=Replik");
+    browser.click("#results a[href$=term-replica]");
+    assert!(browser.text("#term-replica").contains("laufende Kopie"));
+    visit.no_complaints("the guides", &[]);
+    assert_eq!(demo.client().get("/ui/help/internals/portal").status, 404);
+
+    // With two Pis, the leader is the only one that votes.
+    let leader = demo.leader();
+    let other = demo.node_names().into_iter().find(|name| *name != leader);
+    let address = std::fs::read_to_string(demo.node_file(&other.unwrap(), "http")).unwrap();
+    demo.plug("unplug", &leader);
+    browser.open(&format!("{}/ui/help?search=no+leader", address.trim()));
+    browser.click("#results a[href$=there-is-no-leader]");
+    assert_eq!(browser.text("h2:target"), "There is no leader");
+}

@@ -1,0 +1,120 @@
+//! The overview, with four Pis and with many.
+
+use serde_json::{Value, json};
+use tests::{
+    browser::{Browser, Screen},
+    demo::Demo,
+    portal::fill_class,
+};
+
+use super::visit::Visit;
+
+fn names(browser: &Browser) -> Vec<String> {
+    let names = browser.value("[...document.querySelectorAll('.board h3')].map((it) => it.textContent)");
+    serde_json::from_value(names).unwrap()
+}
+
+#[test]
+fn four_pis_and_a_class_fit_on_a_laptop_and_each_pi_reports_its_own_load() {
+    let visit = Visit::signed_in_with_nodes(4);
+    let (browser, demo) = (&visit.browser, &visit.demo);
+    browser.screen(Screen::LAPTOP);
+    only_the_busy_pi_has_a_load(demo);
+
+    fill_class(demo);
+    for language in ["de", "en"] {
+        browser.speak(language);
+        visit.open("/ui/");
+        browser.wait(
+            "a failing function at the top of the list, with its error",
+            "document.querySelector('#legend > :first-child:has(.status.bad) .problem')?.textContent.includes('nmae')",
+        );
+        assert!(browser.is_in_view("#newcomer") && browser.is_in_view(".board:nth-child(4)"));
+        let fits = "document.documentElement.scrollHeight <= innerHeight";
+        assert_eq!(browser.value(fits), true, "{language}");
+    }
+    assert!(browser.text("#stack").contains("Chloé"));
+    assert_eq!(browser.barriers(), [""; 0]);
+
+    dangerous_actions_come_last_and_fields_look_enabled(&visit);
+    visit.no_complaints("the overview", &[]);
+}
+
+fn only_the_busy_pi_has_a_load(demo: &Demo) {
+    wait_for_all_nodes(demo, "every Pi to be idle and to use some memory", |node| {
+        let available = node["memory_available_bytes"].as_u64();
+        node["load"] == 0.0 && available.is_some_and(|bytes| Some(bytes) < node["memory_bytes"].as_u64())
+    });
+    demo.deploy(json!({"service": "primes", "image": "bramble/primes:latest"}));
+    let busy = demo.function("primes")["placements"][0]["node"].clone();
+    wait_for_all_nodes(demo, "a load on the Pi that runs the function", |node| {
+        demo.client().post("/function/primes", "200000");
+        node["load"]
+            .as_f64()
+            .is_some_and(|load| (load > 0.0) == (node["name"] == busy))
+    });
+}
+
+/// Waits until `holds` is true for every node.
+fn wait_for_all_nodes(demo: &Demo, for_what: &str, holds: impl Fn(&Value) -> bool) {
+    demo.wait(for_what, || demo.nodes().iter().all(&holds).then_some(()));
+}
+
+fn dangerous_actions_come_last_and_fields_look_enabled(visit: &Visit) {
+    let browser = &visit.browser;
+    let last_button = "[...document.querySelector('.manage').querySelectorAll('button')].at(-1).textContent";
+    assert_eq!(browser.value(last_button), "Remove");
+
+    visit.open("/ui/settings");
+    browser.wait("the settings", "!document.querySelector('fieldset:disabled')");
+    let last_section = "[...document.querySelectorAll('.settings section')].at(-1).id";
+    assert_eq!(browser.value(last_section), "power");
+    let script = "const field = document.querySelector('#general input');
+        const colour = (element) => getComputedStyle(element).backgroundColor;
+        const enabled = colour(field);
+        field.disabled = true;
+        return [enabled, colour(field) === enabled];";
+    assert_eq!(
+        browser.run(script, Vec::new()),
+        json!(["rgb(255, 255, 255)", false])
+    );
+}
+
+#[test]
+fn many_pis_can_be_searched_sorted_and_expanded() {
+    let count = 9;
+    let visit = Visit::signed_in_with_nodes(count);
+    let (browser, demo) = (&visit.browser, &visit.demo);
+    browser.screen(Screen::LAPTOP);
+    let shown = |what: &str, count: u16| {
+        browser.wait(
+            what,
+            &format!("document.querySelectorAll('{what}').length === {count}"),
+        );
+    };
+    shown(".compact .board.up", count);
+    let screens = browser.value("document.documentElement.scrollHeight / innerHeight");
+    assert!(screens.as_f64().unwrap() < 2.0, "{screens}");
+    assert_eq!(browser.barriers(), [""; 0]);
+
+    let leader = demo.leader();
+    let lost = names(browser).into_iter().rfind(|name| *name != leader).unwrap();
+    demo.plug("unplug", &lost);
+    shown(".board.down:first-child", 1);
+    browser.choose("#sort", "By name");
+    shown(".board.down:not(:first-child)", 1);
+
+    browser.fill("#search", "leader");
+    shown(".board", 1);
+    assert_eq!(names(browser), [leader]);
+    assert_eq!(browser.text("#found"), format!("1 of {count} Pis match"));
+    browser.click(".board .expand");
+    browser.click(".board .manage summary");
+    assert_eq!(browser.barriers(), [""; 0]);
+
+    browser.click("#compact");
+    visit.open("/ui/");
+    shown("#stack:not(.compact) .board", count);
+    assert_eq!(browser.typed("#sort"), "name");
+    visit.no_complaints("many Pis", &[]);
+}
