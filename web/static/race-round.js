@@ -116,9 +116,9 @@ export async function runRound({ name, namespace }, round, stopped, changed) {
   const wasResent = round.jobs.some((job) => job.coordinator !== round.jobs[0].coordinator);
   if (!result || wasResent || (!hadLeader && !round.jobs.length)) return;
   const { response, body } = result;
+  if (UNAVAILABLE.includes(response.status)) return;
   const failure = await failureOf(response, body);
   if (failure) throw new Refusal(response.status, [failure.title, failure.text].filter(Boolean).join("\n"));
-  if (UNAVAILABLE.includes(response.status)) return;
   await accepted(response);
   if (!round.jobs.length) throw new Error(t("race.no_map", { name }));
   Object.assign(round, { isDone: true, output: body });
