@@ -6,6 +6,7 @@
 //! | HTTP API | [`openfaas`], [`v1`], [`fit`], [`store`], [`portal`], [`gateway`], [`https`], [`logs`] |
 //! | Functions | [`spec`], [`source`], [`packages`], [`images`], [`builds`], [`secrets`], [`devices`], [`schedule`], [`topic`] |
 //! | Projects | [`stack`], [`templates`] |
+//! | Apps | [`apps`] |
 //! | Namespaces | [`namespaces`], [`shares`] |
 //! | Nodes | [`node`], [`sensors`], [`light`], [`power`], [`settings`], [`doctor`] |
 //! | Between nodes | [`join`], [`sync`], [`totals`], [`history`], [`updates`], [`backup`], [`clock`] |
@@ -21,6 +22,7 @@
 pub mod written;
 
 pub mod any_case;
+pub mod apps;
 pub mod backup;
 pub mod builds;
 pub mod checksum;

@@ -446,6 +446,9 @@ pub struct Routes {
     /// The revision at which the HTTPS certificates or settings last changed. `None` until HTTPS is first used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub https: Option<u64>,
+    /// Whether the bramble has ever had an app. Nodes then take part in [`crate::apps::sync`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub apps: bool,
     /// All functions, including those without a ready replica.
     pub functions: BTreeMap<FunctionName, FunctionRoute>,
 }

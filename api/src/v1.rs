@@ -1,5 +1,6 @@
 //! The request and response types of Bramble's own API under `/api/v1/`, with one module per feature.
 
+mod apps;
 mod backup;
 mod clocks;
 mod events;
@@ -21,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, MessageId};
 
+pub use apps::{App, AppAccess, AppCheck, AppPhase, AppPlace, AppService, AppStandby, AppTransfer, AppVariable, AppVolume, Apps, Finding, FormatDisk, KeptVolumes, NewStandby, PutApp, StoreApp, Verdict};
 pub use backup::{BackupSettings, ChangeBackups, LastBackup, NewBackup, PASSPHRASE_HEADER, Restored};
 pub use clocks::{ClockResult, NodeClock, SetClocks};
 pub use events::Event;

@@ -324,6 +324,7 @@ fn a_sync_answer_is_written_as_it_always_was() {
             names: BTreeMap::new(),
             gateway: GatewaySettings::default(),
             https: None,
+            apps: false,
             functions: BTreeMap::from([(
                 name(),
                 FunctionRoute {

@@ -1,0 +1,86 @@
+//! Apps: Compose files whose services and volumes live on one node (docs/apps/README.md).
+//!
+//! A user sends a [`Project`]. The `compose` crate turns it into a [`Model`], which the leader stores encrypted and sends
+//! to the app's node ([`sync`]).
+
+mod model;
+pub mod sync;
+
+use std::{collections::BTreeMap, fmt};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{Memory, versioned::Versioned};
+pub use model::{
+    Build, Condition, File, Files, HealthCheck, Model, Mount, MountSource, Port, Protocol, Restart, Service,
+    Volume,
+};
+
+/// The maximum number of apps in a bramble.
+pub const MAX_APPS: usize = 32;
+
+/// The maximum number of services in an app.
+pub const MAX_SERVICES: usize = 32;
+
+/// The maximum number of ports that an app publishes. Every node listens on each of them.
+pub const MAX_PORTS: usize = 128;
+
+/// The maximum size of a project's Compose file, variables and other files together.
+pub const MAX_PROJECT_BYTES: usize = 512 << 10;
+
+/// The memory that is reserved for a service which states neither a reservation nor a limit.
+pub const DEFAULT_SERVICE_MEMORY: Memory = Memory::from_mib(64);
+
+/// The port at which a node accepts its functions' connections to apps.
+pub const LINK_PORT: u16 = 8079;
+
+/// The label that tells a node which names a function needs for apps: `db.shop=198.18.1.1,shop=198.18.1.1`.
+pub const HOSTS_LABEL: &str = "bramble.app-hosts";
+
+/// The image that runs the Mosquitto broker which is installed on the node.
+pub const MOSQUITTO_IMAGE: &str = "bramble/mosquitto:latest";
+
+/// A Compose file, with everything that it refers to.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Project {
+    /// The text of the Compose file.
+    pub compose: String,
+    /// The values for `${VARIABLE}`. They take precedence over those in the file `.env`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub variables: BTreeMap<String, String>,
+    /// The files next to the Compose file, by relative path, such as `.env` or `config/mosquitto.conf`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: Files,
+}
+
+impl Project {
+    /// Returns the size that counts towards [`MAX_PROJECT_BYTES`].
+    pub fn bytes(&self) -> usize {
+        let variables = self.variables.iter().map(|(name, value)| name.len() + value.len());
+        let files = self.files.iter().map(|(path, file)| path.len() + file.content.len());
+        self.compose.len() + variables.chain(files).sum::<usize>()
+    }
+}
+
+impl fmt::Debug for Project {
+    /// Omits the content, which may include passwords.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Project({} bytes)", self.bytes())
+    }
+}
+
+/// The confidential part of an app. The model is stored too, so that a later version's reading of the project cannot change
+/// a running app.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Definition {
+    /// What the user sent.
+    pub project: Project,
+    /// What it means.
+    pub model: Model,
+}
+
+impl Versioned for Definition {
+    const NAME: &'static str = "app definition";
+    const VERSION: u32 = 1;
+}

@@ -1,0 +1,261 @@
+//! An app's services and volumes, after interpolation and with every short form expanded.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use schemars::JsonSchema;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::DEFAULT_SERVICE_MEMORY;
+use crate::{Cpu, Devices, Memory, Platform};
+
+/// Everything that a node needs to run an app.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Model {
+    /// The services, by name.
+    pub services: BTreeMap<String, Service>,
+    /// The volumes. Their names consist of letters, digits, `_`, `.` and `-`, and start with a letter or digit.
+    pub volumes: BTreeMap<String, Volume>,
+}
+
+impl fmt::Debug for Model {
+    /// Omits the services' settings, which may include passwords.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Model").field(&self.services.keys()).finish()
+    }
+}
+
+/// One container of an app. Undocumented fields mean what they do in the Compose specification.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[expect(missing_docs, reason = "the Compose specification defines them")]
+pub struct Service {
+    /// The image. For a service with `build`, this is the name to give the result.
+    pub image: String,
+    pub build: Option<Build>,
+    pub platform: Option<Platform>,
+    pub command: Option<Vec<String>>,
+    pub entrypoint: Option<Vec<String>>,
+    /// The variables from `env_file` and `environment`.
+    pub environment: BTreeMap<String, String>,
+    pub user: Option<String>,
+    pub group_add: Vec<String>,
+    pub working_dir: Option<String>,
+    pub hostname: Option<String>,
+    pub domainname: Option<String>,
+    /// Its other names within the app: its `container_name`, and aliases from `networks` and `links`.
+    pub aliases: BTreeSet<String>,
+    /// The service whose network it shares, from `network_mode: service:NAME`. [`Self::depends_on`] includes it.
+    pub network_of: Option<String>,
+    /// Whether it has `network_mode: none`.
+    pub no_network: bool,
+    /// The ports that every node publishes.
+    pub ports: Vec<Port>,
+    /// Entries of the form `NAME:ADDRESS`.
+    pub extra_hosts: Vec<String>,
+    pub dns: Vec<String>,
+    pub dns_search: Vec<String>,
+    /// Its volumes, files, secrets and configs.
+    pub mounts: Vec<Mount>,
+    /// The mount options of each in-memory folder.
+    pub tmpfs: BTreeMap<String, String>,
+    /// The services that it waits for. There are no cycles.
+    pub depends_on: BTreeMap<String, Condition>,
+    pub healthcheck: Option<HealthCheck>,
+    pub restart: Restart,
+    pub stop_signal: Option<String>,
+    pub stop_grace_ms: Option<u64>,
+    pub init: bool,
+    pub tty: bool,
+    pub stdin_open: bool,
+    pub read_only: bool,
+    pub no_new_privileges: bool,
+    /// Capabilities, without the prefix `CAP_`. They include none that reach beyond the container.
+    pub cap_add: BTreeSet<String>,
+    pub cap_drop: BTreeSet<String>,
+    pub sysctls: BTreeMap<String, String>,
+    /// The soft and the hard value of each limit.
+    pub ulimits: BTreeMap<String, (i64, i64)>,
+    pub shm_size: Option<Memory>,
+    pub memory_limit: Option<Memory>,
+    pub memory_reservation: Option<Memory>,
+    pub cpus: Option<Cpu>,
+    pub pids_limit: Option<u32>,
+    /// The kinds of device that it needs an admin to allow.
+    pub devices: Devices,
+    /// The node's path for each device that has another path in the container.
+    pub device_paths: BTreeMap<String, String>,
+}
+
+impl Service {
+    /// Returns the memory to reserve for it. A limit is often generous, so it only lowers the default.
+    pub fn memory_request(&self) -> Memory {
+        let default = self.memory_limit.unwrap_or(DEFAULT_SERVICE_MEMORY);
+        self.memory_reservation.unwrap_or(default.min(DEFAULT_SERVICE_MEMORY))
+    }
+}
+
+/// How to build a service's image.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Build {
+    /// The folder, relative to the Compose file.
+    pub context: String,
+    /// The Dockerfile, relative to `context`.
+    pub dockerfile: String,
+    /// The build arguments.
+    pub args: BTreeMap<String, String>,
+    /// The stage to build.
+    pub target: Option<String>,
+}
+
+/// A published port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub struct Port {
+    /// The port on every node. In a [`Model`], 0 lets the bramble choose one.
+    pub published: u16,
+    /// The port in the container.
+    pub target: u16,
+    /// The protocol.
+    #[serde(default)]
+    pub protocol: Protocol,
+}
+
+/// The protocol of a port.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Protocol {
+    /// TCP.
+    #[default]
+    Tcp,
+    /// UDP.
+    Udp,
+}
+
+impl fmt::Display for Protocol {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Tcp => "tcp",
+            Self::Udp => "udp",
+        })
+    }
+}
+
+/// Something that is mounted in a container.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mount {
+    /// The absolute path in the container.
+    pub target: String,
+    /// What is mounted.
+    pub source: MountSource,
+}
+
+/// What a [`Mount`] shows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MountSource {
+    /// One of [`Model::volumes`].
+    Volume {
+        /// Its name.
+        name: String,
+        /// Whether the service cannot write to it.
+        read_only: bool,
+    },
+    /// A read-only file. The node keeps it in memory.
+    File(File),
+    /// A read-only folder. The node keeps it in memory.
+    Folder(Files),
+    /// The node's `/etc/localtime`, read-only.
+    LocalTime,
+}
+
+/// Storage that is moved and backed up with its app.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Volume {
+    /// The user and group that own it when it is created, instead of root.
+    pub owner: Option<(u32, u32)>,
+    /// Whether it starts without the content and owner that the image has at its mount point.
+    pub no_copy: bool,
+    /// Files that are copied into it when it is created, and again whenever they change.
+    pub files: Files,
+    /// Makes it a single writable file instead of a folder. It is rewritten whenever this value changes.
+    pub file: Option<File>,
+}
+
+/// Files by relative path. A path has no empty, `.` or `..` parts.
+pub type Files = BTreeMap<String, File>;
+
+/// A small file.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct File {
+    /// The content, in base64.
+    #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
+    #[schemars(with = "String")]
+    pub content: Vec<u8>,
+    /// Whether it can be executed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub executable: bool,
+}
+
+impl fmt::Debug for File {
+    /// Omits the content.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "File({} bytes)", self.content.len())
+    }
+}
+
+fn to_base64<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&STANDARD.encode(bytes))
+}
+
+fn from_base64<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
+    let decoded = STANDARD.decode(String::deserialize(deserializer)?);
+    decoded.map_err(|_| serde::de::Error::custom("a file's content must be base64"))
+}
+
+/// The state of a dependency that a service waits for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Condition {
+    /// It has been started.
+    #[default]
+    Started,
+    /// Its health check succeeds.
+    Healthy,
+    /// It has exited with code 0.
+    Completed,
+}
+
+/// A health check. Missing values are taken from the image.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HealthCheck {
+    /// The command in Docker's form, starting with `CMD`, `CMD-SHELL` or `NONE`.
+    pub test: Option<Vec<String>>,
+    /// The time between checks.
+    pub interval_ms: Option<u64>,
+    /// The time limit for one check.
+    pub timeout_ms: Option<u64>,
+    /// The time after the start during which failures do not count.
+    pub start_period_ms: Option<u64>,
+    /// The number of consecutive failures that make the service unhealthy.
+    pub retries: Option<u32>,
+}
+
+/// Whether a service is restarted after it exits. Every service starts whenever its app does.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Restart {
+    /// Never.
+    #[default]
+    No,
+    /// After a failure, at most this many times.
+    OnFailure(Option<u32>),
+    /// Always. This includes `unless-stopped`.
+    Always,
+}
