@@ -2,10 +2,12 @@
 //!
 //! Not here: the contents of a backup (`cluster::backup`) and its encryption (`controller::backup`).
 
+use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     MessageId,
+    text::hex,
     versioned::{Versioned, decode},
 };
 
@@ -16,7 +18,13 @@ pub const BACKUP_PATH: &str = "/v1/backup";
 /// The file name extension of backups.
 pub const ENDING: &str = ".bramble";
 
-/// The start of every backup file. The rest of the line is the checksum of the next line, which is a [`Header`].
+/// The start of a backup that is an age file. The rest of the line is the salt and the cost of scrypt.
+pub const AGE_MAGIC: &str = "age-encryption.org/v1\n-> scrypt ";
+
+/// The media type with which a node shows that it can save age files. The response's `ETag` is the backup's name.
+pub const AGE_TYPE: &str = "application/x-age";
+
+/// The start of any other backup file. The rest of the line is the checksum of the next line, which is a [`Header`].
 pub const MAGIC: &str = "bramble backup ";
 
 /// The maximum combined length of these two lines, in bytes.
@@ -48,6 +56,22 @@ impl Header {
         let mut lines = begin.split_inclusive(|byte| *byte == b'\n');
         lines.next().filter(|first| first.starts_with(MAGIC.as_bytes()))?;
         decode(lines.next().filter(|header| header.ends_with(b"\n"))?).ok()
+    }
+
+    /// Describes the age file that starts with `begin`. Its nonce stands for its content, so no two are alike.
+    pub fn of_age(name: &str, begin: &[u8]) -> Option<Self> {
+        let rest = begin.strip_prefix(AGE_MAGIC.as_bytes())?;
+        let salt = STANDARD_NO_PAD
+            .decode(rest.split(|byte| *byte == b' ').next()?)
+            .ok()?;
+        let nonce = rest.splitn(4, |byte| *byte == b'\n').nth(3)?.get(..16)?;
+        Some(Self {
+            name: name.to_owned(),
+            content: hex(nonce),
+            salt: hex(&salt),
+            id: String::new(),
+            proof: String::new(),
+        })
     }
 
     /// Whether to save this backup on a stick that already holds `last`: at most once a day, and only after a change.

@@ -23,7 +23,10 @@ use serde::{Deserialize, Serialize};
 use crate::{Message, MessageId};
 
 pub use apps::{App, AppAccess, AppCheck, AppPhase, AppPlace, AppService, AppStandby, AppTransfer, AppVariable, AppVolume, Apps, Finding, FormatDisk, KeptVolumes, NewStandby, PutApp, StoreApp, Verdict};
-pub use backup::{BackupSettings, ChangeBackups, LastBackup, NewBackup, PASSPHRASE_HEADER, Restored};
+pub use backup::{
+    BackupDownload, BackupSettings, ChangeBackups, LastBackup, NewBackup, PASSPHRASE_HEADER, Restored,
+    SKIPPED_APPS_HEADER,
+};
 pub use clocks::{ClockResult, NodeClock, SetClocks};
 pub use events::Event;
 pub use functions::{Function, FunctionPhase, FunctionSummary, Placement, Refusal, ReplicaAt, Sleep};

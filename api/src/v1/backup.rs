@@ -10,12 +10,18 @@ use crate::MessageId;
 /// The header that carries the percent-encoded passphrase for POST `/api/v1/restore`.
 pub const PASSPHRASE_HEADER: &str = "x-bramble-passphrase";
 
-/// Body of POST `/api/v1/backup`.
+/// The response header that lists the apps which a backup leaves out, separated by commas.
+pub const SKIPPED_APPS_HEADER: &str = "x-bramble-skipped-apps";
+
+/// Body of POST `/api/v1/backup` and `/api/v1/backup/downloads`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewBackup {
     /// The passphrase to encrypt the backup with.
     pub passphrase: String,
+    /// Whether to leave out apps whose volumes cannot be read. Otherwise the response is 409.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_unavailable_apps: bool,
 }
 
 impl fmt::Debug for NewBackup {
@@ -23,6 +29,17 @@ impl fmt::Debug for NewBackup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("NewBackup(…)")
     }
+}
+
+/// Response to POST `/api/v1/backup/downloads`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupDownload {
+    /// Lets anyone GET `/api/v1/backup/downloads/{ticket}` once within a minute.
+    pub ticket: String,
+    /// The name of the file.
+    pub file: String,
+    /// The apps that the backup leaves out.
+    pub skipped_apps: Vec<String>,
 }
 
 /// Response to POST `/api/v1/restore`.
@@ -45,6 +62,9 @@ pub struct Restored {
     /// Images that the functions need but that the backup does not contain. Push or rebuild any that are not in a
     /// registry.
     pub images: Vec<String>,
+    /// The apps that were not restored, because their volumes were unavailable when the backup was created.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped_apps: Vec<String>,
 }
 
 /// Response to GET `/api/v1/backup/settings`.

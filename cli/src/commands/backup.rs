@@ -6,7 +6,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::v1::{BackupSettings, ChangeBackups, LastBackup, NewBackup, PASSPHRASE_HEADER, Restored};
+use api::v1::{
+    BackupSettings, ChangeBackups, LastBackup, NewBackup, PASSPHRASE_HEADER, Restored, SKIPPED_APPS_HEADER,
+};
 use clap::{Args, ValueEnum};
 use futures_util::TryStreamExt as _;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
@@ -34,9 +36,9 @@ const SETTINGS: &str = "/api/v1/backup/settings";
   bramble backup --usb on              backs up to any USB stick that is plugged into a node
   bramble backup . --passphrase-file ~/.backup-passphrase
 
-A backup contains functions and their source code, secrets, users, lessons, settings, key-value data
-and queued calls. Pushed images are listed by name but not included. If you lose the passphrase, the
-backup cannot be restored.")]
+A backup contains functions and their source code, apps and their volumes, secrets, users, lessons,
+settings, key-value data and queued calls. Each app is paused while its volumes are read. Images are
+not included. If you lose the passphrase, the backup cannot be restored.")]
 pub(crate) struct BackupArgs {
     /// File to write, or a folder to write it to
     #[arg(required_unless_present = "usb")]
@@ -45,6 +47,10 @@ pub(crate) struct BackupArgs {
     /// Turn backups to USB sticks on or off
     #[arg(long, value_name = "on|off", conflicts_with = "file")]
     usb: Option<Switch>,
+
+    /// Leave out apps whose volumes cannot be read, instead of failing
+    #[arg(long, conflicts_with = "usb")]
+    skip_unavailable_apps: bool,
 
     #[command(flatten)]
     passphrase: PassphraseArgs,
@@ -156,7 +162,11 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
         });
     };
     let passphrase = args.passphrase.read(true, &api, out)?;
-    let body = serde_json::to_vec(&NewBackup { passphrase }).expect("a string serialises to JSON");
+    let request = NewBackup {
+        passphrase,
+        skip_unavailable_apps: args.skip_unavailable_apps,
+    };
+    let body = serde_json::to_vec(&request).expect("a string serialises to JSON");
     let json = HeaderValue::from_static("application/json");
     let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, json)]);
     let answer = api
@@ -169,8 +179,14 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
         true => path.join(name(answer.headers()).unwrap_or("bramble-backup.bramble")),
         false => path,
     };
+    let skipped = answer.headers().get(SKIPPED_APPS_HEADER).cloned();
     let length = save(answer, &path, out).await?;
     out.line(format!("Saved: {} ({}).", path.display(), human::bytes(length)))?;
+    if let Some(apps) = skipped.as_ref().and_then(|apps| apps.to_str().ok()) {
+        out.note(format!(
+            "Warning: these apps cannot be restored from this backup: {apps}."
+        ));
+    }
     let settings: BackupSettings = api.get(SETTINGS).await?;
     about(&settings).iter().for_each(|line| out.note(line));
     Ok(())
@@ -310,6 +326,12 @@ fn told(restored: &Restored) -> Vec<String> {
             images.join(", ")
         ));
     }
+    if !restored.skipped_apps.is_empty() {
+        lines.push(format!(
+            "Warning: these apps were not restored, because the backup lacks their volumes: {}.",
+            restored.skipped_apps.join(", ")
+        ));
+    }
     lines
 }
 
@@ -364,6 +386,7 @@ mod tests {
             kept: list(&["user admin"]),
             kept_i18n: Vec::new(),
             images: list(&["team/till:1"]),
+            skipped_apps: list(&["shop"]),
         };
         let lines = told(&restored);
         assert_eq!(
@@ -371,6 +394,7 @@ mod tests {
             "Restored from class-4b (2026-11-21T10:20:30Z): 2 functions, 1 user."
         );
         assert!(lines[1].ends_with("user admin.") && lines[2].contains("team/till:1"));
+        assert!(lines[3].starts_with("Warning") && lines[3].ends_with("shop."));
         restored.added.clear();
         assert!(told(&restored)[0].contains("already exists"));
     }

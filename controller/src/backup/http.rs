@@ -107,7 +107,7 @@ async fn create(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, V1Error> {
-    let v1::NewBackup { passphrase } = read_json(&body)?;
+    let v1::NewBackup { passphrase, .. } = read_json(&body)?;
     let key = new_key(&auth, &headers, &passphrase).await?;
     let (name, file) = backups.back_up(&key).await?;
     let note = BackupAction::note(message!("backup.created", "A backup was created."), None, false);

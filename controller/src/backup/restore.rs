@@ -355,6 +355,7 @@ impl Backups {
             kept,
             kept_i18n,
             images: backup.about.images.into_iter().collect(),
+            skipped_apps: Vec::new(),
         })
     }
 

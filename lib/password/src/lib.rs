@@ -116,6 +116,18 @@ pub fn key(passphrase: &str, salt: &[u8; 16]) -> Result<[u8; 32], HashError> {
     made.map(|()| key).map_err(|_| HashError)
 }
 
+/// Derives the key of an age file from `passphrase`. Uses 2^`cost` KiB of memory.
+///
+/// # Errors
+/// [`HashError`] if the cost is invalid.
+pub fn age_key(passphrase: &str, salt: &[u8; 16], cost: u8) -> Result<[u8; 32], HashError> {
+    let salt = [&b"age-encryption.org/v1/scrypt"[..], salt].concat();
+    let params = scrypt::Params::new(cost, 8, 1).map_err(|_| HashError)?;
+    let mut key = [0; 32];
+    let made = scrypt::scrypt(passphrase.as_bytes(), &salt, &params, &mut key);
+    made.map(|()| key).map_err(|_| HashError)
+}
+
 fn argon2() -> Argon2<'static> {
     argon2_with(MEMORY_KIB, PASSES)
 }
