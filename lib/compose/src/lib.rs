@@ -1,6 +1,37 @@
-//! Reads Compose files.
+//! Reads Compose files (docs/apps/compose.md), and holds the ready-made apps. It does no I/O.
+//!
+//! ```text
+//!   yaml                 text to a tree with line numbers
+//!   variables, dotenv    interpolation
+//!   extends              merging services
+//!   app, service/        the tree to a model
+//!   folders              host folders to volumes
+//!   reader, values       findings, and the types of values
+//! ```
+//!
+//! It has its own tree instead of typed structures, because every key needs a line number, and reading continues after
+//! an error.
 
-use api::{Memory, Message, Platform, apps::{Model, Project}, v1::AppCheck};
+#![cfg_attr(not(test), warn(missing_docs))]
+
+mod app;
+mod dotenv;
+mod extends;
+mod folders;
+mod paths;
+mod reader;
+mod service;
+pub mod store;
+#[cfg(test)]
+mod tests;
+mod values;
+mod variables;
+mod yaml;
+
+use api::{
+    apps::{Model, Project},
+    v1::AppCheck,
+};
 
 /// The result of reading a project.
 #[derive(Debug, Default)]
@@ -12,35 +43,22 @@ pub struct Reading {
 }
 
 /// Reads `project` for the app `name`, which defaults to the name in the file.
-pub fn read(_name: Option<&str>, _project: &Project) -> Reading {
-    Reading::default()
+pub fn read(name: Option<&str>, project: &Project) -> Reading {
+    let mut reader = reader::Reader::new(project);
+    let model = app::read(&mut reader, name);
+    let check = reader.finish();
+    let model = model.filter(|_| check.accepted);
+    Reading { check, model }
 }
 
-/// The ready-made apps.
-pub mod store {
-    use super::{Memory, Message, Platform, Project};
-
-    /// A ready-made app.
-    #[derive(Debug)]
-    pub struct Entry {
-        /// The suggested name.
-        pub name: &'static str,
-        /// The product's name.
-        pub title: &'static str,
-        /// What it is for.
-        pub description: Message,
-        /// Its files.
-        pub project: Project,
-        /// Its images.
-        pub images: Vec<String>,
-        /// The platforms that all its images support. Empty means all.
-        pub platforms: Vec<Platform>,
-        /// The memory that it reserves.
-        pub memory: Memory,
-    }
-
-    /// Returns all entries.
-    pub fn entries() -> Vec<Entry> {
-        Vec::new()
-    }
+/// Returns the variables in the text of a `.env` file.
+///
+/// # Errors
+/// The first problem in the file.
+pub fn env_file(text: &str) -> Result<Vec<(String, String)>, String> {
+    let project = Project::default();
+    let mut reader = reader::Reader::new(&project);
+    let variables = reader.variables_in(&yaml::Node::default(), text.as_bytes());
+    let problem = reader.finish().findings.into_iter().next();
+    problem.map_or(Ok(variables), |finding| Err(finding.reason.text))
 }

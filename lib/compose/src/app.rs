@@ -1,0 +1,235 @@
+//! The top level of a Compose file, and the rules that span its services.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{
+    Message,
+    apps::{MAX_PORTS, MAX_PROJECT_BYTES, MAX_SERVICES, Model},
+    message,
+};
+
+use crate::{
+    extends, folders, paths,
+    reader::{Reader, too_large},
+    service::{self, Scope},
+    yaml::{self, Node},
+};
+
+pub(crate) fn undefined(section: &str) -> Message {
+    message!(
+        "compose.undefined",
+        "this name is not defined under the top-level key `{section}`, or its profile is not active",
+        section
+    )
+}
+
+pub(crate) fn cycle() -> Message {
+    message!(
+        "compose.cycle",
+        "services refer to each other in a circle; remove one of the references"
+    )
+}
+
+pub(crate) fn read(reader: &mut Reader, name: Option<&str>) -> Option<Model> {
+    let root = document(reader, name)?;
+    for (key, node) in reader.settings(&root) {
+        match key {
+            "name" | "services" | "volumes" | "secrets" | "configs" => {}
+            "version" => reader.ignore(node, message!("compose.version", "this key is obsolete")),
+            "networks" => service::network::declarations(reader, node),
+            "include" => reader.refuse(node, extends::other_file()),
+            "models" => reader.unsupported(node),
+            _ => reader.unknown(node),
+        }
+    }
+    let services = active_services(reader, &root);
+    let app = name.map(str::to_owned).or(reader.check.name.clone());
+    let mut scope = Scope {
+        app: app.as_deref().unwrap_or("app"),
+        root: &root,
+        services: services.keys().copied().collect(),
+        volumes: folders::Volumes::declared(reader, &root),
+        links: Vec::new(),
+        ports: BTreeSet::new(),
+        port_count: 0,
+    };
+    let mut model = Model::default();
+    for (name, node) in &services {
+        model
+            .services
+            .insert((*name).to_owned(), service::read(reader, &mut scope, name, node));
+    }
+    for (name, alias) in scope.links {
+        model
+            .services
+            .entry(name)
+            .and_modify(|service| _ = service.aliases.insert(alias));
+    }
+    scope.volumes.mount(reader, &mut model);
+    if scope.port_count > MAX_PORTS {
+        reader.refuse(root.get("services")?, service::ports::too_many());
+    }
+    if let Some(name) = in_cycle(&model) {
+        let node = services.get(name)?;
+        reader.refuse(node.get("depends_on").unwrap_or(node), cycle());
+    }
+    // The leader stores the model and sends it to a node.
+    if serde_json::to_vec(&model).map_or(true, |json| json.len() > 2 * MAX_PROJECT_BYTES) {
+        reader.refuse(&Node::default(), too_large());
+    }
+    Some(model)
+}
+
+/// Checks the project, then parses and interpolates its Compose file.
+fn document(reader: &mut Reader, name: Option<&str>) -> Option<Node> {
+    let (project, whole) = (reader.project, Node::default());
+    reader.check.paths.insert(".env".to_owned());
+    if project.bytes() > MAX_PROJECT_BYTES {
+        let reason = message!(
+            "compose.too-large",
+            "the Compose file and its other files are larger than {limit} KiB; put large files in an image",
+            limit = MAX_PROJECT_BYTES >> 10
+        );
+        reader.refuse(&whole, reason);
+        return None;
+    }
+    let is_in_file = |path: &str| {
+        path.match_indices('/')
+            .any(|(end, _)| project.files.contains_key(&path[..end]))
+    };
+    if let Some(path) = project
+        .files
+        .keys()
+        .find(|path| !paths::is_inside(path) || is_in_file(path))
+    {
+        let path: String = path.escape_debug().take(200).collect();
+        reader.refuse(
+            &whole,
+            message!(
+                "compose.invalid-path",
+                "invalid file name {path}; use a relative path such as config/app.conf",
+                path
+            ),
+        );
+        return None;
+    }
+    let parsed = yaml::parse(&project.compose);
+    let mut root = parsed
+        .map_err(|(line, reason)| {
+            reader.refuse(
+                &Node {
+                    line,
+                    ..Node::default()
+                },
+                reason,
+            )
+        })
+        .ok()?;
+    if !matches!(root.get("services").map(|node| &node.value), Some(yaml::Value::Map(map)) if !map.is_empty())
+    {
+        reader.refuse(&whole, no_services());
+        return None;
+    }
+    reader
+        .values
+        .entry("PWD".to_owned())
+        .or_insert_with(|| ".".to_owned());
+    if let Some(file) = project.files.get(".env") {
+        let variables = reader.variables_in(
+            &Node {
+                key: ".env".to_owned(),
+                ..whole
+            },
+            &file.content,
+        );
+        reader.values.extend(
+            variables
+                .into_iter()
+                .filter(|(name, _)| !project.variables.contains_key(name)),
+        );
+    }
+    if let Some(mut node) = root.get("name").cloned() {
+        reader.interpolate(&mut node, "name".to_owned())?;
+        reader.check.name = reader
+            .string(&node)
+            .map(|name| name.to_ascii_lowercase().replace('_', "-"));
+    }
+    let name = name.or(reader.check.name.as_deref()).unwrap_or("app").to_owned();
+    reader.values.insert("COMPOSE_PROJECT_NAME".to_owned(), name);
+    reader.interpolate(&mut root, String::new())?;
+    for provided in ["PWD", "COMPOSE_PROJECT_NAME"] {
+        reader.variables.remove(provided);
+    }
+    Some(root)
+}
+
+fn no_services() -> Message {
+    message!(
+        "compose.no-services",
+        "the file has no services to run; add one under the top-level key `services`"
+    )
+}
+
+/// Returns the services whose profile is active, merged with those that they extend.
+fn active_services<'n>(reader: &mut Reader, root: &'n Node) -> BTreeMap<&'n str, Node> {
+    let mut active = BTreeMap::new();
+    let Some(services) = root.get("services") else {
+        return active;
+    };
+    let (entries, mut inactive) = (reader.entries(services), 0);
+    for &(name, node) in &entries {
+        if !paths::is_name(name) {
+            reader.refuse(node, folders::invalid_name());
+            continue;
+        }
+        let Some(node) = extends::resolve(reader, services, node) else {
+            continue;
+        };
+        if let Some(at) = node.get("profiles") {
+            let (profiles, chosen) = (
+                reader.strings(at),
+                reader.variable(at, "COMPOSE_PROFILES").unwrap_or_default(),
+            );
+            let is_chosen = |profile: &str| profile == "*" || profiles.iter().any(|own| own == profile);
+            if !profiles.is_empty() && !chosen.split(',').map(str::trim).any(is_chosen) {
+                reader.ignore(
+                    at,
+                    message!(
+                        "compose.profile",
+                        "this service is not run, because COMPOSE_PROFILES names none of its profiles"
+                    ),
+                );
+                inactive += 1;
+                continue;
+            }
+        }
+        if active.len() == MAX_SERVICES {
+            reader.refuse(
+                &node,
+                message!(
+                    "compose.too-many-services",
+                    "an app can have at most {limit} services; split it",
+                    limit = MAX_SERVICES
+                ),
+            );
+            break;
+        }
+        active.insert(name, node);
+    }
+    if inactive == entries.len() {
+        reader.refuse(services, no_services());
+    }
+    active
+}
+
+/// Returns a service that can never start, because its dependencies form a cycle.
+fn in_cycle(model: &Model) -> Option<&str> {
+    let mut waiting: BTreeMap<_, _> = model.services.iter().collect();
+    while let Some((&ready, _)) = waiting
+        .iter()
+        .find(|(_, service)| !service.depends_on.keys().any(|name| waiting.contains_key(name)))
+    {
+        waiting.remove(ready);
+    }
+    waiting.into_keys().next().map(String::as_str)
+}

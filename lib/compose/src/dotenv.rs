@@ -1,0 +1,129 @@
+//! The format of `.env` and `env_file`.
+
+use api::message;
+
+use crate::{reader::Reader, yaml::Node};
+
+impl Reader<'_> {
+    /// Returns the variables in a file, which `at` refers to.
+    pub(crate) fn variables_in(&mut self, at: &Node, file: &[u8]) -> Vec<(String, String)> {
+        self.dotenv(at, &text::letters(file).0).unwrap_or_else(|line| {
+            self.refuse(
+                at,
+                message!(
+                    "compose.invalid-env-file",
+                    "line {line} of this file of variables is invalid; use NAME=value, and close all quotes",
+                    line
+                ),
+            );
+            Vec::new()
+        })
+    }
+
+    /// Returns the variables in `text`, or the number of the first invalid line.
+    fn dotenv(&mut self, at: &Node, text: &str) -> Result<Vec<(String, String)>, u32> {
+        let (mut variables, mut own) = (Vec::new(), Vec::new());
+        let result = assignments(text.trim_start_matches('\u{feff}'))?;
+        for (name, template) in result {
+            let value = match template {
+                Some(template) => self.expand_privately(at, &template),
+                None => self.variable(at, name),
+            };
+            let Some(value) = value else { continue };
+            // Later lines can refer to this one, but the project's variables take precedence.
+            if !self.values.contains_key(name) || own.binary_search(&name).is_ok() {
+                if let Err(place) = own.binary_search(&name) {
+                    own.insert(place, name);
+                }
+                self.values.insert(name.to_owned(), value.clone());
+            }
+            variables.push((name.to_owned(), value));
+        }
+        for name in own {
+            self.values.remove(name);
+        }
+        Ok(variables)
+    }
+
+    /// Expands a value. What looks like a variable in it may be part of a password, so the finding does not name it.
+    fn expand_privately(&mut self, at: &Node, template: &str) -> Option<String> {
+        let braced = template.contains("${");
+        let is_unset = |rest: &str| {
+            let name = rest
+                .split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
+                .next()
+                .unwrap_or_default();
+            name.starts_with(|c: char| !c.is_ascii_digit()) && !self.values.contains_key(name)
+        };
+        if !braced && template.replace("$$", "").split('$').skip(1).any(is_unset) {
+            self.refuse(at, message!("compose.dollar-in-env-file", "a value in this file of variables has a $ that is not followed by a known variable; put the value in single quotes"));
+            return None;
+        }
+        self.expand(at, template, 0)
+    }
+}
+
+/// Splits a file into names and values. In the values, `$$` stands for a literal dollar sign.
+fn assignments(text: &str) -> Result<Vec<(&str, Option<String>)>, u32> {
+    let (mut found, mut lines) = (Vec::new(), text.lines().zip(1..));
+    while let Some((line, number)) = lines.next() {
+        let line = line.trim_start();
+        if line.is_empty() || line.starts_with('#') {
+            continue;
+        }
+        let line = line.strip_prefix("export ").unwrap_or(line);
+        let (name, value) = line
+            .split_once(['=', ':'])
+            .map_or((line, None), |(name, value)| (name, Some(value)));
+        let name = name.trim();
+        if name.is_empty()
+            || line.contains('\0')
+            || !name.chars().all(|c| c.is_alphanumeric() || "_.-[]".contains(c))
+        {
+            return Err(number);
+        }
+        let value = value
+            .map(str::trim_start)
+            .map(|value| match value.chars().next() {
+                Some(quote @ ('"' | '\'')) => {
+                    quoted(quote, &value[1..], lines.by_ref().map(|(line, _)| line)).ok_or(number)
+                }
+                _ => Ok(value.split(" #").next().unwrap_or(value).trim_end().to_owned()),
+            });
+        found.push((name, value.transpose()?));
+    }
+    Ok(found)
+}
+
+/// Reads up to the closing quote, which may be on a later line.
+fn quoted<'a>(quote: char, first: &'a str, more: impl Iterator<Item = &'a str>) -> Option<String> {
+    let mut chars = first
+        .chars()
+        .chain(more.flat_map(|line| "\n".chars().chain(line.chars())));
+    let mut value = String::new();
+    let literal = |value: &mut String, c| {
+        if c == '$' {
+            value.push_str("$$")
+        } else {
+            value.push(c)
+        }
+    };
+    loop {
+        match chars.next()? {
+            c if c == quote => return Some(value),
+            '\\' => match (chars.next()?, quote) {
+                (c, _) if c == quote => value.push(c),
+                ('n', '"') => value.push('\n'),
+                ('r', '"') => value.push('\r'),
+                ('t', '"') => value.push('\t'),
+                (c @ ('\\' | '$'), '"') => literal(&mut value, c),
+                (c, _) => {
+                    value.push('\\');
+                    literal(&mut value, c);
+                }
+            },
+            c if quote == '\'' => literal(&mut value, c),
+            c => value.push(c),
+        }
+    }
+}

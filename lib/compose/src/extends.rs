@@ -1,0 +1,98 @@
+//! `extends`, for services in the same file.
+
+use api::message;
+
+use crate::{
+    reader::Reader,
+    yaml::{Map, Node, Value},
+};
+
+/// The maximum length of a chain of services.
+const MAX_CHAIN: usize = 8;
+
+/// Returns `service` merged with the services that it extends.
+pub(crate) fn resolve(reader: &mut Reader, services: &Node, service: &Node) -> Option<Node> {
+    let (mut merged, mut current) = (service.clone(), service);
+    for _ in 0..MAX_CHAIN {
+        let Some(extends) = current.get("extends") else {
+            return Some(merged);
+        };
+        if let Some(file) = extends.get("file") {
+            reader.refuse(file, other_file());
+            return None;
+        }
+        let name = extends.get("service").unwrap_or(extends);
+        current = services.get(reader.text(name)?).or_else(|| {
+            reader.refuse(name, crate::app::undefined("services"));
+            None
+        })?;
+        reader.spend(extends, current.bytes())?;
+        merged = merge("", current.clone(), merged);
+    }
+    reader.refuse(service, crate::app::cycle());
+    None
+}
+
+pub(crate) fn other_file() -> api::Message {
+    message!(
+        "compose.other-file",
+        "an app is a single Compose file; merge the files with `docker compose config`"
+    )
+}
+
+fn merge(key: &str, mut base: Node, mut over: Node) -> Node {
+    if matches!(key, "env_file" | "dns" | "dns_search" | "tmpfs") {
+        for node in [&mut base, &mut over]
+            .into_iter()
+            .filter(|node| node.as_str().is_some())
+        {
+            node.value = Value::List(vec![node.clone()]);
+        }
+    }
+    if base.is_map() != over.is_map() {
+        to_map(key, &mut base);
+        to_map(key, &mut over);
+    }
+    over.value = match (base.value, over.value) {
+        (Value::Map(mut base), Value::Map(over)) => {
+            for (key, node) in over {
+                let node = match base.remove(&key) {
+                    Some(inherited) => merge(&key, inherited, node),
+                    None => node,
+                };
+                base.insert(key, node);
+            }
+            Value::Map(base)
+        }
+        (Value::List(mut base), Value::List(over)) if !matches!(key, "command" | "entrypoint" | "test") => {
+            base.extend(over);
+            Value::List(base)
+        }
+        (_, over) => over,
+    };
+    over
+}
+
+/// Converts the short form of a setting to its mapping.
+fn to_map(key: &str, node: &mut Node) {
+    let entry = |item: &Node| {
+        let text = item.as_str()?;
+        let (name, value) = text.split_once('=').map_or((text, Value::Null), |(name, value)| {
+            (name, Value::Text(value.to_owned()))
+        });
+        Some((
+            name.to_owned(),
+            Node {
+                value,
+                ..item.clone()
+            },
+        ))
+    };
+    match &node.value {
+        Value::List(list) => node.value = Value::Map(list.iter().filter_map(entry).collect()),
+        Value::Text(_) if key == "build" => {
+            node.value = Value::Map(Map::from([("context".to_owned(), node.clone())]))
+        }
+        _ => {}
+    }
+}

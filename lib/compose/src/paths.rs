@@ -1,0 +1,82 @@
+//! Paths and names. Nothing here looks at a file system.
+
+/// The host's folders that an app may neither mount nor mount a part of.
+const SYSTEM: [&str; 17] = [
+    "/bin",
+    "/boot",
+    "/dev",
+    "/etc",
+    "/lib",
+    "/lib64",
+    "/proc",
+    "/run",
+    "/sbin",
+    "/sys",
+    "/usr",
+    "/var/lib/bramble",
+    "/var/lib/containerd",
+    "/var/lib/docker",
+    "/var/lock",
+    "/var/log/journal",
+    "/var/run",
+];
+
+/// Removes empty, `.` and, where possible, `..` parts. The Compose file's own folder becomes `.`.
+pub(crate) fn normalise(path: &str) -> String {
+    let (absolute, mut parts) = (path.starts_with('/'), Vec::new());
+    for part in path.split('/') {
+        match part {
+            "" | "." => {}
+            ".." if parts.last().is_some_and(|last| !matches!(*last, ".." | "~")) => _ = parts.pop(),
+            ".." if absolute => {}
+            _ => parts.push(part),
+        }
+    }
+    match parts.join("/") {
+        path if absolute => format!("/{path}"),
+        path if path.is_empty() => ".".to_owned(),
+        path => path,
+    }
+}
+
+/// Whether `path` is normalised and names something below the Compose file's folder.
+pub(crate) fn is_inside(path: &str) -> bool {
+    let is_part = |part: &str| !matches!(part, "" | "." | "..") && part.len() <= 255;
+    path.len() <= 1024
+        && !path.starts_with('~')
+        && !path.contains(char::is_control)
+        && path.split('/').all(is_part)
+}
+
+/// Returns the rest of `path` if it is below `folder`. Both are normalised.
+pub(crate) fn below<'a>(folder: &str, path: &'a str) -> Option<&'a str> {
+    if folder == "." {
+        return is_inside(path).then_some(path);
+    }
+    path.strip_prefix(folder)?.strip_prefix('/')
+}
+
+/// Whether a normalised path is, contains or is part of a system folder. Enough `..` parts reach the root from anywhere.
+pub(crate) fn is_system(path: &str) -> bool {
+    let climbed = path.trim_start_matches("~/").strip_prefix("../../");
+    let path = climbed.map_or_else(|| path.to_owned(), |rest| normalise(&format!("/{rest}")));
+    let overlaps = |system: &&str| path == *system || below(system, &path).or(below(&path, system)).is_some();
+    path == "/" || path == "/var/log" || SYSTEM.iter().any(overlaps)
+}
+
+/// Whether the last part of a path is evidently the name of a file.
+pub(crate) fn looks_like_file(path: &str) -> bool {
+    const ENDINGS: &str = "cfg cnf conf config crt css db env hcl htm html htpasswd ini js json key log lua php pem properties py rb sh sql sqlite sqlite3 template toml txt xml yaml yml";
+    let name = path.rsplit('/').next().unwrap_or(path);
+    let has_ending = |(stem, ending): (&str, &str)| {
+        (!stem.is_empty() || matches!(ending, "env" | "htpasswd"))
+            && ENDINGS.split(' ').any(|known| known == ending)
+    };
+    name == "Caddyfile" || name.rsplit_once('.').is_some_and(has_ending)
+}
+
+/// Whether `name` can name a service, a volume or a host, and so a file.
+pub(crate) fn is_name(name: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
+    name.len() <= 63 && name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(is_allowed)
+}

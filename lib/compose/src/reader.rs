@@ -1,0 +1,203 @@
+//! The state of one reading: its findings, its variables and its remaining memory.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{
+    Message,
+    apps::{File, Project},
+    message,
+    v1::{AppCheck, AppVariable, Finding, Verdict},
+};
+
+use crate::{paths, yaml::Node};
+
+/// The memory that a project may expand to through aliases, variables, `extends` and files that are used repeatedly.
+pub(crate) const BUDGET: usize = 3 << 20;
+
+/// The maximum number of findings with the same verdict.
+const MAX_FINDINGS: usize = 250;
+
+pub(crate) fn too_large() -> Message {
+    message!(
+        "compose.too-complex",
+        "the file is nested too deeply, or becomes too large when its aliases, variables and files are expanded; simplify it"
+    )
+}
+
+pub(crate) struct Reader<'a> {
+    pub(crate) project: &'a Project,
+    pub(crate) check: AppCheck,
+    /// The values for interpolation.
+    pub(crate) values: BTreeMap<String, String>,
+    pub(crate) variables: BTreeMap<String, AppVariable>,
+    /// The variables that have been reported as missing.
+    pub(crate) missing: BTreeSet<String>,
+    spent: usize,
+    counts: BTreeMap<Verdict, usize>,
+}
+
+impl<'a> Reader<'a> {
+    pub(crate) fn new(project: &'a Project) -> Self {
+        Self {
+            project,
+            check: AppCheck::default(),
+            values: project.variables.clone(),
+            variables: BTreeMap::new(),
+            missing: BTreeSet::new(),
+            spent: 0,
+            counts: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn report(&mut self, at: &Node, verdict: Verdict, reason: Message) {
+        let count = self.counts.entry(verdict).or_default();
+        *count += 1;
+        let reason = match *count {
+            ..MAX_FINDINGS => reason,
+            MAX_FINDINGS => message!(
+                "compose.more-findings",
+                "further findings of this kind are not listed"
+            ),
+            _ => return,
+        };
+        let line = (at.line != 0).then_some(at.line);
+        self.check.findings.push(Finding {
+            line,
+            key: at.key.clone(),
+            verdict,
+            reason: reason.into(),
+        });
+    }
+
+    pub(crate) fn refuse(&mut self, at: &Node, reason: Message) {
+        self.report(at, Verdict::Refused, reason);
+    }
+
+    pub(crate) fn ignore(&mut self, at: &Node, reason: Message) {
+        self.report(at, Verdict::Ignored, reason);
+    }
+
+    pub(crate) fn change(&mut self, at: &Node, reason: Message) {
+        self.report(at, Verdict::Changed, reason);
+    }
+
+    /// Ignores a key that is harmless to leave out.
+    pub(crate) fn no_effect(&mut self, at: &Node) {
+        self.ignore(
+            at,
+            message!("compose.no-effect", "Bramble does not use this setting"),
+        );
+    }
+
+    /// Refuses a key without which the app would not work as intended.
+    pub(crate) fn unsupported(&mut self, at: &Node) {
+        self.refuse(
+            at,
+            message!(
+                "compose.unsupported",
+                "Bramble does not support this setting; remove it"
+            ),
+        );
+    }
+
+    /// Refuses a key that would break the container's isolation.
+    pub(crate) fn unsafe_setting(&mut self, at: &Node) {
+        self.refuse(
+            at,
+            message!(
+                "compose.unsafe",
+                "this setting would give the service access to the Pi itself; remove it"
+            ),
+        );
+    }
+
+    pub(crate) fn unknown(&mut self, at: &Node) {
+        self.refuse(
+            at,
+            message!(
+                "compose.unknown-key",
+                "unknown key; check its spelling and indentation"
+            ),
+        );
+    }
+
+    /// Takes memory from the budget. Returns `None`, and refuses the project, if too little is left.
+    pub(crate) fn spend(&mut self, at: &Node, bytes: usize) -> Option<()> {
+        let had_room = self.spent <= BUDGET;
+        self.spent = self.spent.saturating_add(bytes);
+        if had_room && self.spent > BUDGET {
+            self.refuse(at, too_large());
+        }
+        (self.spent <= BUDGET).then_some(())
+    }
+
+    /// Returns the file that `at` names, and reports it if it is required but was not sent.
+    pub(crate) fn file(&mut self, at: &Node, required: bool) -> Option<&'a File> {
+        let path = paths::normalise(self.text(at)?);
+        if !paths::is_inside(&path) {
+            self.outside(at, required);
+            return None;
+        }
+        self.check.paths.insert(path.clone());
+        let file = self.project.files.get(&path);
+        if file.is_none() && required {
+            self.missing_file(at, path);
+        }
+        self.spend(at, file?.content.len())?;
+        file
+    }
+
+    pub(crate) fn outside(&mut self, at: &Node, required: bool) {
+        let reason = message!(
+            "compose.file-outside",
+            "this file is outside the Compose file's folder; put it in that folder and use a relative path"
+        );
+        self.report(
+            at,
+            if required {
+                Verdict::Refused
+            } else {
+                Verdict::Ignored
+            },
+            reason,
+        );
+    }
+
+    pub(crate) fn missing_file(&mut self, at: &Node, path: String) {
+        let reason = message!(
+            "compose.file-missing",
+            "the file for {entry} is missing; add it next to the Compose file",
+            entry = at.written
+        );
+        self.report(at, Verdict::Missing, reason);
+        self.check.missing_files.insert(path);
+    }
+
+    pub(crate) fn finish(mut self) -> AppCheck {
+        if self.counts.contains_key(&Verdict::Refused)
+            && let Some(line) = crate::yaml::paste_damage(&self.project.compose)
+        {
+            let reason = message!(
+                "compose.pasted",
+                "this line has a tab, a non-breaking space or a Markdown fence; use ordinary spaces, and remove any fence"
+            );
+            self.refuse(
+                &Node {
+                    line,
+                    ..Node::default()
+                },
+                reason,
+            );
+        }
+        self.check
+            .findings
+            .sort_by_key(|finding| (finding.line, finding.verdict));
+        self.check.findings.dedup();
+        self.check.accepted = self
+            .counts
+            .keys()
+            .all(|verdict| matches!(verdict, Verdict::Ignored | Verdict::Changed));
+        self.check.variables = self.variables.into_values().collect();
+        self.check
+    }
+}

@@ -1,0 +1,187 @@
+//! The keys of a service.
+
+mod image;
+mod lifecycle;
+mod mounts;
+pub(crate) mod network;
+pub(crate) mod ports;
+mod resources;
+mod security;
+
+use std::collections::BTreeSet;
+
+use api::{
+    apps::{Protocol, Service},
+    message,
+};
+
+use crate::{
+    folders::Volumes,
+    reader::Reader,
+    values::words,
+    yaml::{Node, Value},
+};
+
+/// What the services of an app share while they are read.
+pub(crate) struct Scope<'a> {
+    pub(crate) app: &'a str,
+    pub(crate) root: &'a Node,
+    /// The names of the active services.
+    pub(crate) services: BTreeSet<&'a str>,
+    pub(crate) volumes: Volumes,
+    /// Services, and the aliases that others give them.
+    pub(crate) links: Vec<(String, String)>,
+    pub(crate) ports: BTreeSet<(u16, Protocol)>,
+    pub(crate) port_count: usize,
+}
+
+pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node) -> Service {
+    let mut service = Service::default();
+    let s = &mut service;
+    // The keys are sorted, so `env_file` comes before `environment`, which overrides it.
+    for (key, node) in reader.settings(at) {
+        match key {
+            "image" | "build" | "extends" | "profiles" => {}
+            "platform" => s.platform = reader.parsed(node, "linux/arm64", |text| text.parse().ok()),
+            "command" => s.command = command(reader, node),
+            "entrypoint" => s.entrypoint = command(reader, node),
+            "env_file" => env_files(reader, node, s),
+            "environment" => {
+                for (name, value) in reader.environment(node) {
+                    match value {
+                        Some(value) => s.environment.insert(name, value),
+                        None => s.environment.remove(&name),
+                    };
+                }
+            }
+            "user" => s.user = reader.string(node),
+            "group_add" => s.group_add = reader.strings(node),
+            "working_dir" => s.working_dir = reader.string(node),
+            "init" => s.init = reader.flag(node),
+            "tty" => s.tty = reader.flag(node),
+            "stdin_open" => s.stdin_open = reader.flag(node),
+            "read_only" => s.read_only = reader.flag(node),
+
+            "hostname" => s.hostname = reader.string(node),
+            "domainname" => s.domainname = reader.string(node),
+            "container_name" => s.aliases.extend(reader.name(node)),
+            "dns" => s.dns = network::servers(reader, node),
+            "dns_search" => s.dns_search = reader.strings(node),
+            "extra_hosts" => s.extra_hosts = network::extra_hosts(reader, node),
+            "links" => network::links(reader, scope, node, s),
+            "networks" => network::memberships(reader, node, s),
+            "network_mode" => network::mode(reader, scope, node, s),
+            "ports" => s.ports = ports::read(reader, scope, node),
+            // All ports are open within the app.
+            "expose" => _ = reader.list(node),
+
+            "volumes" => mounts::volumes(reader, scope, name, node, s),
+            "tmpfs" => mounts::tmpfs(reader, node, s),
+            "secrets" | "configs" => mounts::files(reader, scope, key, node, s),
+
+            "depends_on" => lifecycle::depends_on(reader, scope, node, s),
+            "healthcheck" => s.healthcheck = Some(lifecycle::healthcheck(reader, node)),
+            "restart"
+                if at
+                    .get("deploy")
+                    .is_some_and(|deploy| deploy.get("restart_policy").is_some()) =>
+            {
+                reader.no_effect(node)
+            }
+            "restart" => s.restart = lifecycle::restart(reader, node).unwrap_or_default(),
+            "stop_signal" => s.stop_signal = reader.string(node),
+            "stop_grace_period" => s.stop_grace_ms = reader.millis(node),
+
+            "deploy" => resources::deploy(reader, node, s),
+            "scale" => resources::replicas(reader, node),
+            "cpus" => s.cpus = reader.cpus(node),
+            "mem_limit" => s.memory_limit = reader.memory(node),
+            "mem_reservation" => s.memory_reservation = reader.memory(node),
+            "shm_size" => s.shm_size = reader.memory(node),
+            "pids_limit" => s.pids_limit = resources::pids(reader, node),
+            "ulimits" => resources::ulimits(reader, node, s),
+
+            "cap_add" => s.cap_add = security::added_capabilities(reader, node),
+            "cap_drop" => {
+                s.cap_drop = reader
+                    .strings(node)
+                    .iter()
+                    .map(|name| security::capability(name))
+                    .collect()
+            }
+            "devices" => security::devices(reader, node, s),
+            "security_opt" => security::options(reader, node, s),
+            "sysctls" => security::sysctls(reader, node, s),
+            "privileged" => {
+                if reader.flag(node) {
+                    reader.refuse(node, message!("compose.privileged", "privileged mode would give the service full control of the Pi; remove it, and list any hardware under `devices`"));
+                }
+            }
+            "pid" | "ipc" | "uts" | "userns_mode" | "cgroup" => match reader.text(node) {
+                None | Some("" | "private") => {}
+                Some("host") => reader.unsafe_setting(node),
+                Some("shareable") => reader.no_effect(node),
+                Some(_) => reader.unsupported(node),
+            },
+            "cgroup_parent" | "device_cgroup_rules" | "use_api_socket" => reader.unsafe_setting(node),
+
+            "logging" => reader.ignore(
+                node,
+                message!("compose.logging", "Bramble stores and rotates the logs itself"),
+            ),
+            "annotations" | "attach" | "blkio_config" | "cpu_count" | "cpu_percent" | "cpu_period"
+            | "cpu_quota" | "cpu_rt_period" | "cpu_rt_runtime" | "cpu_shares" | "cpuset" | "develop"
+            | "dns_opt" | "isolation" | "label_file" | "labels" | "mac_address" | "mem_swappiness"
+            | "memswap_limit" | "oom_kill_disable" | "oom_score_adj" | "pull_policy"
+            | "pull_refresh_after" | "storage_opt" => reader.no_effect(node),
+            "credential_spec" | "external_links" | "gpus" | "models" | "post_start" | "pre_stop"
+            | "provider" | "runtime" | "volumes_from" => reader.unsupported(node),
+            _ => reader.unknown(node),
+        }
+    }
+    image::read(reader, scope.app, name, at, s);
+    s.aliases.remove(name);
+    if let Some(ports) = at
+        .get("ports")
+        .filter(|_| !s.ports.is_empty() && (s.no_network || s.network_of.is_some()))
+    {
+        reader.refuse(
+            ports,
+            message!(
+                "compose.ports-without-network",
+                "a service without its own network cannot publish ports; remove `ports` or `network_mode`"
+            ),
+        );
+    }
+    service
+}
+
+fn command(reader: &mut Reader, at: &Node) -> Option<Vec<String>> {
+    match at.value {
+        Value::List(_) => Some(reader.strings(at)),
+        _ => reader.parsed(at, "echo 'some text'", words),
+    }
+}
+
+fn env_files(reader: &mut Reader, at: &Node, service: &mut Service) {
+    for item in reader.one_or_more(at) {
+        let mut required = true;
+        for (key, node) in if item.is_map() {
+            reader.settings(item)
+        } else {
+            Vec::new()
+        } {
+            match key {
+                "path" => {}
+                "required" => required = reader.flag(node),
+                "format" => reader.unsupported(node),
+                _ => reader.unknown(node),
+            }
+        }
+        if let Some(file) = reader.file(item.get("path").unwrap_or(item), required) {
+            service
+                .environment
+                .extend(reader.variables_in(item, &file.content));
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! `volumes`, `tmpfs`, `secrets` and `configs`.
+
+use api::{
+    apps::{File, Mount, MountSource, Service},
+    message,
+};
+
+use super::Scope;
+use crate::{
+    app::undefined,
+    folders::{Request, Source},
+    paths,
+    reader::Reader,
+    yaml::Node,
+};
+
+pub(super) fn volumes(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node, service: &mut Service) {
+    let mut requests = std::collections::BTreeMap::new();
+    for item in reader.list(at) {
+        let mut request = Request {
+            at: item.get("source").unwrap_or(item).clone(),
+            service: name.to_owned(),
+            source: Source::Anonymous,
+            target: String::new(),
+            read_only: false,
+            no_copy: false,
+        };
+        let read = if item.is_map() {
+            long(reader, item, &mut request, service)
+        } else {
+            short(reader, item, &mut request)
+        };
+        // As in Compose, the last entry for a target wins.
+        requests.extend(read.map(|()| (request.target.clone(), request)));
+    }
+    scope.volumes.requests.extend(requests.into_values());
+}
+
+fn short(reader: &mut Reader, at: &Node, request: &mut Request) -> Option<()> {
+    const EXAMPLE: &str = "./data:/data:ro";
+    let parts: Vec<_> = reader.parsed(at, EXAMPLE, Some)?.split(':').collect();
+    let (source, target, options) = match parts[..] {
+        [target] => (None, target, ""),
+        [source, target] if !source.is_empty() => (Some(source), target, ""),
+        [source, target, options] if !source.is_empty() => (Some(source), target, options),
+        _ => return reader.invalid(at, EXAMPLE),
+    };
+    request.target = reader.target(at, target)?;
+    request.source = match source {
+        None => Source::Anonymous,
+        Some(path) if path.starts_with(['.', '/', '~']) => Source::Host(paths::normalise(path)),
+        Some(name) => Source::Named(name.to_owned()),
+    };
+    for option in options.split(',') {
+        match option {
+            "" | "rw" => {}
+            "ro" => request.read_only = true,
+            "nocopy" => request.no_copy = true,
+            "z" | "Z" | "cached" | "delegated" | "consistent" | "shared" | "rshared" | "slave" | "rslave"
+            | "private" | "rprivate" => {
+                reader.ignore(
+                    at,
+                    message!(
+                        "compose.mount-option",
+                        "only the mount options ro, rw and nocopy have an effect"
+                    ),
+                );
+            }
+            _ => return reader.invalid(at, EXAMPLE),
+        }
+    }
+    Some(())
+}
+
+fn long(reader: &mut Reader, at: &Node, request: &mut Request, service: &mut Service) -> Option<()> {
+    let (mut source, mut options) = (None, Vec::new());
+    for (key, node) in reader.settings(at) {
+        match key {
+            "type" | "target" => {}
+            "source" => source = Some(reader.text(node)?),
+            "read_only" => request.read_only = reader.flag(node),
+            "volume" | "tmpfs" => {
+                for (key, node) in reader.settings(node) {
+                    match key {
+                        "nocopy" => request.no_copy = reader.flag(node),
+                        "size" => {
+                            options.extend(reader.memory(node).map(|size| format!("size={}", size.bytes())))
+                        }
+                        "mode" => options.extend(mode(reader, node).map(|mode| format!("mode={mode:o}"))),
+                        "labels" => reader.no_effect(node),
+                        "subpath" => reader.unsupported(node),
+                        _ => reader.unknown(node),
+                    }
+                }
+            }
+            "bind" | "consistency" => reader.no_effect(node),
+            "image" => reader.unsupported(node),
+            _ => reader.unknown(node),
+        }
+    }
+    let (Some(kind), Some(target)) = (at.get("type"), at.get("target")) else {
+        return reader.invalid(at, "{type: volume, source: data, target: /data}");
+    };
+    let path = reader.text(target)?;
+    request.target = reader.target(target, path)?;
+    request.source = match (reader.text(kind)?, source) {
+        ("volume", None) => Source::Anonymous,
+        ("volume", Some(name)) => Source::Named(name.to_owned()),
+        ("bind", Some(path)) if !path.is_empty() => Source::Host(paths::normalise(path)),
+        ("tmpfs", None) => {
+            options.extend(request.read_only.then(|| "ro".to_owned()));
+            service.tmpfs.insert(request.target.clone(), options.join(","));
+            return None;
+        }
+        _ => return reader.invalid(at, "{type: bind, source: ./data, target: /data}"),
+    };
+    Some(())
+}
+
+/// Reads file permissions. As in YAML, a number is octal if it starts with 0.
+fn mode(reader: &mut Reader, at: &Node) -> Option<u32> {
+    reader.parsed(at, "0755", |text| {
+        u32::from_str_radix(
+            text.trim_start_matches("0o"),
+            if text.starts_with('0') { 8 } else { 10 },
+        )
+        .ok()
+    })
+}
+
+pub(super) fn tmpfs(reader: &mut Reader, at: &Node, service: &mut Service) {
+    for item in reader.one_or_more(at) {
+        let Some(text) = reader.text(item) else { continue };
+        let (path, options) = text.split_once(':').unwrap_or((text, ""));
+        service
+            .tmpfs
+            .extend(reader.target(item, path).map(|path| (path, options.to_owned())));
+    }
+}
+
+/// Reads a service's `secrets` or `configs`, whichever `section` names.
+pub(super) fn files(reader: &mut Reader, scope: &Scope, section: &str, at: &Node, service: &mut Service) {
+    for item in reader.list(at) {
+        if let Some(mount) = file(reader, scope, section, item) {
+            service.mounts.retain(|earlier| earlier.target != mount.target);
+            service.mounts.push(mount);
+        }
+    }
+}
+
+fn file(reader: &mut Reader, scope: &Scope, section: &str, at: &Node) -> Option<Mount> {
+    let name = reader.text(at.get("source").unwrap_or(at))?;
+    let (mut target, mut executable) = (name, false);
+    for (key, node) in if at.is_map() {
+        reader.settings(at)
+    } else {
+        Vec::new()
+    } {
+        match key {
+            "source" => {}
+            "target" => target = reader.text(node)?,
+            "uid" | "gid" | "mode" => {
+                executable |= key == "mode" && mode(reader, node)? & 0o111 != 0;
+                reader.change(
+                    node,
+                    message!(
+                        "compose.file-owner",
+                        "the file is read-only, and every user in the container can read it"
+                    ),
+                );
+            }
+            _ => reader.unknown(node),
+        }
+    }
+    let folder = if section == "secrets" && !target.starts_with('/') {
+        "/run/secrets"
+    } else {
+        ""
+    };
+    let target = reader.target(at, &format!("{folder}/{target}"))?;
+    let Some(definition) = scope.root.get(section).and_then(|all| all.get(name)) else {
+        reader.refuse(at, undefined(section));
+        return None;
+    };
+    let mut file = content(reader, definition)?;
+    file.executable |= executable;
+    reader.spend(at, 1024 + file.content.len())?;
+    Some(Mount {
+        target,
+        source: MountSource::File(file),
+    })
+}
+
+/// Reads the top-level definition of a secret or config.
+fn content(reader: &mut Reader, at: &Node) -> Option<File> {
+    let of_text = |text: String| File {
+        content: text.into_bytes(),
+        executable: false,
+    };
+    let mut sources = Vec::new();
+    for (key, node) in reader.settings(at) {
+        match key {
+            "file" => sources.push(reader.file(node, true).cloned()),
+            "content" => sources.push(reader.text(node).map(str::to_owned).map(of_text)),
+            "environment" => sources.push(
+                reader
+                    .text(node)
+                    .and_then(|name| reader.expand(node, &format!("${{{name}}}"), 0))
+                    .map(of_text),
+            ),
+            "name" | "labels" => reader.no_effect(node),
+            "external" if !node.is_map() && !reader.flag(node) => {}
+            "external" | "driver" | "driver_opts" | "template_driver" => reader.unsupported(node),
+            _ => reader.unknown(node),
+        }
+    }
+    if sources.len() != 1 {
+        return reader.invalid(at, "file: ./password.txt");
+    }
+    sources.pop()?
+}

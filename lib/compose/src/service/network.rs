@@ -1,0 +1,100 @@
+//! Networks and host names. All services of an app share one network.
+
+use std::net::IpAddr;
+
+use api::{apps::Service, message};
+
+use super::{Scope, lifecycle::wait_for};
+use crate::{paths, reader::Reader, yaml::Node};
+
+/// Reads the top-level key `networks`.
+pub(crate) fn declarations(reader: &mut Reader, at: &Node) {
+    for (_, network) in reader.entries(at) {
+        match network.get("driver").filter(|driver| !matches!(driver.as_str(), Some("bridge" | "overlay"))) {
+            Some(driver) => reader.unsupported(driver),
+            None => reader.change(network, message!("compose.one-network", "all services of an app share one network, which other apps cannot join and which can reach the Internet")),
+        }
+    }
+}
+
+pub(super) fn memberships(reader: &mut Reader, at: &Node, service: &mut Service) {
+    if !at.is_map() {
+        reader.strings(at);
+        return;
+    }
+    for (_, network) in reader.entries(at) {
+        for (key, node) in reader.settings(network) {
+            match key {
+                "aliases" => service
+                    .aliases
+                    .extend(reader.list(node).iter().filter_map(|alias| reader.name(alias))),
+                "ipv4_address" | "ipv6_address" => reader.ignore(
+                    node,
+                    message!(
+                        "compose.fixed-address",
+                        "Bramble chooses the addresses; use the service's name to reach it"
+                    ),
+                ),
+                "driver_opts" | "gw_priority" | "interface_name" | "link_local_ips" | "mac_address"
+                | "priority" => reader.no_effect(node),
+                _ => reader.unknown(node),
+            }
+        }
+    }
+}
+
+pub(super) fn mode(reader: &mut Reader, scope: &Scope, at: &Node, service: &mut Service) {
+    let Some(mode) = reader.text(at) else { return };
+    match (mode, mode.strip_prefix("service:")) {
+        (_, Some(name)) => service.network_of = wait_for(reader, scope, at, name, service).then(|| name.to_owned()),
+        ("none", _) => service.no_network = true,
+        ("bridge" | "default" | "", _) => reader.no_effect(at),
+        ("host", _) => reader.refuse(at, message!("compose.host-network", "apps cannot use the Pi's own network; remove this, and list the service's ports under `ports`")),
+        _ => reader.unsupported(at),
+    }
+}
+
+pub(super) fn links(reader: &mut Reader, scope: &mut Scope, at: &Node, service: &mut Service) {
+    for item in reader.list(at) {
+        let link = reader.parsed(item, "db:database", |text| {
+            Some(text.split_once(':').unwrap_or((text, text))).filter(|(_, alias)| paths::is_name(alias))
+        });
+        let Some((name, alias)) = link else { continue };
+        if wait_for(reader, scope, item, name, service) && alias != name {
+            scope.links.push((name.to_owned(), alias.to_owned()));
+        }
+    }
+}
+
+pub(super) fn servers(reader: &mut Reader, at: &Node) -> Vec<String> {
+    let items = reader.one_or_more(at).iter();
+    items
+        .filter_map(|item| reader.parsed(item, "192.168.1.1", |text| text.parse::<IpAddr>().ok()))
+        .map(|address| address.to_string())
+        .collect()
+}
+
+pub(super) fn extra_hosts(reader: &mut Reader, at: &Node) -> Vec<String> {
+    let mut hosts = Vec::new();
+    for (node, name, address) in reader.pairs(at) {
+        let (name, address) = address
+            .map(|address| (name, address))
+            .or(name.split_once(':'))
+            .unwrap_or_default();
+        let address = address.trim().trim_matches(['[', ']']);
+        if address == "host-gateway" {
+            reader.ignore(
+                node,
+                message!(
+                    "compose.host-gateway",
+                    "apps cannot reach programs on the Pi itself; use gateway:8080 to call functions"
+                ),
+            );
+        } else if name.split('.').all(paths::is_name) && address.parse::<IpAddr>().is_ok() {
+            hosts.push(format!("{name}:{address}"));
+        } else {
+            reader.invalid::<()>(node, "printer:192.168.1.20");
+        }
+    }
+    hosts
+}

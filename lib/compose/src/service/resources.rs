@@ -1,0 +1,72 @@
+//! `deploy`, and limits.
+
+use api::{apps::Service, message};
+
+use super::lifecycle;
+use crate::{reader::Reader, yaml::Node};
+
+pub(super) fn deploy(reader: &mut Reader, at: &Node, service: &mut Service) {
+    for (key, node) in reader.settings(at) {
+        match key {
+            "resources" => resources(reader, node, service),
+            "replicas" => replicas(reader, node),
+            "restart_policy" => service.restart = lifecycle::restart_policy(reader, node),
+            "endpoint_mode" | "labels" | "mode" | "placement" | "rollback_config" | "update_config" => {
+                reader.no_effect(node)
+            }
+            _ => reader.unknown(node),
+        }
+    }
+}
+
+fn resources(reader: &mut Reader, at: &Node, service: &mut Service) {
+    for (kind, amounts) in reader.settings(at) {
+        for (key, node) in reader.settings(amounts) {
+            match (kind, key) {
+                ("limits", "memory") => service.memory_limit = reader.memory(node),
+                ("limits", "cpus") => service.cpus = reader.cpus(node),
+                ("limits", "pids") => service.pids_limit = pids(reader, node),
+                ("reservations", "memory") => service.memory_reservation = reader.memory(node),
+                ("reservations", "cpus") => reader.no_effect(node),
+                ("reservations", "devices" | "generic_resources") => reader.unsupported(node),
+                _ => reader.unknown(node),
+            }
+        }
+    }
+}
+
+pub(super) fn replicas(reader: &mut Reader, at: &Node) {
+    if reader.number::<u32>(at).is_some_and(|count| count != 1) {
+        reader.refuse(
+            at,
+            message!(
+                "compose.replicas",
+                "each service runs exactly once; remove this setting"
+            ),
+        );
+    }
+}
+
+/// Reads a limit on processes, where 0 and -1 mean none.
+pub(super) fn pids(reader: &mut Reader, at: &Node) -> Option<u32> {
+    u32::try_from(reader.number::<i32>(at)?)
+        .ok()
+        .filter(|limit| *limit > 0)
+}
+
+pub(super) fn ulimits(reader: &mut Reader, at: &Node, service: &mut Service) {
+    const NAMES: &str = "core cpu data fsize locks memlock msgqueue nofile nproc rss rttime sigpending stack";
+    for (name, node) in reader.settings(at) {
+        if matches!(name, "rtprio" | "nice") {
+            // A higher priority could starve the node.
+            reader.no_effect(node);
+        } else if NAMES.split(' ').any(|known| known == name) {
+            let [soft, hard] = ["soft", "hard"].map(|key| reader.number(node.get(key).unwrap_or(node)));
+            service
+                .ulimits
+                .extend(soft.zip(hard).map(|limits| (name.to_owned(), limits)));
+        } else {
+            reader.unknown(node);
+        }
+    }
+}

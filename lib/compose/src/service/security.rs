@@ -1,0 +1,146 @@
+//! The keys that widen a container's rights. Whatever is not listed here is refused.
+
+use std::collections::BTreeSet;
+
+use api::{Devices, apps::Service, devices::Device, message};
+
+use crate::{paths, reader::Reader, yaml::Node};
+
+/// The capabilities whose effect ends at the container's boundary.
+const CONTAINED: [&str; 15] = [
+    "AUDIT_WRITE",
+    "CHOWN",
+    "DAC_OVERRIDE",
+    "FOWNER",
+    "FSETID",
+    "IPC_LOCK",
+    "IPC_OWNER",
+    "KILL",
+    "NET_BIND_SERVICE",
+    "NET_BROADCAST",
+    "SETFCAP",
+    "SETGID",
+    "SETPCAP",
+    "SETUID",
+    "SYS_CHROOT",
+];
+
+/// The capabilities that are withheld, and that most programs can do without.
+const WITHHELD: [&str; 4] = ["MKNOD", "NET_RAW", "SYS_NICE", "SYS_RESOURCE"];
+
+pub(super) fn capability(name: &str) -> String {
+    name.to_ascii_uppercase().trim_start_matches("CAP_").to_owned()
+}
+
+pub(super) fn added_capabilities(reader: &mut Reader, at: &Node) -> BTreeSet<String> {
+    let mut added = BTreeSet::new();
+    for item in reader.list(at) {
+        match reader.text(item).map(capability) {
+            Some(name) if CONTAINED.contains(&name.as_str()) => _ = added.insert(name),
+            Some(name) if WITHHELD.contains(&name.as_str()) => reader.ignore(
+                item,
+                message!(
+                    "compose.capability-withheld",
+                    "the capability {name} is not granted",
+                    name = item.written
+                ),
+            ),
+            Some(_) => reader.refuse(
+                item,
+                message!(
+                    "compose.capability",
+                    "the capability {name} reaches beyond the container, or is unknown; remove it",
+                    name = item.written
+                ),
+            ),
+            None => {}
+        }
+    }
+    added
+}
+
+pub(super) fn options(reader: &mut Reader, at: &Node, service: &mut Service) {
+    for item in reader.list(at) {
+        let Some(text) = reader.text(item) else { continue };
+        match text.split_once([':', '=']).unwrap_or((text, "true")) {
+            ("no-new-privileges", value @ ("true" | "false")) => service.no_new_privileges = value == "true",
+            (_, "unconfined") => reader.unsafe_setting(item),
+            // SELinux is not in use.
+            ("label", _) => reader.no_effect(item),
+            _ => reader.unsupported(item),
+        }
+    }
+}
+
+pub(super) fn sysctls(reader: &mut Reader, at: &Node, service: &mut Service) {
+    const NAMESPACED: [&str; 5] = ["net.", "fs.mqueue.", "kernel.msg", "kernel.sem", "kernel.shm"];
+    for (node, name, value) in reader.pairs(at) {
+        let is_namespaced =
+            NAMESPACED.iter().any(|prefix| name.starts_with(prefix)) && name.split('.').all(paths::is_name);
+        // Binding to a foreign address would let the service send packets as someone else.
+        if !is_namespaced || name.ends_with("nonlocal_bind") {
+            reader.unsafe_setting(node);
+        } else if let Some(value) = value.or_else(|| reader.invalid(node, "net.core.somaxconn=1024")) {
+            service.sysctls.insert(name.to_owned(), value.to_owned());
+        }
+    }
+}
+
+pub(super) fn devices(reader: &mut Reader, at: &Node, service: &mut Service) {
+    for item in reader.list(at) {
+        device(reader, item, service);
+    }
+}
+
+fn device(reader: &mut Reader, at: &Node, service: &mut Service) -> Option<()> {
+    let mut parts: Vec<&str> = match at.get("source") {
+        Some(_) => ["source", "target", "permissions"]
+            .iter()
+            .filter_map(|key| reader.text(at.get(key)?))
+            .collect(),
+        None => reader.text(at)?.split(':').collect(),
+    };
+    let permissions = parts.pop_if(|last| !last.starts_with('/'));
+    let source = paths::normalise(parts.first().unwrap_or(&""));
+    let Some(kind) = kind(&source) else {
+        reader.refuse(
+            at,
+            message!(
+                "compose.device",
+                "apps can use only these kinds of device: {known}; remove this one",
+                known = Devices::all()
+            ),
+        );
+        return None;
+    };
+    if permissions.is_some_and(|permissions| !permissions.starts_with("rw")) {
+        reader.unsupported(at);
+    }
+    reader.change(
+        at,
+        message!(
+            "compose.device-kind",
+            "the service gets all {kind} devices of a Pi on which an admin has allowed them",
+            kind
+        ),
+    );
+    service.devices = service.devices.either(&[kind].into_iter().collect());
+    let target = reader.target(at, parts.last()?)?;
+    if target != source || source.starts_with("/dev/serial") {
+        service.device_paths.insert(target, source);
+    }
+    Some(())
+}
+
+fn kind(path: &str) -> Option<Device> {
+    let name = path.strip_prefix("/dev/")?;
+    match name.trim_end_matches(|c: char| c.is_ascii_digit()) {
+        "gpiochip" | "gpiomem" => Some(Device::Gpio),
+        "i2c-" => Some(Device::I2c),
+        "video" | "media" | "v4l-subdev" => Some(Device::Camera),
+        "ttyUSB" | "ttyACM" | "ttyAMA" | "serial" => Some(Device::Serial),
+        _ if name.starts_with("serial/by-") => Some(Device::Serial),
+        _ if name.starts_with("spidev") => Some(Device::Spi),
+        _ => None,
+    }
+}

@@ -1,0 +1,110 @@
+//! Input that is damaged, or built to exhaust a node.
+
+use std::thread;
+
+use super::*;
+use crate::paths;
+
+#[test]
+fn expansion_is_bounded_on_a_small_stack() {
+    let chain = |count, line: &dyn Fn(usize) -> String| (1..count).map(line).collect::<String>();
+    let large = "x".repeat(200_000);
+    let projects = [
+        project(&web(&format!("x-a: {}", "[".repeat(100_000))), &[]),
+        project(
+            &web(&format!("user: {}{}", "${A:-".repeat(50_000), "}".repeat(50_000))),
+            &[],
+        ),
+        project(
+            &(web("x-0: &a0 x")
+                + &chain(20, &|n| {
+                    format!("x-{n}: &a{n} [{}]\n", format!("*a{},", n - 1).repeat(9))
+                })),
+            &[],
+        ),
+        project(
+            &(web("x-0: &a0 x") + &chain(5000, &|n| format!("x-{n}: &a{n} [*a{}]\n", n - 1))),
+            &[],
+        ),
+        project(&web(""), &[(".env", &format!("A=xx\n{}", "A=$A$A\n".repeat(99)))]),
+        project(
+            &web(&format!(
+                "volumes: [{}]",
+                chain(400, &|n| format!("'./f:/{n}:ro',"))
+            )),
+            &[("f", &large)],
+        ),
+        project(
+            &(web("") + &chain(40, &|n| format!("  s{n}: {{image: x}}\n"))),
+            &[],
+        ),
+        project(&web("extends: web"), &[]),
+    ];
+    let accepted = move || {
+        projects
+            .iter()
+            .position(|project| read(None, project).check.accepted)
+    };
+    let reader = thread::Builder::new()
+        .stack_size(256 << 10)
+        .spawn(accepted)
+        .unwrap();
+    assert_eq!(reader.join().unwrap(), None);
+}
+
+#[test]
+fn a_damaged_file_gives_findings_or_a_valid_model() {
+    const PIECES: [&str; 16] = [
+        "$", "${", "}", ":", "../", "/", "é", "\n", " ", "- ", "*", "&", "'", "[", "0", "~",
+    ];
+    let mut accepted = 0;
+    for seed in 0..1000 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut chars: Vec<char> = differential::COMPOSE.chars().collect();
+        for _ in 0..random.usize(1..3) {
+            let start = random.usize(..chars.len() - 3);
+            chars.splice(
+                start..start + random.usize(..3),
+                PIECES[random.usize(..PIECES.len())].chars(),
+            );
+        }
+        let reading = read(None, &project(&String::from_iter(chars), &differential::FILES));
+        let Some(model) = reading.model else {
+            assert!(
+                reading
+                    .check
+                    .findings
+                    .iter()
+                    .any(|finding| finding.verdict <= Verdict::Missing),
+                "seed {seed}"
+            );
+            continue;
+        };
+        accepted += 1;
+        assert!(
+            model
+                .services
+                .keys()
+                .chain(model.volumes.keys())
+                .all(|name| paths::is_name(name)),
+            "seed {seed}"
+        );
+        for service in model.services.values() {
+            assert!(
+                service
+                    .depends_on
+                    .keys()
+                    .all(|name| model.services.contains_key(name)),
+                "seed {seed}"
+            );
+            assert!(
+                service
+                    .mounts
+                    .iter()
+                    .all(|mount| mount.target.starts_with('/') && !mount.target.contains("/../")),
+                "seed {seed}"
+            );
+        }
+    }
+    assert!(accepted > 50, "only {accepted} files were accepted");
+}

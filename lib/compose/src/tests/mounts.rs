@@ -1,0 +1,76 @@
+//! What host folders and files become.
+
+use api::apps::MountSource;
+
+use super::*;
+
+fn mounts(model: &Model, service: &str) -> Vec<(String, MountSource)> {
+    model.services[service]
+        .mounts
+        .iter()
+        .map(|mount| (mount.target.clone(), mount.source.clone()))
+        .collect()
+}
+
+#[test]
+fn a_folder_keeps_its_volume_name() {
+    for path in ["./data", "./x/../data/", "$PWD/data"] {
+        let model = model(&project(
+            &web(&format!("volumes: ['{path}:/data']\n    user: 5:6")),
+            &[],
+        ));
+        let volume = &model.volumes["data-3a6eb0790f39"];
+        assert_eq!((volume.owner, volume.no_copy), (Some((5, 6)), true));
+    }
+    let compose =
+        web("volumes: ['./a/data:/1', './b/data:/2', '/a/data:/3', '~/a/data:/4', '../a/data:/5', /6]");
+    assert_eq!(model(&project(&compose, &[])).volumes.len(), 6);
+}
+
+#[test]
+fn a_nested_folder_is_shared() {
+    let compose = web("volumes: ['./data:/srv']") + "  db:\n    image: db\n    volumes: ['./data/db:/db']\n";
+    let model = model(&project(&compose, &[]));
+    assert_eq!(
+        mounts(&model, "web")[1],
+        ("/srv/db".to_owned(), mounts(&model, "db")[0].1.clone())
+    );
+}
+
+#[test]
+fn sent_files_are_copied_only_if_they_can_change() {
+    let files = [("conf/a.ini", "a"), ("b.ini", "b")];
+    let read_only = model(&project(
+        &web("volumes: ['./conf:/a:ro', './b.ini:/b:ro', '/etc/localtime:/c']"),
+        &files,
+    ));
+    assert!(read_only.volumes.is_empty());
+    assert!(
+        matches!(&mounts(&read_only, "web")[..], [(_, MountSource::Folder(folder)), (_, MountSource::File(_)), (_, MountSource::LocalTime)] if folder.contains_key("a.ini"))
+    );
+    let writable = model(&project(&web("volumes: ['./conf:/a', './b.ini:/b']"), &files));
+    let seeds: Vec<_> = writable
+        .volumes
+        .values()
+        .map(|volume| (volume.file.is_some(), volume.files.len()))
+        .collect();
+    assert_eq!(seeds, [(true, 0), (false, 1)]);
+}
+
+#[test]
+fn driver_options_and_file_names_cannot_reach_the_host() {
+    for options in [
+        "{type: none, o: bind, device: /etc}",
+        "{type: ext4, device: /dev/sda1}",
+    ] {
+        let compose = web("volumes: ['v:/v']") + &format!("volumes:\n  v:\n    driver_opts: {options}\n");
+        assert!(read(None, &project(&compose, &[])).model.is_none(), "{options}");
+    }
+    for name in ["../x", "/x", "a//b", "a/./b", "", "file/below"] {
+        assert_eq!(
+            verdicts(&project(&web(""), &[(name, ""), ("file", "")])),
+            [(0, Verdict::Refused)],
+            "{name}"
+        );
+    }
+}

@@ -1,0 +1,177 @@
+//! Findings and variables.
+
+use Verdict::{Changed, Ignored, Missing, Refused};
+
+use super::*;
+
+#[test]
+fn each_problem_is_reported_on_its_line() {
+    let rows: [(Verdict, &[&str]); 4] = [
+        (
+            Refused,
+            &[
+                "privileged: true",
+                "network_mode: host",
+                "network_mode: container:x",
+                "pid: host",
+                "ipc: host",
+                "uts: host",
+                "userns_mode: host",
+                "cgroup: host",
+                "cap_add: [NET_ADMIN]",
+                "cap_add: [all]",
+                "cap_add: [cap_sys_admin]",
+                "security_opt: [seccomp:unconfined]",
+                "security_opt: [systempaths=unconfined]",
+                "sysctls: [vm.swappiness=1]",
+                "sysctls: [net.ipv4.ip_nonlocal_bind=1]",
+                "devices: [/dev/mmcblk0]",
+                "devices: [/dev/serial/by-id/../../mem]",
+                "volumes: ['/var/run/docker.sock:/s']",
+                "volumes: ['/:/host:ro']",
+                "volumes: ['/var:/v']",
+                "volumes: ['/home/../etc/ssl:/e']",
+                "volumes: ['../../../etc:/e']",
+                "volumes: ['undeclared:/d']",
+                "volumes: ['./data:relative']",
+                "volumes: [{type: bind, source: //proc/, target: /p}]",
+                "env_file: ../.env",
+                "ports: ['70000:80']",
+                "ports: ['1-2:1-3']",
+                "ports: ['1-999:1-999']",
+                "ports: ['80:80', '80:81']",
+                "depends_on: [web]",
+                "depends_on: [nobody]",
+                "scale: 2",
+                "imagee: x",
+                "image: twice",
+                "user: ${",
+                "user: ${A B}",
+                "mem_limit: 1e9999",
+                "command: echo 'open",
+                "command: !reset []",
+                "secrets: [undeclared]",
+            ],
+        ),
+        (
+            Missing,
+            &[
+                "user: $UID",
+                "user: ${A:?why}",
+                "env_file: web.env",
+                "volumes: ['./a.conf:/etc/a.conf']",
+            ],
+        ),
+        (
+            Ignored,
+            &[
+                "labels: [a=b]",
+                "logging: {driver: none}",
+                "cap_add: [NET_RAW]",
+                "environment: [UNSET]",
+            ],
+        ),
+        (
+            Changed,
+            &[
+                "ports: ['127.0.0.1:80:80']",
+                "ports: ['[::1]:80:80']",
+                "volumes: ['/srv/data:/data']",
+                "devices: [/dev/i2c-1]",
+            ],
+        ),
+    ];
+    for (verdict, settings) in rows {
+        for setting in settings {
+            let project = project(&web(setting), &[]);
+            assert_eq!(verdicts(&project), [(4, verdict)], "{setting}");
+            assert_eq!(
+                read(None, &project).model.is_some(),
+                matches!(verdict, Ignored | Changed),
+                "{setting}"
+            );
+        }
+    }
+}
+
+#[test]
+fn reading_continues_after_a_problem() {
+    let compose = web("user: $A$B\n    privileged: true\n    labels: {}");
+    assert_eq!(
+        verdicts(&project(&compose, &[])),
+        [(4, Missing), (4, Missing), (5, Refused), (6, Ignored)]
+    );
+}
+
+#[test]
+fn a_value_cannot_add_keys_or_variables() {
+    let mut project = project(&web("user: $A"), &[(".env", "A=overridden")]);
+    let value = "x\n    privileged: true $B";
+    project.variables.insert("A".to_owned(), value.to_owned());
+    assert_eq!(model(&project).services["web"].user.as_deref(), Some(value));
+}
+
+#[test]
+fn the_check_never_shows_a_value() {
+    for key in [
+        "ports",
+        "volumes",
+        "cap_add",
+        "devices",
+        "depends_on",
+        "sysctls",
+        "links",
+        "secrets",
+        "environment",
+    ] {
+        let project = project(
+            &web(&format!("{key}: [$A]")),
+            &[(".env", "A=hunter2\nB=x$hunter2")],
+        );
+        let findings = read(None, &project).check.findings;
+        assert!(
+            findings.len() > 1 && !format!("{findings:?}").to_lowercase().contains("hunter2"),
+            "{findings:?}"
+        );
+    }
+}
+
+#[test]
+fn profiles_choose_services() {
+    let compose = web("profiles: [debug]") + "  db:\n    build: ./db\n";
+    let services = model(&project(&compose, &[])).services;
+    assert_eq!(
+        (services.len(), services["db"].image.as_str()),
+        (1, "shop-db:latest")
+    );
+    assert_eq!(
+        model(&project(&compose, &[(".env", "COMPOSE_PROFILES=a,debug")]))
+            .services
+            .len(),
+        2
+    );
+}
+
+#[test]
+fn damage_from_pasting_is_named() {
+    for (compose, line) in [
+        (web("\tuser: a"), 4),
+        (web("user:\u{a0}a"), 4),
+        (format!("```yaml\n{}```", web("")), 1),
+    ] {
+        let findings = read(None, &project(&compose, &[])).check.findings;
+        assert!(
+            findings
+                .iter()
+                .any(|finding| finding.line == Some(line) && finding.reason.text.contains("ordinary spaces")),
+            "{findings:?}"
+        );
+    }
+}
+
+#[test]
+fn a_service_adds_to_the_env_files_that_it_inherits() {
+    let compose = web("env_file: a.env") + "  more:\n    extends: web\n    env_file: b.env\n";
+    let model = model(&project(&compose, &[("a.env", "A=1"), ("b.env", "B=2")]));
+    assert!(model.services["more"].environment.keys().eq(["A", "B"]));
+}

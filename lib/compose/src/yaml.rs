@@ -1,0 +1,255 @@
+//! YAML as a tree with line numbers. Aliases and merge keys are resolved, and scalars stay text.
+
+use std::collections::BTreeMap;
+
+use api::{Message, message};
+use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
+
+use crate::reader::{BUDGET, too_large};
+
+/// The maximum nesting. It bounds every recursion over the tree.
+const MAX_DEPTH: usize = 24;
+
+/// A value in the file.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Node {
+    /// The line of its key, or else its own. 0 stands for the whole project.
+    pub(crate) line: u32,
+    /// Its path, such as `services.db.image`. Interpolation sets it.
+    pub(crate) key: String,
+    /// A scalar before interpolation, which is safe to show.
+    pub(crate) written: String,
+    pub(crate) value: Value,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Value {
+    #[default]
+    Null,
+    /// A scalar that could not be interpolated. This has been reported.
+    Unknown,
+    Text(String),
+    List(Vec<Node>),
+    Map(Map),
+}
+
+pub(crate) type Map = BTreeMap<String, Node>;
+
+impl Node {
+    pub(crate) fn get(&self, key: &str) -> Option<&Self> {
+        match &self.value {
+            Value::Map(map) => map.get(key),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn as_str(&self) -> Option<&str> {
+        match &self.value {
+            Value::Text(text) => Some(text),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_map(&self) -> bool {
+        matches!(self.value, Value::Map(_))
+    }
+
+    pub(crate) fn is_null(&self) -> bool {
+        matches!(self.value, Value::Null)
+    }
+
+    fn children(&self) -> Box<dyn Iterator<Item = &Self> + '_> {
+        match &self.value {
+            Value::List(list) => Box::new(list.iter()),
+            Value::Map(map) => Box::new(map.values()),
+            _ => Box::new(std::iter::empty()),
+        }
+    }
+
+    /// Estimates the memory that a copy needs.
+    pub(crate) fn bytes(&self) -> usize {
+        let own = match &self.value {
+            Value::Text(text) => text.len(),
+            Value::Map(map) => map.keys().map(String::len).sum(),
+            _ => 0,
+        };
+        100 + own + self.key.len() + self.written.len() + self.children().map(Self::bytes).sum::<usize>()
+    }
+
+    fn depth(&self) -> usize {
+        1 + self.children().map(Self::depth).max().unwrap_or(0)
+    }
+}
+
+/// A line, and what is wrong with it.
+type Problem = (u32, Message);
+
+/// A list or mapping whose end has not been read yet.
+struct Open {
+    line: u32,
+    anchor: usize,
+    items: Vec<Node>,
+}
+
+pub(crate) fn parse(text: &str) -> Result<Node, Problem> {
+    let number = |line: usize| u32::try_from(line).unwrap_or(u32::MAX);
+    let (mut open, mut anchors) = (Vec::<Open>::new(), BTreeMap::<usize, Node>::new());
+    let (mut root, mut bytes) = (None, 0);
+    for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
+        let (event, span) = event.map_err(|error| {
+            let problem = message!(
+                "compose.invalid-yaml",
+                "invalid YAML: {problem}",
+                problem = error.info()
+            );
+            (number(error.marker().line()), problem)
+        })?;
+        let line = number(span.start.line());
+        if event.tag().is_some_and(|tag| !tag.is_yaml_core_schema()) {
+            return Err((
+                line,
+                message!(
+                    "compose.tag",
+                    "YAML tags such as !reset are not supported; put text that starts with ! in quotes"
+                ),
+            ));
+        }
+        let at = |line, value| Node {
+            line,
+            value,
+            ..Node::default()
+        };
+        let (node, anchor) = match event {
+            Event::Scalar(text, style, anchor, _) => {
+                let is_null =
+                    style == ScalarStyle::Plain && matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
+                (
+                    at(
+                        line,
+                        if is_null {
+                            Value::Null
+                        } else {
+                            Value::Text(text.into_owned())
+                        },
+                    ),
+                    anchor,
+                )
+            }
+            Event::Alias(anchor) => {
+                let node = anchors
+                    .get(&anchor)
+                    .filter(|node| open.len() + node.depth() <= MAX_DEPTH);
+                (node.ok_or_else(|| (line, too_large()))?.clone(), 0)
+            }
+            Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
+                if open.len() == MAX_DEPTH {
+                    return Err((line, too_large()));
+                }
+                open.push(Open {
+                    line,
+                    anchor,
+                    items: Vec::new(),
+                });
+                continue;
+            }
+            Event::SequenceEnd | Event::MappingEnd => {
+                let Some(Open { line, anchor, items }) = open.pop() else {
+                    continue;
+                };
+                let is_list = matches!(event, Event::SequenceEnd);
+                (
+                    at(
+                        line,
+                        if is_list {
+                            Value::List(items)
+                        } else {
+                            Value::Map(mapping(items)?)
+                        },
+                    ),
+                    anchor,
+                )
+            }
+            _ => continue,
+        };
+        // Each level counts its content again, which also covers the copies for anchors.
+        bytes += node.bytes();
+        if bytes > 2 * BUDGET {
+            return Err((line, too_large()));
+        }
+        if anchor != 0 {
+            anchors.insert(anchor, node.clone());
+        }
+        match open.last_mut() {
+            Some(parent) => parent.items.push(node),
+            None if node.is_null() => {}
+            None if root.is_none() => root = Some(node),
+            None => {
+                return Err((
+                    node.line,
+                    message!(
+                        "compose.documents",
+                        "the file contains several YAML documents; merge them into one"
+                    ),
+                ));
+            }
+        }
+    }
+    Ok(root.unwrap_or_default())
+}
+
+/// Builds a mapping from alternating keys and values.
+fn mapping(items: Vec<Node>) -> Result<Map, Problem> {
+    let (mut map, mut merged, mut items) = (Map::new(), Vec::new(), items.into_iter());
+    while let (Some(key), Some(node)) = (items.next(), items.next()) {
+        let line = key.line;
+        let name = key
+            .as_str()
+            .filter(|name| name.len() <= 255 && !name.contains(char::is_control));
+        let name = name.ok_or_else(|| {
+            (
+                line,
+                message!(
+                    "compose.invalid-key",
+                    "a key must be one line of text, of at most 255 characters"
+                ),
+            )
+        })?;
+        match node.value {
+            Value::List(list) if name == "<<" => merged.extend(list),
+            _ if name == "<<" => merged.push(node),
+            _ if map.contains_key(name) => {
+                return Err((
+                    line,
+                    message!(
+                        "compose.duplicate-key",
+                        "the key {name} appears twice; remove one",
+                        name
+                    ),
+                ));
+            }
+            _ => _ = map.insert(name.to_owned(), Node { line, ..node }),
+        }
+    }
+    for node in merged {
+        let Value::Map(defaults) = node.value else {
+            return Err((node.line, crate::values::expected("<<: *anchor")));
+        };
+        for (name, node) in defaults {
+            map.entry(name).or_insert(node);
+        }
+    }
+    Ok(map)
+}
+
+/// Returns the first line with a typical side effect of copying from a web page or a chat.
+pub(crate) fn paste_damage(text: &str) -> Option<u32> {
+    let is_damaged = |line: &str| {
+        line.starts_with("```")
+            || line.contains(":\u{a0}")
+            || line.trim_start_matches(' ').starts_with(['\t', '\u{a0}'])
+    };
+    text.lines()
+        .zip(1..)
+        .find(|(line, _)| is_damaged(line))
+        .map(|(_, number)| number)
+}
