@@ -12,6 +12,7 @@
 //!
 //! The HTTP client is in [`crate::client`]. [`crate::node`] and [`crate::demo`] run nodes.
 
+mod app;
 mod backup;
 mod calls;
 mod change;
@@ -154,6 +155,9 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     /// Browse a function store and deploy from it
     #[command(subcommand)]
     Store(store::StoreCommand),
+    /// Run databases and other apps from Compose files
+    #[command(subcommand)]
+    App(app::AppCommand),
     /// Manage secrets for functions
     #[command(subcommand)]
     Secret(secret::SecretCommand),
@@ -226,6 +230,7 @@ async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result
         Command::Gateway(args) => gateway_settings::gateway(args, out).await,
         Command::Remove(args) => change::remove(args, out).await,
         Command::Store(command) => store::run(command, out).await,
+        Command::App(command) => app::run(command, out).await,
         Command::Secret(command) => secret::run(command, out).await,
         Command::Namespace(command) => namespace::run(command, out).await,
         Command::Image(command) => image::run(command, out).await,

@@ -9,9 +9,9 @@
 //!
 //! `conventions` selects how a runtime calls the handler.
 
-mod build;
+pub(super) mod build;
 mod conventions;
-mod folder;
+pub(super) mod folder;
 mod shared;
 mod source;
 

@@ -40,7 +40,7 @@ const SILENCE: Duration = Duration::from_secs(10);
 
 /// The build context of an image.
 #[derive(Debug)]
-pub(super) struct Context {
+pub(in crate::commands) struct Context {
     files: BTreeMap<String, Content>,
     arguments: BTreeMap<String, String>,
 }
@@ -52,6 +52,8 @@ enum Content {
     Of(PathBuf),
     /// Embedded text.
     Text(&'static str),
+    /// Text that was prepared for this build.
+    Prepared(String),
 }
 
 /// A progress message from the builder.
@@ -97,6 +99,18 @@ impl Context {
         })
     }
 
+    /// Combines a folder's files with a Dockerfile, which replaces any among them.
+    pub(in crate::commands) fn with_dockerfile(
+        own: Files,
+        dockerfile: String,
+        arguments: BTreeMap<String, String>,
+    ) -> Self {
+        let own = own.into_iter().map(|(path, file)| (path, Content::Of(file)));
+        let mut files: BTreeMap<_, _> = own.collect();
+        files.insert("Dockerfile".to_owned(), Content::Prepared(dockerfile));
+        Self { files, arguments }
+    }
+
     /// The request to build `image`.
     fn pack(&self, image: &str) -> io::Result<Vec<u8>> {
         let settings = serde_json::json!({"image": image, "buildArgs": self.arguments});
@@ -118,6 +132,7 @@ impl Context {
             let path = format!("context/{path}");
             match content {
                 Content::Text(text) => add(&path, 0o644, 0, text.as_bytes())?,
+                Content::Prepared(text) => add(&path, 0o644, 0, text.as_bytes())?,
                 Content::Of(file) => {
                     let found = fs::metadata(file)?;
                     let mode = if found.mode() & 0o111 == 0 { 0o644 } else { 0o755 };
@@ -131,7 +146,7 @@ impl Context {
     }
 
     /// Builds `image` on the bramble and prints the log.
-    pub(super) async fn build(&self, api: &Api, image: &str, out: &Out) -> Result<(), Failure> {
+    pub(in crate::commands) async fn build(&self, api: &Api, image: &str, out: &Out) -> Result<(), Failure> {
         let request = self.pack(image);
         let request = request.map_err(|error| Failure::failed(format!("cannot send {image}: {error}")))?;
         let headers = HeaderMap::from_iter([

@@ -17,7 +17,7 @@ const MAX_BYTES: u64 = 64 << 20;
 const LISTED: usize = 3;
 
 /// Files by their paths in a folder, with `/` between the parts, and where they are on this computer.
-pub(super) type Files = BTreeMap<String, PathBuf>;
+pub(in crate::commands) type Files = BTreeMap<String, PathBuf>;
 
 #[derive(Default)]
 struct Walk {
@@ -33,7 +33,7 @@ struct Walk {
 ///
 /// # Errors
 /// [`Failure`] that names the folder.
-pub(super) fn files(folder: &Path, out: &Out) -> Result<Files, Failure> {
+pub(in crate::commands) fn files(folder: &Path, out: &Out) -> Result<Files, Failure> {
     let shown = folder.display();
     if !folder.is_dir() {
         return Err(Failure::not_found(format!("folder {shown} does not exist")));

@@ -1,5 +1,6 @@
 //! The command line: runs the real binary against a real demo, and checks its output and exit codes.
 
+mod app;
 mod calls;
 mod devices;
 mod doctor;
@@ -440,6 +441,21 @@ fn every_command_has_help_with_examples_and_shells_complete_them() {
         .collect();
     assert!(names.len() > 15, "{names:?}");
     let nested = [
+        "app check",
+        "app up",
+        "app list",
+        "app store",
+        "app logs",
+        "app stop",
+        "app start",
+        "app move",
+        "app remove",
+        "app allow",
+        "app standby",
+        "app recover",
+        "app volumes",
+        "app disks",
+        "app format",
         "store list",
         "store inspect",
         "store deploy",
@@ -487,6 +503,7 @@ fn every_command_has_help_with_examples_and_shells_complete_them() {
         "nodes uncordon",
     ];
     let plain = [
+        "app",
         "help",
         "node",
         "demo",

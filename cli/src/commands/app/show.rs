@@ -1,0 +1,185 @@
+//! The tables of apps, services, volumes and disks.
+
+use api::{
+    apps::Port,
+    v1::{App, Apps, StoreApp},
+};
+use clap::Args;
+use http::Method;
+
+use super::manage::encoded;
+use crate::commands::{
+    connect::Listing,
+    failure::Failure,
+    human,
+    out::Out,
+    table::{self, Column, Table},
+};
+
+const APPS: &str = "/api/v1/apps";
+
+/// Arguments of `app volumes`.
+#[derive(Args, Debug)]
+pub(crate) struct VolumesArgs {
+    /// Permanently delete the kept volumes with this id
+    #[arg(long, value_name = "ID", conflicts_with = "json")]
+    delete: Option<String>,
+
+    #[command(flatten)]
+    listing: Listing,
+}
+
+fn tabulate<const N: usize>(titles: [&'static str; N], rows: impl IntoIterator<Item = [String; N]>) -> Table {
+    let mut table = Table::new(titles.map(Column::new));
+    for row in rows {
+        table.row(
+            row.iter()
+                .map(|cell| if cell.is_empty() { "-" } else { cell.as_str() }.into()),
+        );
+    }
+    table
+}
+
+fn ports<'a>(ports: impl IntoIterator<Item = &'a Port>) -> String {
+    let ports: Vec<_> = ports
+        .into_iter()
+        .map(|port| format!("{}/{}", port.published, port.protocol))
+        .collect();
+    ports.join(", ")
+}
+
+fn size(bytes: Option<u64>) -> String {
+    bytes.map(human::bytes).unwrap_or_default()
+}
+
+pub(super) fn warn(app: &App, out: &Out) {
+    for warning in app.warnings.iter().chain(&app.transfer_error) {
+        out.note(table::plain(&format!(
+            "Warning for {}: {}",
+            app.name, warning.text
+        )));
+    }
+}
+
+pub(super) fn services(app: &App) -> Table {
+    let rows = app.services.iter().map(|service| {
+        [
+            service.name.clone(),
+            service.image.clone(),
+            service.host.clone(),
+            ports(&service.ports),
+        ]
+    });
+    tabulate(["SERVICE", "IMAGE", "HOST FOR FUNCTIONS", "PORTS"], rows)
+}
+
+pub(super) async fn list(listing: &Listing, out: &Out) -> Result<(), Failure> {
+    let Some(Apps { apps, .. }) = listing.get(APPS, out).await? else {
+        return Ok(());
+    };
+    let rows = apps.iter().map(|app| {
+        let ports = ports(app.services.iter().flat_map(|service| &service.ports));
+        let allowed: Vec<_> = app.namespaces.iter().map(String::as_str).collect();
+        let standby = app
+            .standby
+            .as_ref()
+            .map(|standby| standby.node.clone())
+            .unwrap_or_default();
+        [
+            app.name.clone(),
+            app.node.clone(),
+            ports,
+            allowed.join(", "),
+            standby,
+            app.sentence.text.clone(),
+        ]
+    });
+    out.table(&tabulate(
+        ["APP", "NODE", "PORTS", "ALLOWED", "STANDBY", "STATUS"],
+        rows,
+    ))?;
+    apps.iter().for_each(|app| warn(app, out));
+    Ok(())
+}
+
+pub(super) async fn store(listing: &Listing, out: &Out) -> Result<(), Failure> {
+    let Some(entries) = listing.get::<Vec<StoreApp>>("/api/v1/app-store", out).await? else {
+        return Ok(());
+    };
+    let rows = entries.into_iter().map(|entry| {
+        let internet = if entry.needs_internet {
+            "needs Internet access"
+        } else {
+            ""
+        };
+        let note = entry
+            .does_not_fit
+            .map_or(internet.to_owned(), |reason| reason.text);
+        [entry.name, entry.title, entry.memory_bytes.to_string(), note]
+    });
+    out.table(&tabulate(["NAME", "TITLE", "MEMORY", "NOTE"], rows))
+}
+
+pub(super) async fn volumes(VolumesArgs { delete, listing }: VolumesArgs, out: &Out) -> Result<(), Failure> {
+    if let Some(id) = delete {
+        let api = listing.target.connect(None).await?;
+        api.send_json(
+            Method::DELETE,
+            &format!("/api/v1/app-volumes/{}", encoded(&id)),
+            &(),
+        )
+        .await?;
+        return out.line("Deleted the volumes.");
+    }
+    let Some(Apps { apps, kept, .. }) = listing.get(APPS, out).await? else {
+        return Ok(());
+    };
+    let used = apps.iter().flat_map(|app| {
+        app.volumes.iter().map(move |volume| {
+            let disk = app.disk.clone().unwrap_or_else(|| "card".to_owned());
+            [
+                app.name.clone(),
+                volume.name.clone(),
+                app.node.clone(),
+                disk,
+                size(volume.bytes),
+                size(volume.daily_write_bytes),
+            ]
+        })
+    });
+    let kept = kept.into_iter().map(|kept| {
+        [
+            kept.app,
+            format!("kept, id {}", kept.id),
+            kept.node,
+            String::new(),
+            size(kept.bytes),
+            String::new(),
+        ]
+    });
+    out.table(&tabulate(
+        ["APP", "VOLUME", "NODE", "DISK", "SIZE", "WRITES PER DAY"],
+        used.chain(kept),
+    ))
+}
+
+pub(super) async fn disks(listing: &Listing, out: &Out) -> Result<(), Failure> {
+    let Some(Apps { disks, .. }) = listing.get(APPS, out).await? else {
+        return Ok(());
+    };
+    let rows = disks.iter().flat_map(|(node, disks)| {
+        disks.iter().map(move |disk| {
+            let free = disk
+                .free_bytes
+                .map_or("needs formatting".to_owned(), human::bytes);
+            [
+                node.clone(),
+                disk.id.clone(),
+                disk.model.clone(),
+                human::bytes(disk.bytes),
+                free,
+            ]
+        })
+    });
+    out.table(&tabulate(["NODE", "DISK", "MODEL", "SIZE", "FREE"], rows))
+}

@@ -1,0 +1,58 @@
+//! `bramble app check`, which needs no bramble.
+
+use super::operator::Operator;
+
+const COMPOSE: &str = "services:
+  db:
+    image: postgres
+    env_file: ${SETTINGS}
+    environment:
+      POSTGRES_PASSWORD: ${SHOP_PASSWORD}
+    labels: [a=b]
+";
+
+#[test]
+fn check_collects_variables_and_files_and_reports_each_line() {
+    let operator = Operator::new();
+    let fails = |line: &str| {
+        let output = operator
+            .command(&line.split(' ').collect::<Vec<_>>())
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(1), "{line}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    operator.file("compose.yaml", COMPOSE);
+    operator.file(".env", "SETTINGS=db.env\r\n");
+    let report = fails("app check");
+    for expected in [
+        "compose.yaml:4: missing: services.db.env_file",
+        "compose.yaml:6: missing: services.db.environment.POSTGRES_PASSWORD: the variable SHOP_PASSWORD",
+        "compose.yaml:7: ignored: services.db.labels",
+    ] {
+        assert!(report.contains(expected), "{report}");
+    }
+
+    operator.file("db.env", "POSTGRES_USER=shop\n");
+    operator.file("passwords.env", "SHOP_PASSWORD='hunter2$'\n");
+    for option in ["--env SHOP_PASSWORD=hunter2", "--env-file passwords.env"] {
+        let report = operator.succeeds(&format!("app check compose.yaml {option}"));
+        assert!(
+            report.contains("accepts") && !report.contains("hunter2"),
+            "{report}"
+        );
+    }
+    let mut inherited = operator.command(&["app", "check"]);
+    assert!(
+        inherited
+            .env("SHOP_PASSWORD", "x")
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+
+    operator.file("compose.yaml", &format!("{COMPOSE}    privileged: true\n"));
+    assert!(fails("app check").contains("compose.yaml:8: refused: services.db.privileged"));
+    operator.succeeds("app check --store grafana -e GRAFANA_PASSWORD=a -e BRAMBLE_LOGIN=b");
+}
