@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use transport::Client;
 
 use crate::{
+    apps::{Apps, Surroundings},
     backup::{Lender, Sticks},
     config::{AgentConfig, EngineConfig},
     doctor::{self, Doctor},
@@ -110,6 +111,9 @@ pub struct Agent {
     updates: Option<Updates>,
     stick_lender: Lender,
     update_on_stick: watch::Sender<Vec<UpdateId>>,
+    apps: Apps,
+    /// The addresses on which apps' ports are published. `None` means all.
+    app_addresses: Vec<Option<IpAddr>>,
 }
 
 impl Agent {
@@ -145,9 +149,12 @@ impl Agent {
             EngineConfig::Docker { place } => Some(DockerImageStore::new(place.clone())),
             EngineConfig::Process { .. } | EngineConfig::Fake(_) => None,
         };
+        let config = Arc::new(config);
         Ok(Self {
             stick_lender: Lender::new(&config.root),
-            config: Arc::new(config),
+            apps: Apps::new(config.clone(), members.clone(), client.clone(), bulk.clone()),
+            app_addresses: Vec::new(),
+            config,
             members,
             gateway,
             client,
@@ -206,6 +213,17 @@ impl Agent {
             controller_warning,
             ..self
         }
+    }
+
+    /// Publishes apps' ports on these addresses. `None` means all.
+    #[must_use]
+    pub fn with_app_addresses(self, app_addresses: Vec<Option<IpAddr>>) -> Self {
+        Self { app_addresses, ..self }
+    }
+
+    /// Returns the handler for other nodes' requests about apps.
+    pub fn apps(&self) -> Apps {
+        self.apps.clone()
     }
 
     /// Returns the handler for other nodes' image requests.
@@ -322,7 +340,9 @@ impl Agent {
                         .unwrap_or_else(|| DockerImageStore::new(place.clone())),
                     sources: self.image_sources.clone(),
                 });
-                self.run_with(engine, stop).await;
+                let engine = Arc::new(engine);
+                self.apps.use_engine(engine.clone());
+                self.run_shared(engine, stop).await;
             }
             EngineConfig::Process { sandbox } => {
                 let engine = ProcessEngine::new(ProcessConfig {
@@ -346,7 +366,17 @@ impl Agent {
 
     /// Runs on the given engine until `stop` is cancelled.
     pub async fn run_with(self, engine: impl Engine, stop: CancellationToken) {
-        let engine = Arc::new(engine);
+        self.run_shared(Arc::new(engine), stop).await;
+    }
+
+    async fn run_shared(self, engine: Arc<impl Engine>, stop: CancellationToken) {
+        let around = Surroundings {
+            listen: self.app_addresses.clone(),
+            bridge: self.bridge_gateway(),
+            callers: self.callers(),
+            notice: self.leader_notice(),
+        };
+        let apps = self.apps().run(around, stop.clone());
         self.logs.read_from(engine.clone());
         self.callers.identify_with(engine.clone());
         let (sticks, doctor) = (self.sticks(), self.doctor());
@@ -458,6 +488,7 @@ impl Agent {
             OptionFuture::from(updater),
             health_monitor::run(monitor, vitals_sender, stop.clone()),
             sticks.run(stop.clone()),
+            Box::pin(apps),
         );
     }
 }

@@ -11,6 +11,7 @@
 //! | --- | --- |
 //! | `leader` | syncs with the leader, and tracks the bramble's members |
 //! | [`replicas`] | plans steps without I/O; executes them, probes replicas and reads their logs |
+//! | [`apps`] | runs apps, moves their volumes and forwards their ports |
 //! | [`engine`] | runs replicas as containers or processes |
 //! | [`images`] | copies images between nodes, and removes unused ones |
 //! | [`files`] | provides replicas with secrets and source code |
@@ -23,13 +24,14 @@
 //! [`Agent`] connects these tasks with channels. Each channel that carries state has a single writer.
 //!
 //! The agent stores no records of its replicas: containers carry labels, and the leader knows the rest. It writes only
-//! updates, backups, the measured speed of the SD card and, at a planned stop, the invocation totals.
+//! updates, backups, apps' volumes, the measured speed of the SD card and, at a planned stop, the invocation totals.
 //!
 //! Replicas are placed by the `cluster` crate, calls are forwarded by `gateway`, and boards are detected by `hardware`.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
 mod agent;
+pub mod apps;
 pub mod backup;
 mod bounded;
 mod config;

@@ -27,12 +27,14 @@
 //! - [`settings`]: settings for the whole bramble
 //! - [`backup`]: the contents of a backup, and restoring it
 //! - [`updates`]: rolling updates of Bramble itself
+//! - [`apps`]: Compose apps, their volumes and their moves
 //! - [`leader`]: the leader's memory, its planning pass and the sync protocol
 //! - [`views`]: API responses
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
 pub mod access;
+pub mod apps;
 pub mod backup;
 pub mod functions;
 pub mod helpers;
@@ -55,6 +57,7 @@ pub mod updates;
 pub mod views;
 
 pub use access::AccessAction;
+pub use apps::AppAction;
 pub use backup::BackupAction;
 pub use functions::FunctionAction;
 pub use kv::KvAction;

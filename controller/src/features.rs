@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     access::Access,
+    apps::Apps,
     backup::Backups,
     clocks::Clocks,
     config::ControllerConfig,
@@ -43,6 +44,7 @@ pub(crate) struct Features {
     pub(crate) nodes: Nodes,
     pub(crate) queue: Queue,
     pub(crate) views: Views,
+    apps: Apps,
     backups: Backups,
     clocks: Clocks,
     functions: Functions,
@@ -64,6 +66,7 @@ impl Features {
         let nodes = Nodes::new(&bramble, bulk, gateway);
         let queue = Queue::new(&bramble, &vault, bulk, gateway, config.queue_dir.clone());
         let packages = Packages::new(&bramble, &vault, bulk, &config.wheels_dir);
+        let apps = Apps::new(&bramble, auth, &vault, bulk);
         Self {
             backups: Backups::new(&bramble, auth, &vault, &queue, &packages, &config.queue_dir),
             clocks: Clocks::new(&bramble, bulk),
@@ -77,6 +80,7 @@ impl Features {
             bramble,
             vault,
             access,
+            apps,
             nodes,
             packages,
             queue,
@@ -96,6 +100,7 @@ impl Features {
             self.settings.routes(),
             self.updates.routes(),
             self.leader.routes(),
+            self.apps.routes(),
             self.backups.routes(),
             self.kv.routes(),
             self.views.routes(),
@@ -127,6 +132,7 @@ impl Features {
             self.functions.node_routes(),
             self.access.node_routes(),
             self.settings.node_routes(),
+            self.apps.node_routes(),
             self.backups.node_routes(),
             self.kv.node_routes(),
             helpers::node_routes(&self.bramble, &self.queue),
@@ -155,6 +161,7 @@ impl Features {
             infallible(self.queue.run(stop).map(|()| queue_stopped.cancel())),
             infallible(self.kv.run(&queue_stopped)),
             infallible(self.updates.run(stop)),
+            infallible(self.apps.run(stop)),
             infallible(self.packages.run(stop)),
             infallible(self.views.run(&self.config.bulk, stop)),
         )?;

@@ -22,6 +22,7 @@
 //! Replication is implemented in `raft`, invocations in `gateway`, and the portal's pages in `web`.
 
 mod access;
+mod apps;
 mod backup;
 mod clocks;
 mod config;

@@ -25,7 +25,8 @@ pub const SYNC_PATH: &str = "/v1/app-sync";
 /// The prefix of the paths that every node serves.
 pub const NODE_PREFIX: &str = "/v1/apps/";
 
-/// Followed by a generation. `GET` streams that copy as a tar archive, and `PUT` fills it from one.
+/// Followed by a generation. `GET` streams that copy as a tar archive, and `PUT` fills it from one. The
+/// query of a transfer is the generation of its new copy.
 pub const COPY_PREFIX: &str = "/v1/apps/copies/";
 
 /// Followed by `APP/SERVICE/PROTOCOL/PORT`. The request is upgraded to a connection to that port.
@@ -56,6 +57,8 @@ pub struct Report {
     pub copies: BTreeMap<Generation, CopyReport>,
     /// The node's USB disks.
     pub disks: Vec<Disk>,
+    /// The published ports on which it cannot listen.
+    pub blocked_ports: BTreeSet<Port>,
 }
 
 impl Versioned for Report {
@@ -213,7 +216,7 @@ pub struct Order {
     pub disk: Option<String>,
     /// What to do.
     pub task: Task,
-    /// The version of the app's definition.
+    /// The version of the app's definition if this is its home copy, and otherwise 0.
     pub version: u64,
     /// The definition, for tasks that [need it](Task::needs_model).
     pub model: Option<Arc<Model>>,
@@ -221,8 +224,8 @@ pub struct Order {
     pub images: BTreeMap<String, Arc<ImageFacts>>,
     /// The devices that an admin has allowed on this node.
     pub devices: Devices,
-    /// The node that may read the copy, besides controllers.
-    pub reader: Option<NodeId>,
+    /// The node that may read the copy, besides controllers, and the copy that it is filling.
+    pub reader: Option<(NodeId, Generation)>,
 }
 
 /// What a node does with a copy.

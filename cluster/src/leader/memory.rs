@@ -15,6 +15,7 @@ use api::{
 use crate::{
     Action, Observed, PlacementAction,
     access::sessions::Uses,
+    apps::{AppReports, place::Nodes},
     functions::{Function, images},
     jobs::Jobs,
     leader::{
@@ -80,6 +81,8 @@ pub struct LeaderMemory {
     pub decisions: BTreeMap<(FunctionName, &'static str), u64>,
     /// The running and recent jobs.
     pub jobs: Jobs,
+    /// The latest reports about apps.
+    pub apps: AppReports,
     autoscaler: Autoscaler,
     idle: Idle,
     /// The sandboxes that nodes should keep, and the revision for which they were chosen.
@@ -130,6 +133,7 @@ impl LeaderMemory {
             history: History::default(),
             decisions: BTreeMap::new(),
             jobs: Jobs::new(state, now),
+            apps: AppReports::new(now),
             autoscaler: Autoscaler::default(),
             idle: Idle::default(),
             pools: (state.revision(), pools(state)),
@@ -243,7 +247,7 @@ impl LeaderMemory {
             self.jobs.crews.give_way(now);
         }
         let liveness = &self.liveness;
-        actions.extend(self.departures.decide(state, &plan, liveness, leader, now));
+        actions.extend(self.departures.decide(state, &plan, &self.apps, liveness, leader, now));
         self.urgent = urgent(state, &observed.waiting);
         let is_due = self.autoscaler.is_due(state, now);
         if is_due {
@@ -287,6 +291,15 @@ impl LeaderMemory {
         actions.extend(self.failures.judge(state, now));
         let actions = actions.into_iter();
         actions.map(|action| with_preconditions(state, action)).collect()
+    }
+
+    /// Returns what the decisions about apps are based on.
+    pub fn nodes<'a>(&'a self, state: &'a State) -> Nodes<'a> {
+        Nodes {
+            state,
+            reports: &self.reports,
+            apps: &self.apps,
+        }
     }
 
     /// Returns the replicas that jobs need.

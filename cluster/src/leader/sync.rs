@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
     Message, NodeId, ReplicaId,
+    apps::HOSTS_LABEL,
     light::Light,
     power::PowerAction,
     shares::LOG_SHARE_LABEL,
@@ -19,6 +20,7 @@ use api::{
 use crate::{
     NodeAction, PlacementAction,
     access::shares::{Resource, share},
+    apps::ports,
     functions::secrets::versions,
     leader::memory::LeaderMemory,
     nodes::{Node, NodePhase},
@@ -158,6 +160,10 @@ pub fn desired(state: &State, node: NodeId) -> BTreeMap<ReplicaId, DesiredReplic
         match share(state, spec.name.namespace(), Resource::Logs) {
             u64::MAX => spec.labels.remove(LOG_SHARE_LABEL),
             share => spec.labels.insert(LOG_SHARE_LABEL.to_owned(), share.to_string()),
+        };
+        match Vec::from_iter(ports::hosts(state, spec.name.namespace())).join(",") {
+            hosts if hosts.is_empty() => spec.labels.remove(HOSTS_LABEL),
+            hosts => spec.labels.insert(HOSTS_LABEL.to_owned(), hosts),
         };
         let desired = DesiredReplica {
             version: replica.version,

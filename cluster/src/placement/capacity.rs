@@ -68,12 +68,16 @@ pub fn request_of(replica: &Replica) -> Amounts {
     }
 }
 
-/// Total requests of the replicas on each node; draining ones count until they are gone.
+/// Total requests of the replicas and apps on each node; draining replicas count until they are gone.
 pub fn requested(state: &State) -> BTreeMap<NodeId, Amounts> {
     let mut requested: BTreeMap<NodeId, Amounts> = BTreeMap::new();
     for replica in state.replicas().values() {
         let sum = requested.entry(replica.node).or_default();
         *sum = sum.plus(request_of(replica));
+    }
+    for (node, memory) in state.apps().reservations() {
+        let sum = requested.entry(node).or_default();
+        sum.memory = sum.memory.saturating_add(memory);
     }
     requested
 }

@@ -6,7 +6,7 @@ use api::Revision;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    AccessAction, BackupAction, FunctionAction, KvAction, LeaderAction, LessonAction, NodeAction,
+    AccessAction, AppAction, BackupAction, FunctionAction, KvAction, LeaderAction, LessonAction, NodeAction,
     PackageAction, PlacementAction, QueueAction, SettingsAction, UpdateAction,
     roles::Requirement,
     state::{
@@ -108,6 +108,7 @@ macro_rules! actions {
 
 actions! {
     Access(AccessAction),
+    App(AppAction),
     Backup(BackupAction),
     Function(FunctionAction),
     Kv(KvAction),

@@ -27,6 +27,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     access::{namespaces::Namespace, sessions::Session, tokens::Token, users::User},
+    apps::Apps,
     functions::{
         Function,
         secrets::{Keyring, Secret, SecretName},
@@ -96,6 +97,8 @@ pub struct State {
     pub(crate) updates: Updates,
     #[serde(default, skip_serializing_if = "Packages::is_unused")]
     pub(crate) packages: Packages,
+    #[serde(default, skip_serializing_if = "Apps::is_unused")]
+    pub(crate) apps: Apps,
     #[serde(flatten)]
     pub(crate) settings: Settings,
     pub(crate) activity: VecDeque<Arc<Event>>,
@@ -115,7 +118,7 @@ impl Versioned for State {
     /// namespaces and users' rights in them. For 0.4 and earlier, it is power orders, drains, updates and backups to
     /// USB sticks. For 0.5 and earlier, it is the portal's name, the time zone, the projector's link and HTTPS. For 0.6
     /// and earlier, it is shares, schedules without the cron topic, the MQTT session, topic prefixes, system
-    /// updates, Python packages and the limits for jobs.
+    /// updates, Python packages, the limits for jobs and apps.
     fn version(&self) -> u32 {
         let has_source = |function: &Arc<Function>| function.sources().next().is_some();
         let has_people = !self.tokens.is_empty()
@@ -129,6 +132,7 @@ impl Versioned for State {
             || self.has_new_triggers()
             || self.updates.has_system()
             || !self.packages.is_unused()
+            || !self.apps.is_unused()
         {
             6
         } else if has_orders || !self.updates.is_unused() {

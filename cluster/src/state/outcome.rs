@@ -3,7 +3,7 @@
 use std::{error::Error, fmt};
 
 use api::{
-    Egress, FunctionName, Message, NodeId, Revision, Timestamp, ToMessage, ids::DEFAULT_NAMESPACE,
+    Egress, FunctionName, Message, NodeId, Revision, Timestamp, ToMessage, apps::sync::Reason, ids::DEFAULT_NAMESPACE,
     join::BrambleId, message, namespaces, versioned::Versioned,
 };
 use serde::{Deserialize, Serialize};
@@ -132,6 +132,10 @@ pub enum Refusal {
     ModifiedByUser,
     /// This bramble has dissolved into that one.
     Dissolved(BrambleId),
+    /// No app has this name.
+    NoSuchApp(String),
+    /// The change to an app is not possible, for this reason.
+    App(Reason),
     /// A precondition no longer holds, and the leader will plan again.
     Stale(Stale),
     /// A reason that only the leader's newer version recognises.
@@ -206,6 +210,8 @@ impl ToMessage for Refusal {
                 name
             ),
             Self::NoSuchFunction(name) => message!("functions.not-found", "function {name} not found", name),
+            Self::NoSuchApp(name) => message!("apps.not-found", "app {name} not found", name),
+            Self::App(reason) => reason.message(),
             Self::NameTaken(name) => message!("nodes.name-taken", "another Pi is already named {name}", name),
             Self::NoSuchNode(id) => message!("nodes.id-not-found", "node {id} not found in this bramble", id),
             Self::StillThere(name) => message!(

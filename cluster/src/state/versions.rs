@@ -9,8 +9,8 @@ pub enum Release {
     V0_1,
     /// Adds the queue, source code, builds, namespaces, lessons, tokens, backups, updates, power orders and most settings.
     V0_6,
-    /// Adds shares, schedules without the cron topic, the record of the MQTT session, topic prefixes, system updates and
-    /// Python packages.
+    /// Adds shares, schedules without the cron topic, the record of the MQTT session, topic prefixes, system updates,
+    /// Python packages and apps.
     V0_7,
 }
 

@@ -32,6 +32,7 @@ use crate::{
     queue::Queue,
 };
 use builds::BuildLimits;
+pub(crate) use images::{fresh::refresh_images, resolver::find_image};
 
 /// The handles for managing functions.
 #[derive(Clone, Debug)]

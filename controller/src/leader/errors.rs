@@ -16,6 +16,7 @@ impl From<Refusal> for ApiError {
             | Refusal::NoSuchUser(_)
             | Refusal::NoSuchSecret(_)
             | Refusal::NoSuchNamespace(_)
+            | Refusal::NoSuchApp(_)
             | Refusal::NoSuchLesson
             | Refusal::NoSource(_) => StatusCode::NOT_FOUND,
             Refusal::Quota(_) | Refusal::Egress { .. } => StatusCode::FORBIDDEN,
@@ -31,6 +32,7 @@ impl From<Refusal> for ApiError {
             | Refusal::Dissolved(_)
             | Refusal::UserExists(_)
             | Refusal::NamespaceExists(_)
+            | Refusal::App(_)
             | Refusal::LessonExists
             | Refusal::AlreadyJoined(_)
             | Refusal::LastAdmin(_)

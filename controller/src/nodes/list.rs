@@ -53,8 +53,12 @@ async fn history(
 
 /// Returns the id of the node with this name, or a 404 error.
 pub(crate) fn find_node(bramble: &Bramble, name: &str) -> Result<NodeId, ApiError> {
-    let state = bramble.state();
-    node_named(&state, name).ok_or_else(|| unknown_node(name))
+    node_by_name(&bramble.state(), name)
+}
+
+/// Like [`find_node`], for callers that hold the state.
+pub(crate) fn node_by_name(state: &cluster::State, name: &str) -> Result<NodeId, ApiError> {
+    node_named(state, name).ok_or_else(|| unknown_node(name))
 }
 
 fn unknown_node(name: &str) -> ApiError {

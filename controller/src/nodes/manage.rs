@@ -41,6 +41,7 @@ async fn remove(
     Path(name): Path<String>,
 ) -> Result<StatusCode, V1Error> {
     let id = find_node(&bramble, &name)?;
+    cluster::apps::plan::check_removal(&bramble.state(), id).map_err(ApiError::conflict)?;
     remove_controller(&bramble, id).await?;
     bramble.change(&user, NodeAction::RemoveNode { id }).await?;
     Ok(StatusCode::NO_CONTENT)

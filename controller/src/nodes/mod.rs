@@ -32,7 +32,7 @@ use meetings::Meetings;
 use members::Autopilot;
 use recovery::Recoverer;
 
-pub(crate) use list::find_node;
+pub(crate) use list::{find_node, node_by_name};
 pub use recovery::RECOVER_PATH;
 pub(crate) use waiting_nodes::WaitingNodes;
 

@@ -3,7 +3,7 @@
 use std::{convert::Infallible, sync::Arc};
 
 use agent::{
-    Agent, MachineClock, Members, backup::Sticks, doctor::Doctor, images::ImagePort, replicas::logs::Logs,
+    Agent, MachineClock, Members, apps::Apps, backup::Sticks, doctor::Doctor, images::ImagePort, replicas::logs::Logs,
     updates::Updates,
 };
 use anyhow::Result;
@@ -41,6 +41,7 @@ const MAX_LOGS_REQUEST_BYTES: usize = 4096;
 #[derive(Clone, Debug)]
 pub(crate) struct NodePort {
     gateway: Gateway,
+    apps: Apps,
     images: ImagePort,
     logs: Logs,
     updates: Updates,
@@ -59,6 +60,7 @@ impl NodePort {
     ) -> Self {
         Self {
             gateway,
+            apps: agent.apps(),
             images: agent.images(),
             logs: agent.logs(),
             updates,
@@ -101,6 +103,9 @@ impl NodePort {
             return Ok(Response::new(Body::from(Bytes::from(encode(&LatestRoutes {
                 revision,
             })))));
+        }
+        if path.starts_with(api::apps::sync::NODE_PREFIX) {
+            return Ok(Box::pin(self.apps.answer(peer, request)).await);
         }
         if path == LOGS_PATH {
             return Ok(self.answer_logs(peer, request).await);

@@ -4,6 +4,7 @@ use std::{collections::HashMap, net::IpAddr, path::Path};
 
 use api::{
     Cpu, Memory, NodeId, ReplicaId,
+    apps::HOSTS_LABEL,
     namespaces::Egress,
     shares::LOG_SHARE_LABEL,
     spec::{DEFAULT_MEMORY_REQUEST, FunctionSpec},
@@ -24,7 +25,7 @@ const PIDS: i64 = 512;
 
 /// Capabilities that Docker grants by default, but that no program needs for dropping root privileges: creating device
 /// files, and spoofing packets.
-const NEVER: [&str; 2] = ["MKNOD", "NET_RAW"];
+pub(super) const NEVER: [&str; 2] = ["MKNOD", "NET_RAW"];
 
 /// The mount options for an in-memory `/tmp`. Docker defaults to `noexec`, but some programs unpack executables there.
 const IN_MEMORY: &str = "rw,exec,nosuid,nodev,mode=1777";
@@ -71,6 +72,10 @@ pub(super) fn body(
     );
     let host = body.host_config.get_or_insert_default();
     host.readonly_rootfs = Some(spec.read_only_root);
+    if let Some(hosts) = spec.labels.get(HOSTS_LABEL) {
+        let entries = hosts.split(',').map(|entry| entry.replace('=', ":"));
+        host.extra_hosts.get_or_insert_default().extend(entries);
+    }
     host.tmpfs = spec.read_only_root.then(|| tmp(IN_MEMORY));
     ContainerCreateBody {
         hostname: Some(crate::engine::hostname(labels.replica, spec.name.name())),
@@ -205,7 +210,8 @@ pub(super) fn env(spec: &FunctionSpec) -> Vec<String> {
         .collect()
 }
 
-fn host_config(
+/// Returns the settings that all containers start from.
+pub(super) fn host_config(
     network: &str,
     gateway: Option<IpAddr>,
     memory_limit: Option<Memory>,

@@ -27,6 +27,21 @@ pub(super) struct DeviceFile {
     group: u32,
 }
 
+impl DeviceFile {
+    /// Whether `path` on this node leads to it.
+    pub(super) fn is_at(&self, path: &Path) -> bool {
+        Path::new(&self.inside) == path || fs::canonicalize(path).is_ok_and(|path| path == self.host)
+    }
+
+    pub(super) fn mapping(&self) -> DeviceMapping {
+        DeviceMapping {
+            path_on_host: Some(self.host.display().to_string()),
+            path_in_container: Some(self.inside.clone()),
+            cgroup_permissions: Some("rw".to_owned()),
+        }
+    }
+}
+
 /// The files of the devices that a replica requests and is allowed.
 ///
 /// # Errors
@@ -85,15 +100,10 @@ pub(super) fn give(body: &mut ContainerCreateBody, given: &[DeviceFile]) {
     if given.is_empty() {
         return;
     }
-    let mapping = |given: &DeviceFile| DeviceMapping {
-        path_on_host: Some(given.host.display().to_string()),
-        path_in_container: Some(given.inside.clone()),
-        cgroup_permissions: Some("rw".to_owned()),
-    };
     let groups: BTreeSet<u32> = given.iter().map(|given| given.group).collect();
     let groups = groups.into_iter().filter(|group| *group != 0);
     let host = body.host_config.get_or_insert_default();
-    host.devices = Some(given.iter().map(mapping).collect());
+    host.devices = Some(given.iter().map(DeviceFile::mapping).collect());
     host.group_add = Some(groups.map(|group| group.to_string()).collect());
 }
 

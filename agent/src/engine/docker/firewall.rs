@@ -19,11 +19,13 @@ const BRIDGES_ARE_FILTERED: &str = "/proc/sys/net/bridge/bridge-nf-call-iptables
 /// Removes a node's rules. Failures are ignored, because the rules could not have been installed either.
 pub(super) async fn forget_rules(node: NodeId) {
     _ = Firewall::of(node).set(Vec::new()).await;
+    _ = Firewall::nat_of(node).set(Vec::new()).await;
 }
 
 /// This node's chain.
 #[derive(Debug)]
 pub(super) struct Firewall {
+    table: &'static str,
     chain: String,
     /// The rules that were last installed, and how they were listed afterwards. Any difference was caused by another
     /// program.
@@ -33,9 +35,15 @@ pub(super) struct Firewall {
 impl Firewall {
     pub(super) fn of(node: NodeId) -> Self {
         Self {
+            table: "filter",
             chain: format!("BRAMBLE-{}", node.tail()),
             known: None,
         }
+    }
+
+    /// Returns the node's chain for redirecting connections.
+    pub(super) fn nat_of(node: NodeId) -> Self {
+        Self { table: "nat", ..Self::of(node) }
     }
 
     /// Ensures that the chain contains exactly these rules and is in use. Idempotent.
@@ -43,7 +51,7 @@ impl Firewall {
     /// # Errors
     /// Returns the cause of the failure and its fix.
     pub(super) async fn set(&mut self, rules: Vec<String>) -> Result<(), Message> {
-        let listed = list().await?;
+        let listed = list(self.table).await?;
         let now: Vec<_> = own(&self.chain, &listed).map(str::to_owned).collect();
         if let Some((set, since)) = &self.known
             && *set == rules
@@ -54,7 +62,7 @@ impl Firewall {
         if let Some(transaction) = transaction(&self.chain, &rules, &listed) {
             run("iptables-restore", &["--noflush", "--wait"], &transaction).await?;
         }
-        let listed = list().await?;
+        let listed = list(self.table).await?;
         let now: Vec<_> = own(&self.chain, &listed).map(str::to_owned).collect();
         let jumps = if rules.is_empty() { 0 } else { hooks(&listed).len() };
         if now.len() != rules.len() + jumps {
@@ -110,8 +118,8 @@ impl Surroundings {
     }
 }
 
-async fn list() -> Result<String, Message> {
-    run("iptables-save", &["-t", "filter"], "").await
+async fn list(table: &str) -> Result<String, Message> {
+    run("iptables-save", &["-t", table], "").await
 }
 
 /// Runs a program on `input`; returns what it prints.

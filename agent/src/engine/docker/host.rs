@@ -73,12 +73,10 @@ impl DockerHost {
             let removed = self.0.remove_container(&id, Some(options)).await;
             removed.map_err(failed("remove a container"))?;
         }
-        let options = ListNetworksOptionsBuilder::new()
-            .filters(&label_filter(node))
-            .build();
-        let networks = self.0.list_networks(Some(options)).await;
-        for network in networks.map_err(failed("list networks"))? {
-            if let Some(id) = network.id {
+        for filter in label_filters(node) {
+            let options = ListNetworksOptionsBuilder::new().filters(&filter).build();
+            let networks = self.0.list_networks(Some(options)).await;
+            for id in networks.map_err(failed("list networks"))?.into_iter().filter_map(|network| network.id) {
                 self.0
                     .remove_network(&id)
                     .await
@@ -91,18 +89,19 @@ impl DockerHost {
 
     /// Returns the ids of the node's running containers, or of `all` its containers.
     async fn containers(&self, node: NodeId, all: bool) -> Result<Vec<String>, EngineError> {
-        let options = ListContainersOptionsBuilder::new()
-            .all(all)
-            .filters(&label_filter(node))
-            .build();
-        let list = self.0.list_containers(Some(options)).await;
-        let list = list.map_err(failed("list containers"))?;
-        Ok(list.into_iter().filter_map(|container| container.id).collect())
+        let mut ids = Vec::new();
+        for filter in label_filters(node) {
+            let options = ListContainersOptionsBuilder::new().all(all).filters(&filter).build();
+            let list = self.0.list_containers(Some(options)).await;
+            ids.extend(list.map_err(failed("list containers"))?.into_iter().filter_map(|container| container.id));
+        }
+        Ok(ids)
     }
 }
 
-fn label_filter(node: NodeId) -> HashMap<&'static str, Vec<String>> {
-    HashMap::from([("label", vec![format!("{}={node}", labels::NODE)])])
+/// Returns the filters for the node's functions and for its apps.
+fn label_filters(node: NodeId) -> [HashMap<&'static str, Vec<String>>; 2] {
+    [labels::NODE, labels::APP_NODE].map(|label| HashMap::from([("label", vec![format!("{label}={node}")])]))
 }
 
 fn failed(doing: &'static str) -> impl FnOnce(Error) -> EngineError {

@@ -109,6 +109,14 @@ impl Images {
         self.builtin.make(docker, runtime.image(), name, &progress).await
     }
 
+    /// Ensures that `image`, the image of the built-in function `name`, is current, and returns it.
+    pub(super) async fn ensure_built_in(&self, docker: &Docker, image: &str, name: &str, progress: &Progress) -> Result<String, EngineError> {
+        // Makes `ensure_runtime` wait, without ever waiting itself.
+        let _lock = File::open(&self.builtin.builtin_dir).inspect(|lock| _ = lock.try_lock_shared());
+        self.builtin.make(docker, image, name, progress).await?;
+        Ok(image.to_owned())
+    }
+
     /// Ensures that the image of `desired` is on this node. Returns the name or id under which Docker runs it.
     pub(super) async fn ensure(
         &self,
@@ -119,14 +127,11 @@ impl Images {
     ) -> Result<String, EngineError> {
         let image = &desired.spec.image;
         match (builtin::name_of(image), &desired.image) {
-            (Some(name), _) => {
-                // Makes `ensure_runtime` wait, without ever waiting itself.
-                let _lock = File::open(&self.builtin.builtin_dir).inspect(|lock| _ = lock.try_lock_shared());
-                self.builtin.make(docker, image, name, progress).await?;
-            }
+            (Some(name), _) => return self.ensure_built_in(docker, image, name, progress).await,
             (None, Some(facts)) => {
                 let wanted = RequestedImage {
-                    spec: &desired.spec,
+                    image,
+                    function: Some(&desired.spec.name),
                     facts,
                     platforms,
                 };

@@ -36,6 +36,23 @@ pub const SANDBOX: &str = "bramble.sandbox";
 /// The sandbox's kind, as JSON.
 pub const SANDBOX_KIND: &str = "bramble.sandbox-kind";
 
+/// The node that an app's container or network belongs to.
+pub const APP_NODE: &str = "bramble.app-node";
+/// The app.
+pub const APP: &str = "bramble.app";
+/// The copy of the app's volumes.
+pub const APP_COPY: &str = "bramble.app-copy";
+/// The app's service.
+pub const SERVICE: &str = "bramble.service";
+/// Identifies the settings of a service's container.
+pub const FINGERPRINT: &str = "bramble.fingerprint";
+/// The services that a service depends on, separated by commas.
+pub const DEPENDS_ON: &str = "bramble.depends-on";
+/// The volumes that a service can write to, separated by commas.
+pub const VOLUMES: &str = "bramble.volumes";
+/// The name of a container that works on an app's volumes.
+pub const TOOL: &str = "bramble.tool";
+
 /// The content of one container's labels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Labels {

@@ -14,9 +14,11 @@
 //! | `sleep`, `freezer` | idle containers |
 //! | `logs`, `log_shares` | container output and its rate limit |
 //! | `usage`, `ending`, `callers` | resource usage, exit reasons and caller identity |
+//! | `apps` | the containers of apps |
 //! | `self_test` | the self-test's containers |
 //! | `host` | cleanup after a node has stopped |
 
+pub(crate) mod apps;
 mod callers;
 mod client;
 mod containers;

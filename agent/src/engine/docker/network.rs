@@ -27,7 +27,7 @@ use super::{
     client::ignore_statuses,
     firewall::Firewall,
     labels,
-    rules::{Surroundings, rules},
+    rules::{Surroundings, app_links, rules},
 };
 use crate::engine::{EngineError, Seen};
 
@@ -149,6 +149,10 @@ pub(super) struct Networks {
     closed: BTreeMap<String, Egress>,
     published: ClosedInterfaces,
     firewall: Firewall,
+    /// The open network's interface.
+    open_interface: Option<String>,
+    /// The chain that redirects connections to apps, once the bramble has any.
+    nat: Option<Firewall>,
     checked_at: Instant,
     /// When the last successful check of the rules ended.
     confirmed_at: Option<Instant>,
@@ -165,6 +169,8 @@ impl Networks {
             closed: BTreeMap::new(),
             published,
             firewall: Firewall::of(node),
+            open_interface: None,
+            nat: None,
             checked_at: Instant::now(),
             confirmed_at: None,
             complaint: None,
@@ -174,6 +180,7 @@ impl Networks {
     /// Creates the open network if necessary, and returns its bridge address.
     pub(super) async fn open(&mut self, docker: &Docker) -> Result<Option<IpAddr>, Error> {
         let network = self.ensure(docker, &Egress::ALL, self.addresses.clone()).await?;
+        self.open_interface = network.as_ref().and_then(interface);
         self.addresses = network.and_then(|network| network.ipam);
         Ok(self.gateway())
     }
@@ -219,9 +226,23 @@ impl Networks {
         if !self.closed.is_empty() {
             surroundings.check(self.closed.keys())?;
         }
-        self.firewall.set(rules(&self.closed, &surroundings)).await?;
+        let mut rules = rules(&self.closed, &surroundings);
+        if let Some((nat, gateway)) = self.nat.as_mut().zip(surroundings.gateway) {
+            let (allow, redirects) = app_links(gateway, self.open_interface.iter().chain(self.closed.keys()));
+            if !rules.is_empty() {
+                rules.insert(0, allow);
+            }
+            nat.set(redirects).await?;
+        }
+        self.firewall.set(rules).await?;
         self.confirmed_at = Some(Instant::now());
         Ok(())
+    }
+
+    /// Adds the rules for apps from now on, and enforces all rules.
+    pub(super) async fn link_apps(&mut self) -> Result<(), Message> {
+        self.nat.get_or_insert_with(|| Firewall::nat_of(self.node));
+        self.enforce().await
     }
 
     /// Removes unused closed networks with their rules, and periodically checks the rules of the others.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::IpAddr};
 
-use api::namespaces::{Egress, LOCAL_NETWORKS, Network};
+use api::{apps::LINK_PORT, namespaces::{Egress, LOCAL_NETWORKS, Network}};
 
 /// The port on which functions reach the gateway.
 const GATEWAY_PORT: u16 = 8080;
@@ -82,10 +82,25 @@ pub(super) fn own<'a>(chain: &'a str, listed: &'a str) -> impl Iterator<Item = &
     rules.filter(move |rule| rule.split(' ').any(|word| word == chain))
 }
 
-/// Returns the chains that must jump to ours. The first handles packets for the node itself, and the second handles all
+/// Returns the line that names the listed table. An empty table may not be listed, but Docker always has rules in `nat`.
+fn table(listed: &str) -> &str {
+    listed.lines().find(|line| line.starts_with('*')).unwrap_or("*filter")
+}
+
+/// Returns the rule that lets closed networks reach the port for apps, and the rules that redirect functions' connections
+/// from `interfaces` to it.
+pub(super) fn app_links<'a>(gateway: IpAddr, interfaces: impl Iterator<Item = &'a String>) -> (String, Vec<String>) {
+    let redirect = |interface| format!("-i {interface} -d 198.18.0.0/16 -p tcp -j DNAT --to-destination {gateway}:{LINK_PORT}");
+    (format!("-d {gateway} -p tcp --dport {LINK_PORT} -j RETURN"), interfaces.map(redirect).collect())
+}
+
+/// Returns the chains that must jump to ours. In the table `filter`, the first handles packets for the node itself, and the second handles all
 /// others. Docker inserts its own accept rules ahead of ours in the second, but `DOCKER-USER` takes precedence over
 /// them. Not every Docker has that chain.
 pub(super) fn hooks(listed: &str) -> Vec<&'static str> {
+    if table(listed) == "*nat" {
+        return vec!["PREROUTING"];
+    }
     let has_own = listed.lines().any(|line| line.starts_with(":DOCKER-USER "));
     let dockers = has_own.then_some("DOCKER-USER");
     ["INPUT", "FORWARD"].into_iter().chain(dockers).collect()
@@ -99,7 +114,7 @@ pub(super) fn transaction(chain: &str, rules: &[String], listed: &str) -> Option
         return None;
     }
     // This line creates or empties the chain.
-    let mut lines = vec!["*filter".to_owned(), format!(":{chain} - [0:0]")];
+    let mut lines = vec![table(listed).to_owned(), format!(":{chain} - [0:0]")];
     let within = format!("-A {chain} ");
     let jumps = own(chain, listed).filter(|rule| !rule.starts_with(&within));
     lines.extend(jumps.map(|rule| rule.replacen("-A", "-D", 1)));

@@ -245,26 +245,38 @@ impl Resolver<'_> {
             attempt.next = Some(Instant::now() + pause(attempt.times - 1, result.as_ref().err()));
         }
         let at = self.bramble.clock.wall();
-        let facts = match (result, otherwise) {
-            (Ok(facts), _) if facts.variants.is_empty() => ImageFacts::nowhere(
-                message!(
-                    "images.no-platform",
-                    "{reference} does not specify a platform",
-                    reference
-                ),
-                at,
-            ),
-            (Ok(facts), _) => facts,
-            (Err(error), Some(known)) => {
-                info!(image = %reference, %error, "using the image that a node has already pulled");
-                known
-            }
-            (Err(error), None) => ImageFacts::nowhere(problem(&reference, &error), at),
-        };
+        let facts = conclude(&reference, result, otherwise).unwrap_or_else(|problem| ImageFacts::nowhere(problem, at));
         let state = self.bramble.state();
         if let Some(action) = pin(&state, &wanted, facts) {
             self.bramble.propose_and_log(action).await;
         }
+    }
+}
+
+/// Resolves `image` once, without credentials.
+pub(crate) async fn find_image(bramble: &Bramble, image: &str) -> Result<Arc<ImageFacts>, Message> {
+    let (at, state) = (bramble.clock.wall(), bramble.state());
+    let found = meaning(&state, &bramble.memory().reports, image, at);
+    let known = from_registries(&state);
+    drop(state);
+    let facts = match found {
+        Meaning::Found(facts) => facts,
+        Meaning::Nothing(problem) => return Err(problem),
+        Meaning::Ask { reference, otherwise, .. } => conclude(&reference, look_up(&reference, &known, None, at).await, otherwise)?,
+    };
+    Ok(Arc::new(facts))
+}
+
+/// Returns the registry's `result`, or `otherwise` if the registry failed.
+fn conclude(reference: &Reference, result: Result<ImageFacts, RegistryError>, otherwise: Option<ImageFacts>) -> Result<ImageFacts, Message> {
+    match (result, otherwise) {
+        (Ok(facts), _) if facts.variants.is_empty() => Err(message!("images.no-platform", "{reference} does not specify a platform", reference)),
+        (Ok(facts), _) => Ok(facts),
+        (Err(error), Some(known)) => {
+            info!(image = %reference, %error, "using the image that a node has already pulled");
+            Ok(known)
+        }
+        (Err(error), None) => Err(problem(reference, &error)),
     }
 }
 

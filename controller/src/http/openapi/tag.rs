@@ -6,6 +6,7 @@ pub(crate) enum Tag {
     Invocations,
     Jobs,
     Functions,
+    Apps,
     Namespaces,
     Lessons,
     Images,
@@ -18,10 +19,11 @@ pub(crate) enum Tag {
 
 impl Tag {
     /// All tags, in the order of the API reference.
-    pub(super) const ALL: [Self; 11] = [
+    pub(super) const ALL: [Self; 12] = [
         Self::Invocations,
         Self::Jobs,
         Self::Functions,
+        Self::Apps,
         Self::Namespaces,
         Self::Lessons,
         Self::Images,
@@ -38,6 +40,7 @@ impl Tag {
             Self::Invocations => "Invocations",
             Self::Jobs => "Jobs",
             Self::Functions => "Functions",
+            Self::Apps => "Apps",
             Self::Namespaces => "Namespaces",
             Self::Lessons => "Lessons",
             Self::Images => "Images",
@@ -60,6 +63,7 @@ impl Tag {
             Self::Namespaces => {
                 "Group functions and set limits for each group. Clients use both spellings of the path."
             }
+            Self::Apps => "Run databases, brokers and other services from Compose files.",
             Self::Jobs => "Call one function for many items, on all Pis.",
             Self::Lessons => "Run lessons in which a class writes functions.",
             Self::Images => "Manage images that were uploaded to the bramble or built on it.",

@@ -19,6 +19,7 @@ impl Member<'_> {
             .with_light(self.node.light.clone())
             .with_screen_message(self.node.screen_message.clone())
             .with_heartbeat(self.node.heartbeat.clone())
+            .with_app_addresses(self.node.http_addresses().into_iter().collect())
             .with_updates(self.node.updates.clone())
             .with_controller_warning(controller_warning))
     }

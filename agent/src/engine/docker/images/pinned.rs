@@ -4,12 +4,12 @@
 use std::{sync::Arc, time::Instant};
 
 use api::{
-    FunctionSpec, Message, Platform, ToMessage,
+    FunctionName, Message, Platform, ToMessage,
     images::{HeldImage, ImageFacts, ImageOrigin, ImageSource, Reference},
     message,
 };
 use bollard::{Docker, auth::DockerCredentials, errors::Error, query_parameters::CreateImageOptionsBuilder};
-use futures_util::StreamExt;
+use futures_util::{StreamExt, future::OptionFuture};
 use tracing::{info, warn};
 
 use super::{
@@ -22,9 +22,11 @@ use crate::{
     images::{NeededImage, copy},
 };
 
-/// The image to provide, and the function that needs it.
+/// The image to provide.
 pub(in super::super) struct RequestedImage<'a> {
-    pub(in super::super) spec: &'a FunctionSpec,
+    pub(in super::super) image: &'a str,
+    /// The function whose credentials to use.
+    pub(in super::super) function: Option<&'a FunctionName>,
     pub(in super::super) facts: &'a ImageFacts,
     /// The platforms that this node supports, best first.
     pub(in super::super) platforms: &'a [Platform],
@@ -38,7 +40,7 @@ impl Images {
         wanted: &RequestedImage<'_>,
         progress: &Progress,
     ) -> Result<String, EngineError> {
-        let image = &wanted.spec.image;
+        let image = wanted.image;
         let Some(need) = NeededImage::of(wanted.facts, wanted.platforms) else {
             let best = wanted
                 .platforms
@@ -83,7 +85,7 @@ impl Images {
                 message!(
                     "engine.inspect-image",
                     "failed to inspect image `{image}`",
-                    image = wanted.spec.image
+                    image = wanted.image
                 ),
                 error,
             )
@@ -97,7 +99,7 @@ impl Images {
         wanted: &RequestedImage<'_>,
         progress: &Progress,
     ) -> Result<HeldImage, EngineError> {
-        let image = &wanted.spec.image;
+        let image = wanted.image;
         let from_registry = wanted.facts.source == ImageSource::Registry;
         let holders = self.sources.holders_of(need);
         let nobody = copy::Holders::now(&holders).is_empty();
@@ -226,16 +228,15 @@ impl Images {
         wanted: &RequestedImage<'_>,
         progress: &Progress,
     ) -> Result<String, EngineError> {
-        let (spec, facts) = (wanted.spec, wanted.facts);
-        let reference: Reference = spec
-            .image
+        let (image, facts) = (wanted.image, wanted.facts);
+        let reference: Reference = image
             .parse()
             .map_err(|error: api::images::ReferenceError| EngineError::Refused(error.message()))?;
         let place = format!("{}@{}", reference.familiar_name(), facts.digest);
         progress(message!(
             "images.pulling-from",
             "pulling {image} from {registry}",
-            image = spec.image,
+            image,
             registry = reference.registry()
         ));
         info!(image = place, "pulling an image");
@@ -246,10 +247,9 @@ impl Images {
         if variant != best {
             options = options.platform(&text);
         }
-        let credentials = self
-            .sources
-            .credentials(&spec.name)
+        let credentials = OptionFuture::from(wanted.function.map(|function| self.sources.credentials(function)))
             .await
+            .flatten()
             .map(|known| DockerCredentials {
                 username: Some(known.username),
                 password: Some(known.password),
@@ -259,12 +259,12 @@ impl Images {
         let mut pulling = docker.create_image(Some(options.build()), None, credentials);
         let mut meter = Meter::default();
         while let Some(message) = pulling.next().await {
-            let message = message.map_err(|error| pull_failed(&spec.image, &text, error))?;
+            let message = message.map_err(|error| pull_failed(image, &text, error))?;
             if let Some(percent) = meter.add(message, Instant::now()) {
                 progress(message!(
                     "images.pulling-from-percent",
                     "pulling {image} from {registry}: {percent}%",
-                    image = spec.image,
+                    image,
                     registry = reference.registry(),
                     percent
                 ));
@@ -275,7 +275,7 @@ impl Images {
             EngineError::Refused(message!(
                 "images.removed-after-pull",
                 "image `{image}` was removed right after it was pulled; retrying",
-                image = spec.image
+                image
             ))
         })
     }

@@ -65,7 +65,8 @@ pub(super) fn key(container: &ContainerSummary) -> Option<&String> {
 }
 
 fn kind_for(desired: &DesiredReplica) -> Option<SandboxKind> {
-    desired.source?;
+    // The names of apps are fixed when a container is created.
+    desired.source.filter(|_| !desired.spec.labels.contains_key(api::apps::HOSTS_LABEL))?;
     SandboxKind::of(&desired.spec, desired.egress.clone())
 }
 

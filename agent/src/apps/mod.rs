@@ -1,0 +1,245 @@
+//! Runs this node's apps, keeps their volumes, and forwards connections to apps on any node.
+//!
+//! ```text
+//! leader ◄─► sync ── orders ──► one worker per copy ──► services, storage, transfer ──► Docker
+//!                      └──────► ports, links ──► relay ──► a container here, or the app's node
+//! ```
+//!
+//! | Module | Purpose |
+//! | --- | --- |
+//! | `sync` | exchanges reports and orders with the leader, and tracks the lease |
+//! | `worker` | carries out the task for one copy |
+//! | `services`, `steps` | starts and restarts containers; `steps` decides |
+//! | `storage`, `transfer`, `usage` | the copy's files: creating, sending, receiving and measuring them |
+//! | `disks` | USB disks |
+//! | `ports`, `links`, `relay` | published ports, functions' connections, and their forwarding |
+//! | `node_port` | requests from other nodes |
+
+mod disks;
+mod links;
+mod node_port;
+mod ports;
+mod relay;
+mod services;
+mod steps;
+mod storage;
+mod sync;
+mod transfer;
+mod usage;
+mod worker;
+
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    time::Duration,
+};
+
+use api::{
+    Generation, NodeId,
+    apps::sync::{Orders, Report},
+};
+use futures_util::StreamExt as _;
+use tokio::{
+    sync::watch,
+    task::JoinSet,
+    time::{Instant, sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+use transport::{Client, Peer};
+
+use crate::{
+    config::AgentConfig,
+    engine::{EngineError, docker::DockerEngine},
+    leader::{channels::LeaderNotice, members::Members},
+    replicas::callers::Callers,
+};
+use disks::Disks;
+use storage::Storage;
+
+/// The pause before a failed request to Docker or the leader is repeated.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// How long containers from before this process may run without orders. Their app may have a lease that is about to end.
+const ORDERS_EXPECTED: Duration = Duration::from_secs(25);
+
+/// The time that a service has to stop when it must do so at once.
+const URGENT_GRACE: Duration = Duration::from_secs(5);
+
+/// This node's apps. Clones share everything.
+#[derive(Clone, Debug)]
+pub struct Apps(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    config: Arc<AgentConfig>,
+    members: Members,
+    client: Client,
+    /// The client for volumes and forwarded connections.
+    bulk: Client,
+    /// Set once the agent runs, if it has Docker.
+    engine: OnceLock<Arc<DockerEngine>>,
+    /// `None` on a virtual Pi, which must not touch the host's disks.
+    disks: Option<Disks>,
+    /// Written by `sync`. `None` until the leader has responded.
+    orders: watch::Sender<Option<Arc<Orders>>>,
+    /// Whether the leader has responded within the lease.
+    has_lease: watch::Sender<bool>,
+    /// Each worker writes the part about its copy. A notification is sent to the leader at once.
+    report: watch::Sender<Report>,
+    /// Changes when a container exits or changes its health.
+    events: watch::Sender<()>,
+    /// The copies that have a worker.
+    copies: Mutex<BTreeMap<Generation, Arc<Storage>>>,
+    /// The addresses of the running services, by copy and service.
+    addresses: Mutex<BTreeMap<Generation, BTreeMap<String, IpAddr>>>,
+    limits: relay::Limits,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The parts of the agent and the node that apps depend on.
+#[derive(Debug)]
+pub(crate) struct Surroundings {
+    /// The addresses on which to publish ports. `None` means all.
+    pub(crate) listen: Vec<Option<IpAddr>>,
+    /// The address at which functions reach this node.
+    pub(crate) bridge: watch::Receiver<Option<IpAddr>>,
+    pub(crate) callers: Callers,
+    pub(crate) notice: watch::Receiver<LeaderNotice>,
+}
+
+impl Apps {
+    pub(crate) fn new(config: Arc<AgentConfig>, members: Members, client: Client, bulk: Client) -> Self {
+        Self(Arc::new(Shared {
+            disks: config.is_its_own_machine().then(|| Disks::new(&config.root)),
+            config,
+            members,
+            client,
+            bulk,
+            engine: OnceLock::new(),
+            orders: watch::Sender::default(),
+            has_lease: watch::Sender::default(),
+            report: watch::Sender::default(),
+            events: watch::Sender::default(),
+            copies: Mutex::default(),
+            addresses: Mutex::default(),
+            limits: relay::Limits::default(),
+        }))
+    }
+
+    /// Lets this node run apps. Without Docker, it only forwards connections to other nodes.
+    pub(crate) fn use_engine(&self, engine: Arc<DockerEngine>) {
+        _ = self.0.engine.set(engine);
+    }
+
+    /// Runs until `stop` is cancelled. The containers keep running afterwards, unless the node has left its bramble.
+    pub(crate) async fn run(self, around: Surroundings, stop: CancellationToken) {
+        let (shared, mut notice) = (&self.0, around.notice);
+        let serve = async {
+            while !shared.members.gateway().routes().apps {
+                tick::next(Duration::from_secs(1)).await;
+            }
+            tokio::join!(
+                sync::run(shared),
+                ports::run(shared, &around.listen),
+                links::run(shared, around.bridge, around.callers),
+                shared.forward_events(),
+            );
+        };
+        let has_left = async { notice.wait_for(|notice| notice.removed).await.is_ok() };
+        let is_removed = tokio::select! {
+            biased;
+            is_removed = has_left => is_removed,
+            () = stop.cancelled() => false,
+            _ = async { tokio::join!(Box::pin(serve), Box::pin(shared.supervise())) } => false,
+        };
+        if is_removed {
+            _ = shared.remove_strays(&Orders::default()).await;
+        }
+    }
+}
+
+impl Shared {
+    fn orders(&self) -> Arc<Orders> {
+        self.orders.borrow().clone().unwrap_or_default()
+    }
+
+    fn peer(&self, id: NodeId) -> Option<Peer> {
+        Some(Peer { id, address: self.members.address(id)? })
+    }
+
+    /// Gives each ordered copy a worker, and removes the containers of all others.
+    async fn supervise(self: &Arc<Self>) {
+        let Some(engine) = self.engine.get() else {
+            return;
+        };
+        let mut updates = self.orders.subscribe();
+        let deadline = Instant::now() + ORDERS_EXPECTED;
+        let (mut workers, mut running) = (JoinSet::new(), BTreeMap::new());
+        // Ending the wait early would stop apps whenever the node restarts.
+        _ = tokio::time::timeout_at(deadline, updates.changed()).await;
+        while engine.remove_tools(None).await.is_err() {
+            sleep(RETRY).await;
+        }
+        loop {
+            let orders = updates.borrow_and_update().clone().unwrap_or_default();
+            running.retain(|copy, worker: &mut tokio::task::AbortHandle| {
+                let is_ordered = orders.copies.contains_key(copy);
+                if !is_ordered {
+                    worker.abort();
+                    lock(&self.copies).remove(copy);
+                    lock(&self.addresses).remove(copy);
+                    self.report.send_modify(|report| _ = report.copies.remove(copy));
+                }
+                is_ordered
+            });
+            while workers.try_join_next().is_some() {}
+            // Strays go first, because one of them may be an app that is about to start on another copy.
+            if self.remove_strays(&orders).await.is_err() {
+                _ = timeout(RETRY, updates.changed()).await;
+                continue;
+            }
+            for (copy, order) in &orders.copies {
+                running.entry(*copy).or_insert_with(|| {
+                    let storage = Arc::new(Storage::new(self, engine.clone(), *copy, order));
+                    lock(&self.copies).insert(*copy, storage.clone());
+                    workers.spawn(worker::run(self.clone(), storage))
+                });
+            }
+            _ = updates.changed().await;
+        }
+    }
+
+    /// Removes the containers of copies that are not in `orders`. Their data stays.
+    async fn remove_strays(&self, orders: &Orders) -> Result<(), EngineError> {
+        let Some(engine) = self.engine.get() else {
+            return Ok(());
+        };
+        let mut strays = engine.app_containers(None).await?;
+        strays.retain(|container| container.copy.is_none_or(|copy| !orders.copies.contains_key(&copy)));
+        services::stop(engine, &strays, Some(URGENT_GRACE)).await?;
+        for stray in &strays {
+            engine.remove_service(&stray.id).await?;
+            engine.remove_app_networks(stray.copy).await?;
+        }
+        Ok(())
+    }
+
+    async fn forward_events(&self) {
+        let Some(engine) = self.engine.get() else {
+            return;
+        };
+        loop {
+            if let Ok(mut events) = engine.app_events() {
+                self.events.send_replace(());
+                while events.next().await.is_some() {
+                    self.events.send_replace(());
+                }
+            }
+            sleep(RETRY).await;
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! Forwards connections to a service: directly if it runs here, and otherwise through a tunnel to its node.
+//!
+//! A UDP client's datagrams travel as a stream too, each preceded by its length.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{Ipv4Addr, SocketAddr},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use api::apps::{Protocol, sync::TUNNEL_PREFIX};
+use bytes::Bytes;
+use futures_util::{SinkExt as _, StreamExt as _};
+use http::{Request, StatusCode, header};
+use hyper_util::rt::TokioIo;
+use tokio::{
+    io::{AsyncRead, AsyncWrite, copy_bidirectional_with_sizes, duplex},
+    net::{TcpStream, UdpSocket},
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::timeout,
+};
+use tokio_util::codec::{Framed, LengthDelimitedCodec};
+use transport::Body;
+
+use super::{Shared, lock};
+
+/// The name of a tunnel's protocol in the `Upgrade` header.
+pub(super) const TUNNEL: &str = "bramble-tunnel";
+
+/// The size of the buffer for each direction of a connection.
+const BUFFER: usize = 32 << 10;
+
+/// The largest UDP datagram.
+pub(super) const MAX_DATAGRAM: usize = u16::MAX as usize;
+
+/// The time limit for reaching a service.
+const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+
+/// The most connections that a node forwards, and the most for one app's ports or one namespace's functions.
+const CONNECTIONS: (usize, usize) = (1024, 256);
+
+pub(super) trait Connection: AsyncRead + AsyncWrite + Unpin + Send {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Connection for T {}
+
+/// A port of a service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Target {
+    pub(super) app: String,
+    pub(super) service: String,
+    pub(super) protocol: Protocol,
+    pub(super) port: u16,
+}
+
+impl Target {
+    /// Parses the rest of a tunnel's path.
+    pub(super) fn parse(path: &str) -> Option<Self> {
+        let [app, service, protocol, port] = Vec::from_iter(path.split('/')).try_into().ok()?;
+        Some(Self {
+            app: app.to_owned(),
+            service: service.to_owned(),
+            protocol: [Protocol::Tcp, Protocol::Udp].into_iter().find(|known| known.to_string() == protocol)?,
+            port: port.parse().ok()?,
+        })
+    }
+}
+
+/// The party that a connection counts towards.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Party {
+    /// The clients of an app's published ports.
+    Clients(String),
+    /// The functions of a namespace.
+    Functions(String),
+    /// Another node, which applies these limits itself.
+    Node(api::NodeId),
+}
+
+/// Limits the forwarded connections.
+#[derive(Debug)]
+pub(super) struct Limits {
+    total: Arc<Semaphore>,
+    shares: Mutex<BTreeMap<Party, Arc<Semaphore>>>,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { total: Arc::new(Semaphore::new(CONNECTIONS.0)), shares: Mutex::default() }
+    }
+}
+
+impl Limits {
+    /// Admits one connection, until the result is dropped.
+    pub(super) fn admit(&self, party: Party) -> Option<[OwnedSemaphorePermit; 2]> {
+        let mut shares = lock(&self.shares);
+        shares.retain(|_, share| Arc::strong_count(share) > 1);
+        let size = if matches!(party, Party::Node(_)) { 2 * CONNECTIONS.1 } else { CONNECTIONS.1 };
+        let share = shares.entry(party).or_insert_with(|| Arc::new(Semaphore::new(size)));
+        Some([share.clone().try_acquire_owned().ok()?, self.total.clone().try_acquire_owned().ok()?])
+    }
+}
+
+impl Shared {
+    /// Connects to a service on any node.
+    pub(super) async fn connect(&self, target: &Target) -> Option<Box<dyn Connection>> {
+        let node = self.orders().routes.get(&target.app)?.node;
+        if node == self.config.node {
+            return self.connect_here(target).await;
+        }
+        let Target { app, service, protocol, port } = target;
+        let request = Request::get(format!("{TUNNEL_PREFIX}{app}/{service}/{protocol}/{port}"))
+            .header(header::CONNECTION, "upgrade")
+            .header(header::UPGRADE, TUNNEL);
+        let upgrade = self.bulk.upgrade(self.peer(node)?, request.body(Body::empty()).ok()?);
+        let response = timeout(2 * CONNECT_LIMIT, upgrade).await.ok()?.ok()?;
+        let tunnel = (response.status() == StatusCode::SWITCHING_PROTOCOLS).then(|| hyper::upgrade::on(response))?;
+        Some(Box::new(TokioIo::new(tunnel.await.ok()?)))
+    }
+
+    /// Connects to a service that runs on this node.
+    pub(super) async fn connect_here(&self, target: &Target) -> Option<Box<dyn Connection>> {
+        let orders = self.orders();
+        let mut copies = orders.copies.iter().filter(|(_, order)| order.app == target.app);
+        let address = copies.find_map(|(copy, _)| lock(&self.addresses).get(copy)?.get(&target.service).copied())?;
+        let address = SocketAddr::new(address, target.port);
+        if target.protocol == Protocol::Tcp {
+            let stream = timeout(CONNECT_LIMIT, TcpStream::connect(address)).await.ok()?.ok()?;
+            tune(&stream);
+            return Some(Box::new(stream));
+        }
+        let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await.ok()?;
+        socket.connect(address).await.ok()?;
+        let (ours, theirs) = duplex(BUFFER);
+        tokio::spawn(exchange_datagrams(ours, socket));
+        Some(Box::new(theirs))
+    }
+
+    /// Forwards a TCP client's connection in the background, or closes it if the party has too many.
+    pub(super) fn forward(self: &Arc<Self>, mut client: TcpStream, target: Target, party: Party) {
+        let Some(permits) = self.limits.admit(party) else { return };
+        let shared = self.clone();
+        tokio::spawn(async move {
+            tune(&client);
+            if let Some(service) = Box::pin(shared.connect(&target)).await {
+                drop(shared);
+                join(&mut client, service).await;
+            }
+            drop(permits);
+        });
+    }
+}
+
+/// Sends small writes at once, and detects peers that have vanished, so that they do not use up the limits.
+fn tune(stream: &TcpStream) {
+    use rustix::net::sockopt;
+    _ = stream.set_nodelay(true);
+    _ = sockopt::set_socket_keepalive(stream, true);
+    _ = sockopt::set_tcp_keepidle(stream, Duration::from_secs(60));
+    _ = sockopt::set_tcp_keepintvl(stream, Duration::from_secs(10));
+}
+
+/// Copies in both directions until both have ended, or either fails.
+pub(super) async fn join(mut client: impl Connection, mut service: Box<dyn Connection>) {
+    _ = copy_bidirectional_with_sizes(&mut client, &mut service, BUFFER, BUFFER).await;
+}
+
+/// Reads and writes datagrams on a stream.
+pub(super) fn datagrams<C: Connection>(stream: C) -> Framed<C, LengthDelimitedCodec> {
+    LengthDelimitedCodec::builder().length_field_type::<u16>().new_framed(stream)
+}
+
+async fn exchange_datagrams(stream: impl Connection, socket: UdpSocket) -> io::Result<()> {
+    let (mut replies, mut requests) = datagrams(stream).split();
+    let send = async {
+        while let Some(datagram) = requests.next().await {
+            socket.send(&datagram?).await?;
+        }
+        Ok(())
+    };
+    let receive = async {
+        let mut buffer = vec![0; MAX_DATAGRAM];
+        loop {
+            let length = socket.recv(&mut buffer).await?;
+            replies.send(Bytes::copy_from_slice(&buffer[..length])).await?;
+        }
+    };
+    tokio::select! {
+        ended = send => ended,
+        ended = receive => ended,
+    }
+}

@@ -1,0 +1,205 @@
+//! Decides what to do for a service, without I/O.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{
+    Message,
+    apps::{Condition, Restart, Service, sync::ServicePhase},
+    message,
+};
+
+use crate::engine::docker::apps::{AppContainer, ContainerState, Health};
+
+/// The first and the longest pause before a restart.
+const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+
+/// A run of at least this length resets the pause.
+const STABLE: Duration = Duration::from_secs(60);
+
+/// What this process knows about a service's runs. Times count from an arbitrary start.
+#[derive(Clone, Debug, Default)]
+pub(super) struct History {
+    /// When its container was last started, or first seen running.
+    pub(super) started: Option<Duration>,
+    /// When it was found to have exited or failed to start, unless it has been started since.
+    ended: Option<Duration>,
+    /// The number of short runs in a row.
+    failures: u32,
+    pub(super) restarts: u32,
+    /// The reason why it could not be started.
+    pub(super) error: Option<Message>,
+}
+
+impl History {
+    /// Takes note of the container's state.
+    pub(super) fn observe(&mut self, state: ContainerState, now: Duration) {
+        match state {
+            ContainerState::Running(_) | ContainerState::Paused => _ = self.started.get_or_insert(now),
+            ContainerState::Exited { .. } if self.ended.is_none() && let Some(started) = self.started => {
+                self.failures = if now.saturating_sub(started) >= STABLE { 0 } else { self.failures.saturating_add(1) };
+                self.ended = Some(now);
+            }
+            ContainerState::Exited { .. } | ContainerState::Created => {}
+        }
+    }
+
+    /// Takes note of an attempt to start the container.
+    pub(super) fn attempted(&mut self, result: Result<(), Message>, now: Duration) {
+        self.error = result.err();
+        if self.error.is_some() {
+            (self.ended, self.failures) = (Some(now), self.failures.saturating_add(1));
+        } else {
+            self.restarts += u32::from(self.started.is_some());
+            (self.started, self.ended) = (Some(now), None);
+        }
+    }
+
+    /// Returns the remaining pause before the next attempt.
+    fn pause(&self, now: Duration) -> Duration {
+        let pause = BACKOFF.0.saturating_mul(1 << self.failures.saturating_sub(1).min(8)).min(BACKOFF.1);
+        self.ended.map_or(Duration::ZERO, |ended| (ended + pause).saturating_sub(now))
+    }
+}
+
+/// The next step for a service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    /// Nothing, until a container changes.
+    Rest,
+    /// Decide again after this time.
+    Wait(Duration),
+    /// Create and start a container, in place of any other.
+    Create,
+    /// Start its container again.
+    Restart,
+}
+
+/// A service's step, and the state to report.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Decision {
+    pub(super) step: Step,
+    pub(super) phase: ServicePhase,
+    pub(super) reason: Option<Message>,
+}
+
+/// Decides for `service`. `current` holds the containers that have their service's current settings.
+pub(super) fn decide(name: &str, service: &Service, current: &BTreeMap<&str, &AppContainer>, history: &History, now: Duration) -> Decision {
+    let rest = |phase, reason| Decision { step: Step::Rest, phase, reason };
+    let state = current.get(name).map(|container| container.state);
+    let (step, problem) = match state {
+        Some(ContainerState::Running(Health::Starting)) => return rest(ServicePhase::Starting, Some(message!("apps.awaits-health", "waiting for its health check"))),
+        Some(ContainerState::Running(Health::Unhealthy)) => return rest(ServicePhase::Failing, Some(message!("apps.unhealthy", "its health check is failing; see its logs"))),
+        Some(ContainerState::Running(_) | ContainerState::Paused) => return rest(ServicePhase::Running, None),
+        Some(ContainerState::Exited { code: 0, .. }) if service.restart != Restart::Always => return rest(ServicePhase::Completed, None),
+        // It was killed before this process started, for example by a power cut.
+        Some(ContainerState::Exited { .. }) if history.started.is_none() => (Step::Create, history.error.clone()),
+        Some(ContainerState::Exited { code, out_of_memory }) => {
+            let problem = match out_of_memory {
+                true => message!("apps.out-of-memory", "it ran out of memory; raise its memory limit, or move the app to a larger Pi"),
+                false => message!("apps.exited", "it exited with code {code}; see its logs", code),
+            };
+            match service.restart {
+                Restart::No => return rest(ServicePhase::Failing, Some(problem)),
+                Restart::OnFailure(Some(most)) if history.restarts >= most => return rest(ServicePhase::Failing, Some(problem)),
+                _ if history.error.is_some() => (Step::Create, history.error.clone()),
+                Restart::OnFailure(_) | Restart::Always => (Step::Restart, Some(problem)),
+            }
+        }
+        Some(ContainerState::Created) | None => (Step::Create, history.error.clone()),
+    };
+    // As in Compose, dependencies do not delay a restart.
+    if step == Step::Create && let Some(reason) = awaited(service, current) {
+        return rest(ServicePhase::Starting, Some(reason));
+    }
+    let pause = history.pause(now);
+    Decision {
+        step: if pause.is_zero() { step } else { Step::Wait(pause) },
+        phase: if problem.is_some() { ServicePhase::Failing } else { ServicePhase::Starting },
+        reason: problem,
+    }
+}
+
+/// Returns the reason if a dependency is not ready.
+fn awaited(service: &Service, current: &BTreeMap<&str, &AppContainer>) -> Option<Message> {
+    service.depends_on.iter().find_map(|(name, condition)| {
+        match (condition, current.get(name.as_str()).map(|container| container.state)) {
+            (Condition::Started, Some(ContainerState::Running(_) | ContainerState::Exited { code: 0, .. }))
+            | (Condition::Healthy, Some(ContainerState::Running(Health::Healthy)))
+            | (Condition::Completed, Some(ContainerState::Exited { code: 0, .. })) => None,
+            (Condition::Healthy, Some(ContainerState::Running(Health::Unchecked))) => {
+                Some(message!("apps.no-health-check", "waiting for {name} to be healthy, but that service has no health check; add one", name))
+            }
+            _ => Some(message!("apps.awaits-service", "waiting for {name}", name)),
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RUNNING: ContainerState = ContainerState::Running(Health::Unchecked);
+
+    fn exited(code: i64) -> ContainerState {
+        ContainerState::Exited { code, out_of_memory: false }
+    }
+
+    fn step(service: &Service, states: &[(&str, ContainerState)], history: &History, seconds: u64) -> (Step, ServicePhase) {
+        let containers: Vec<_> = states.iter().map(|(name, state)| (*name, AppContainer { state: *state, ..AppContainer::default() })).collect();
+        let current = containers.iter().map(|(name, container)| (*name, container)).collect();
+        let decision = decide("web", service, &current, history, Duration::from_secs(seconds));
+        (decision.step, decision.phase)
+    }
+
+    #[test]
+    fn a_service_waits_for_the_condition_of_its_dependency() {
+        let healthy = ContainerState::Running(Health::Healthy);
+        for (condition, too_early, ready) in [
+            (Condition::Started, ContainerState::Created, RUNNING),
+            (Condition::Healthy, ContainerState::Running(Health::Starting), healthy),
+            (Condition::Healthy, RUNNING, healthy),
+            (Condition::Completed, exited(1), exited(0)),
+        ] {
+            let service = Service { depends_on: [("db".to_owned(), condition)].into(), ..Service::default() };
+            let with = |state| step(&service, &[("db", state)], &History::default(), 0).0;
+            assert_eq!((with(too_early), with(ready)), (Step::Rest, Step::Create), "{condition:?}");
+        }
+    }
+
+    #[test]
+    fn an_exit_is_followed_by_a_restart_only_if_the_policy_asks_for_one() {
+        for (restart, code, expected) in [
+            (Restart::No, 0, (Step::Rest, ServicePhase::Completed)),
+            (Restart::No, 1, (Step::Rest, ServicePhase::Failing)),
+            (Restart::OnFailure(None), 0, (Step::Rest, ServicePhase::Completed)),
+            (Restart::OnFailure(Some(0)), 1, (Step::Rest, ServicePhase::Failing)),
+            (Restart::OnFailure(Some(1)), 1, (Step::Restart, ServicePhase::Failing)),
+            (Restart::Always, 0, (Step::Restart, ServicePhase::Failing)),
+        ] {
+            let mut history = History::default();
+            history.observe(RUNNING, Duration::ZERO);
+            history.observe(exited(code), Duration::from_secs(5));
+            let service = Service { restart, ..Service::default() };
+            assert_eq!(step(&service, &[("web", exited(code))], &history, 9), expected, "{restart:?}");
+        }
+    }
+
+    #[test]
+    fn every_service_starts_again_after_a_power_cut() {
+        let found = step(&Service::default(), &[("web", exited(137))], &History::default(), 0);
+        assert_eq!(found, (Step::Create, ServicePhase::Starting));
+    }
+
+    #[test]
+    fn pauses_grow_in_a_crash_loop_and_reset_after_a_long_run() {
+        let (mut history, mut now) = (History::default(), Duration::ZERO);
+        let pauses = [1, 1, 1, 1, 1, 1, 1, 1, 100].map(|run| {
+            history.attempted(Ok(()), now);
+            now += Duration::from_secs(run);
+            history.observe(exited(1), now);
+            history.pause(now).as_secs()
+        });
+        assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60, 1]);
+        assert_eq!(history.restarts, 8);
+    }
+}

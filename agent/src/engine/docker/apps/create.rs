@@ -1,0 +1,186 @@
+//! Builds the configuration of a service's container.
+
+use std::{
+    collections::HashMap,
+    net::IpAddr,
+    path::{Path, PathBuf},
+};
+
+use api::{
+    Generation,
+    apps::{MOSQUITTO_IMAGE, Service, sync::Order},
+    images::built_in,
+    message,
+};
+use bollard::models::{
+    ContainerCreateBody, DeviceMapping, EndpointSettings, HealthConfig, HostConfig, Mount, MountType,
+    MountVolumeOptions, MountVolumeOptionsDriverConfig, NetworkingConfig, ResourcesUlimits,
+};
+
+use super::{
+    super::{
+        create::{Capabilities, NEVER, host_config},
+        devices::{self, DeviceFile},
+        labels,
+    },
+    tool::system_mounts,
+};
+use crate::engine::EngineError;
+
+/// The default limit on a service's processes and threads.
+const PIDS: i64 = 2048;
+
+/// When memory runs out, the kernel kills functions first, then apps, and the node last.
+const OOM_SCORE: i64 = 100;
+
+/// A container to create.
+#[derive(Debug)]
+pub(crate) struct NewContainer<'a> {
+    pub(crate) copy: Generation,
+    pub(crate) order: &'a Order,
+    /// The name of its service.
+    pub(crate) name: &'a str,
+    pub(crate) service: &'a Service,
+    /// The id of its image.
+    pub(crate) image: &'a str,
+    pub(crate) fingerprint: &'a str,
+    /// Its names on the app's network.
+    pub(crate) aliases: Vec<String>,
+    /// The container whose network it shares.
+    pub(crate) network_of: Option<&'a str>,
+    pub(crate) binds: Vec<Bind>,
+    /// The volumes that it can write to.
+    pub(crate) volumes: Vec<&'a str>,
+}
+
+/// A file or folder of the node, mounted in a container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Bind {
+    pub(crate) source: PathBuf,
+    pub(crate) target: String,
+    pub(crate) read_only: bool,
+    /// Whether Docker fills it from the image while it is empty, as it does with named volumes.
+    pub(crate) copies_image: bool,
+}
+
+impl Bind {
+    pub(crate) fn new(source: impl Into<PathBuf>, target: &str, read_only: bool) -> Self {
+        Self { source: source.into(), target: target.to_owned(), read_only, copies_image: false }
+    }
+
+    /// Both kinds of mount fail if the source is missing, whereas `HostConfig::binds` would create an empty folder.
+    pub(super) fn mount(&self) -> Mount {
+        let source = self.source.display().to_string();
+        let mount = Mount {
+            target: Some(self.target.clone()),
+            read_only: Some(self.read_only),
+            ..Mount::default()
+        };
+        if !self.copies_image {
+            return Mount { typ: Some(MountType::BIND), source: Some(source), ..mount };
+        }
+        let options = [("type", "none"), ("o", "bind"), ("device", &source)];
+        let driver = MountVolumeOptionsDriverConfig {
+            name: Some("local".to_owned()),
+            options: Some(options.map(|(key, value)| (key.to_owned(), value.to_owned())).into()),
+        };
+        Mount {
+            typ: Some(MountType::VOLUME),
+            volume_options: Some(MountVolumeOptions { driver_config: Some(driver), ..MountVolumeOptions::default() }),
+            ..mount
+        }
+    }
+}
+
+/// Returns the request that creates `new` on `network`, where the node has the address `gateway`.
+pub(super) fn body(new: &NewContainer<'_>, network: &str, gateway: Option<IpAddr>, given: &[DeviceFile], can: &Capabilities) -> Result<ContainerCreateBody, EngineError> {
+    let service = new.service;
+    let has_network = new.network_of.is_none() && !service.no_network;
+    let mode = match new.network_of {
+        Some(id) => format!("container:{id}"),
+        None if service.no_network => "none".to_owned(),
+        None => network.to_owned(),
+    };
+    let labels = [
+        (labels::APP, new.order.app.clone()),
+        (labels::SERVICE, new.name.to_owned()),
+        (labels::FINGERPRINT, new.fingerprint.to_owned()),
+        (labels::DEPENDS_ON, Vec::from_iter(service.depends_on.keys().cloned()).join(",")),
+        (labels::VOLUMES, new.volumes.join(",")),
+    ];
+    let endpoint = EndpointSettings { aliases: Some(new.aliases.clone()), ..EndpointSettings::default() };
+    let nanos = |ms: Option<u64>| ms.map(|ms| i64::try_from(ms).unwrap_or(i64::MAX).saturating_mul(1_000_000));
+    let mut body = ContainerCreateBody {
+        image: Some(new.image.to_owned()),
+        cmd: service.command.clone(),
+        // Docker takes an empty list to mean the image's entry point.
+        entrypoint: service.entrypoint.clone().map(|words| if words.is_empty() { vec![String::new()] } else { words }),
+        env: Some(service.environment.iter().map(|(name, value)| format!("{name}={value}")).collect()),
+        user: service.user.clone(),
+        working_dir: service.working_dir.clone(),
+        // Some servers name their data after the host, so the name must survive a move.
+        hostname: new.network_of.is_none().then(|| service.hostname.clone().unwrap_or_else(|| new.name.replace('_', "-"))),
+        domainname: service.domainname.clone(),
+        tty: Some(service.tty),
+        open_stdin: Some(service.stdin_open),
+        stop_signal: service.stop_signal.clone(),
+        stop_timeout: service.stop_grace_ms.and_then(|ms| i64::try_from(ms.div_ceil(1000)).ok()),
+        healthcheck: service.healthcheck.as_ref().map(|check| HealthConfig {
+            test: check.test.clone(),
+            interval: nanos(check.interval_ms),
+            timeout: nanos(check.timeout_ms),
+            start_period: nanos(check.start_period_ms),
+            retries: check.retries.map(i64::from),
+            ..HealthConfig::default()
+        }),
+        labels: Some(labels.map(|(key, value)| (key.to_owned(), value)).into()),
+        networking_config: has_network.then(|| NetworkingConfig { endpoints_config: Some([(network.to_owned(), endpoint)].into()) }),
+        host_config: Some(host(new, &mode, gateway.filter(|_| has_network), can)),
+        ..ContainerCreateBody::default()
+    };
+    devices::give(&mut body, given);
+    let host = body.host_config.get_or_insert_default();
+    host.group_add.get_or_insert_default().extend(service.group_add.iter().cloned());
+    for (inside, outside) in &service.device_paths {
+        let device = given.iter().find(|device| device.is_at(Path::new(outside)));
+        let missing = || EngineError::Refused(message!("apps.device-missing", "the device {path} is not connected to this Pi", path = outside));
+        let mapping = DeviceMapping { path_in_container: Some(inside.clone()), ..device.ok_or_else(missing)?.mapping() };
+        let mappings = host.devices.get_or_insert_default();
+        mappings.retain(|other| other.path_in_container != mapping.path_in_container);
+        mappings.push(mapping);
+    }
+    Ok(body)
+}
+
+fn host(new: &NewContainer<'_>, mode: &str, gateway: Option<IpAddr>, can: &Capabilities) -> HostConfig {
+    let service = new.service;
+    let base = host_config(mode, gateway, service.memory_limit, service.cpus, can);
+    let own_hosts = service.extra_hosts.iter().map(|entry| match (entry.strip_suffix(":host-gateway"), gateway) {
+        (Some(name), Some(gateway)) => format!("{name}:{gateway}"),
+        _ => entry.clone(),
+    });
+    // A service of the app that is named `gateway` takes precedence.
+    let is_free = |entry: &String| new.order.model.iter().flat_map(|model| model.services.keys()).all(|name| !entry.starts_with(&format!("{name}:")));
+    let gateway_hosts = base.extra_hosts.clone().into_iter().flatten().filter(is_free);
+    let uses_system = built_in(&service.image) == built_in(MOSQUITTO_IMAGE);
+    let system = uses_system.then(system_mounts).into_iter().flatten();
+    let ulimit = |(name, (soft, hard)): (&String, &(i64, i64))| ResourcesUlimits { name: Some(name.clone()), soft: Some(*soft), hard: Some(*hard) };
+    HostConfig {
+        mounts: Some(system.chain(new.binds.iter().map(Bind::mount)).collect()),
+        tmpfs: Some(HashMap::from_iter(service.tmpfs.clone())),
+        extra_hosts: new.network_of.is_none().then(|| own_hosts.chain(gateway_hosts).collect()),
+        dns: Some(service.dns.clone()),
+        dns_search: Some(service.dns_search.clone()),
+        init: service.init.then_some(true),
+        readonly_rootfs: Some(service.read_only),
+        cap_add: Some(service.cap_add.iter().filter(|name| !NEVER.contains(&name.as_str())).cloned().collect()),
+        cap_drop: Some(NEVER.map(str::to_owned).into_iter().chain(service.cap_drop.iter().cloned()).collect()),
+        security_opt: base.security_opt.clone().filter(|_| service.no_new_privileges),
+        sysctls: Some(HashMap::from_iter(service.sysctls.clone())),
+        ulimits: Some(service.ulimits.iter().map(ulimit).collect()),
+        shm_size: service.shm_size.and_then(|size| i64::try_from(size.bytes()).ok()),
+        pids_limit: Some(service.pids_limit.map_or(PIDS, i64::from)),
+        oom_score_adj: Some(OOM_SCORE),
+        ..base
+    }
+}

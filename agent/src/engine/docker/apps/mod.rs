@@ -1,0 +1,292 @@
+//! Runs the containers of apps. Like the rest of the engine, it only lists what exists and executes idempotent steps.
+//!
+//! These containers have the label [`labels::APP_NODE`] instead of [`labels::NODE`], so they are never mistaken for replicas.
+
+mod create;
+mod tool;
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    future::ready,
+    net::IpAddr,
+    time::Duration,
+};
+
+use api::{
+    Generation, Message,
+    apps::{MOSQUITTO_IMAGE, sync::Order},
+    images::built_in,
+    message,
+};
+use bollard::{
+    errors::Error,
+    models::{ContainerInspectResponse, HealthStatusEnum, NetworkCreateRequest},
+    query_parameters::{
+        EventsOptionsBuilder, ListContainersOptionsBuilder, ListNetworksOptionsBuilder, StatsOptionsBuilder,
+        StopContainerOptionsBuilder,
+    },
+};
+use futures_util::{StreamExt as _, stream::BoxStream};
+
+use super::{
+    DockerEngine,
+    client::{ignore_statuses, start_failed, status},
+    images::{self, pinned::RequestedImage},
+    labels, logs,
+};
+use crate::engine::{EngineError, LogsWanted, Progress, Written};
+pub(crate) use create::{Bind, NewContainer};
+pub(crate) use tool::Tool;
+
+/// The time that a service has to stop, unless its Compose file says otherwise.
+const DEFAULT_GRACE: Duration = Duration::from_secs(10);
+
+/// A container of an app.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct AppContainer {
+    pub(crate) id: String,
+    /// The copy that it runs on, or `None` if it belongs to another bramble.
+    pub(crate) copy: Option<Generation>,
+    pub(crate) service: String,
+    /// Identifies the settings that it was created with.
+    pub(crate) fingerprint: String,
+    pub(crate) state: ContainerState,
+    /// Changes whenever it is started.
+    pub(crate) started_at: String,
+    pub(crate) address: Option<IpAddr>,
+    /// The time that it has to stop.
+    pub(crate) grace: Duration,
+    /// The services that it was started after.
+    pub(crate) depends_on: Vec<String>,
+    /// The volumes that it can write to.
+    pub(crate) volumes: Vec<String>,
+}
+
+/// The state of an [`AppContainer`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum ContainerState {
+    #[default]
+    Created,
+    Running(Health),
+    Paused,
+    Exited {
+        code: i64,
+        out_of_memory: bool,
+    },
+}
+
+impl ContainerState {
+    /// Whether the container has processes.
+    pub(crate) fn is_live(self) -> bool {
+        matches!(self, Self::Running(_) | Self::Paused)
+    }
+}
+
+/// The result of a container's health check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Health {
+    Unchecked,
+    Starting,
+    Healthy,
+    Unhealthy,
+}
+
+impl DockerEngine {
+    fn app_failed(&self, error: Error) -> EngineError {
+        self.failed(message!("apps.docker-failed", "a request to Docker failed"), error)
+    }
+
+    /// Returns the labels of everything that belongs to a copy.
+    fn copy_labels(&self, copy: Generation) -> HashMap<String, String> {
+        let labels = [
+            (labels::APP_NODE, self.config.node.to_string()),
+            (labels::BRAMBLE, self.config.bramble.clone()),
+            (labels::APP_COPY, copy.to_string()),
+        ];
+        labels.map(|(key, value)| (key.to_owned(), value)).into()
+    }
+
+    /// Returns the filter for what belongs to this node's apps, or to one copy.
+    fn app_filter(&self, copy: Option<Generation>) -> HashMap<&'static str, Vec<String>> {
+        let labels = match copy {
+            Some(copy) => self.copy_labels(copy),
+            None => [(labels::APP_NODE.to_owned(), self.config.node.to_string())].into(),
+        };
+        [("label", labels.iter().map(|(key, value)| format!("{key}={value}")).collect())].into()
+    }
+
+    /// Lists the services' containers of one copy, or of all.
+    pub(crate) async fn app_containers(&self, copy: Option<Generation>) -> Result<Vec<AppContainer>, EngineError> {
+        let docker = self.opened()?.docker;
+        let mut filter = self.app_filter(copy);
+        filter.entry("label").or_default().push(labels::SERVICE.to_owned());
+        let options = ListContainersOptionsBuilder::new().all(true).filters(&filter).build();
+        let listed = docker.list_containers(Some(options)).await.map_err(|error| self.app_failed(error))?;
+        let mut containers = Vec::new();
+        for id in listed.into_iter().filter_map(|container| container.id) {
+            match docker.inspect_container(&id, None).await {
+                Ok(found) => containers.push(read(id, found, &self.config.bramble)),
+                Err(error) if status(&error) == Some(404) => {}
+                Err(error) => return Err(self.app_failed(error)),
+            }
+        }
+        Ok(containers)
+    }
+
+    /// Yields whenever a container of an app exits or changes its health. Ends if the connection to Docker is lost.
+    pub(crate) fn app_events(&self) -> Result<BoxStream<'static, ()>, EngineError> {
+        let mut filter = self.app_filter(None);
+        filter.entry("label").or_default().push(labels::SERVICE.to_owned());
+        filter.insert("event", ["die", "destroy", "health_status"].map(str::to_owned).into());
+        let events = self.opened()?.docker.events(Some(EventsOptionsBuilder::new().filters(&filter).build()));
+        Ok(events.take_while(|event| ready(event.is_ok())).map(drop).boxed())
+    }
+
+    /// Ensures that an image of an app is on this node, and returns its id and the paths that it declares as volumes.
+    pub(crate) async fn app_image(&self, order: &Order, image: &str, progress: &Progress) -> Result<(String, Vec<String>), EngineError> {
+        let open = self.opened()?;
+        let name = match (order.images.get(image), built_in(image)) {
+            (Some(facts), _) => {
+                let wanted = RequestedImage { image, function: None, facts, platforms: &open.platforms };
+                self.images.ensure_pinned(&open.docker, &wanted, progress).await?
+            }
+            (None, name) if name == built_in(MOSQUITTO_IMAGE) => {
+                tool::require("/usr/sbin/mosquitto")?;
+                self.ensure_host_image(&open).await?
+            }
+            (None, Some(name)) => self.images.ensure_built_in(&open.docker, image, name, progress).await?,
+            (None, None) => image.to_owned(),
+        };
+        let found = images::inspect(&open.docker, &name).await?.unwrap_or_default();
+        let volumes = found.config.and_then(|config| config.volumes);
+        Ok((found.id.unwrap_or(name), volumes.into_iter().flatten().collect()))
+    }
+
+    /// Creates a service's container, and its app's network if necessary.
+    pub(crate) async fn create_service(&self, new: &NewContainer<'_>) -> Result<String, EngineError> {
+        let open = self.opened()?;
+        let prefix = format!("bramble-app-{}-{}-{}", new.order.app, new.copy, self.config.node.tail());
+        let gateway = self.ensure_app_network(&prefix, new.copy).await?;
+        let devices = super::devices::find(&self.config.root, &new.service.devices, &new.order.devices)?;
+        let mut body = create::body(new, &prefix, gateway, &devices, &open.can)?;
+        body.labels.get_or_insert_default().extend(self.copy_labels(new.copy));
+        let created = self.create_named(&open, &format!("{prefix}-{}", new.name), body).await;
+        created.map_err(|error| start_failed(&new.service.image, &open.platform, error))
+    }
+
+    /// Returns the node's address on the copy's network.
+    async fn ensure_app_network(&self, name: &str, copy: Generation) -> Result<Option<IpAddr>, EngineError> {
+        let docker = self.opened()?.docker;
+        let mut found = docker.inspect_network(name, None).await;
+        if found.as_ref().is_err_and(|error| status(error) == Some(404)) {
+            let request = NetworkCreateRequest {
+                name: name.to_owned(),
+                labels: Some(self.copy_labels(copy)),
+                ..NetworkCreateRequest::default()
+            };
+            docker.create_network(request).await.map_err(|error| self.app_failed(error))?;
+            found = docker.inspect_network(name, None).await;
+        }
+        let configs = found.map_err(|error| self.app_failed(error))?.ipam.and_then(|ipam| ipam.config);
+        Ok(configs.into_iter().flatten().find_map(|config| config.gateway?.split('/').next()?.parse().ok()))
+    }
+
+    /// Starts a container that was created or has exited.
+    pub(crate) async fn start_service(&self, id: &str, image: &str) -> Result<(), EngineError> {
+        let open = self.opened()?;
+        open.docker.start_container(id, None).await.map_err(|error| start_failed(image, &open.platform, error))
+    }
+
+    /// Pauses or resumes a container.
+    pub(crate) async fn pause_service(&self, id: &str, paused: bool) -> Result<(), EngineError> {
+        let docker = self.opened()?.docker;
+        let done = match paused {
+            true => docker.pause_container(id).await,
+            false => docker.unpause_container(id).await,
+        };
+        // Status 409 means that it has exited or is already paused.
+        ignore_statuses(done, &[404, 409]).map_err(|error| self.app_failed(error))
+    }
+
+    /// Stops a container, and kills it after `grace`.
+    pub(crate) async fn stop_service(&self, id: &str, grace: Duration) -> Result<(), EngineError> {
+        let docker = self.opened()?.docker.with_timeout(grace.saturating_add(Duration::from_secs(120)));
+        let options = StopContainerOptionsBuilder::new().t(i32::try_from(grace.as_secs()).unwrap_or(i32::MAX));
+        let stopped = docker.stop_container(id, Some(options.build())).await;
+        ignore_statuses(stopped, &[304, 404]).map_err(|error| self.app_failed(error))
+    }
+
+    /// Removes a container. Its volumes' data stays.
+    pub(crate) async fn remove_service(&self, id: &str) -> Result<(), EngineError> {
+        let removed = tool::remove(&self.opened()?.docker, id).await;
+        removed.map_err(|error| self.app_failed(error))
+    }
+
+    /// Removes the unused networks of one copy, or of all.
+    pub(crate) async fn remove_app_networks(&self, copy: Option<Generation>) -> Result<(), EngineError> {
+        let docker = self.opened()?.docker;
+        let options = ListNetworksOptionsBuilder::new().filters(&self.app_filter(copy)).build();
+        let networks = docker.list_networks(Some(options)).await.map_err(|error| self.app_failed(error))?;
+        for id in networks.into_iter().filter_map(|network| network.id) {
+            // Docker refuses to remove a network that is in use.
+            _ = docker.remove_network(&id).await;
+        }
+        Ok(())
+    }
+
+    /// Returns the bytes that a container has written to disks since it was started.
+    pub(crate) async fn written_bytes(&self, id: &str) -> Option<u64> {
+        let options = StatsOptionsBuilder::new().stream(false).one_shot(true).build();
+        let stats = self.opened().ok()?.docker.stats(id, Some(options)).next().await?.ok()?;
+        let entries = stats.blkio_stats?.io_service_bytes_recursive?.into_iter();
+        let writes = entries.filter(|entry| entry.op.as_ref().is_some_and(|op| op.eq_ignore_ascii_case("write")));
+        // Stacked devices report the same bytes, and compressed swap is a device too.
+        let by_device: BTreeMap<_, _> = writes.map(|entry| ((entry.major, entry.minor), entry.value)).collect();
+        by_device.into_values().flatten().max()
+    }
+
+    /// Streams a container's output.
+    pub(crate) fn service_logs(&self, id: &str, wanted: LogsWanted) -> Result<BoxStream<'static, Written>, EngineError> {
+        Ok(logs::of(&self.opened()?.docker, id, wanted))
+    }
+
+    /// Ensures that functions' connections to the virtual addresses of apps reach this node.
+    pub(crate) async fn link_apps(&self) -> Result<(), Message> {
+        self.networks.lock().await.link_apps().await
+    }
+}
+
+fn read(id: String, found: ContainerInspectResponse, bramble: &str) -> AppContainer {
+    let config = found.config.unwrap_or_default();
+    let labels = config.labels.unwrap_or_default();
+    let label = |key: &str| labels.get(key).cloned().unwrap_or_default();
+    let list = |key: &str| label(key).split_terminator(',').map(str::to_owned).collect();
+    let state = found.state.unwrap_or_default();
+    let started_at = state.started_at.unwrap_or_default();
+    let networks = found.network_settings.and_then(|settings| settings.networks);
+    AppContainer {
+        id,
+        copy: label(labels::APP_COPY).parse().ok().filter(|_| label(labels::BRAMBLE) == bramble),
+        service: label(labels::SERVICE),
+        fingerprint: label(labels::FINGERPRINT),
+        state: match (state.paused, state.running) {
+            (Some(true), _) => ContainerState::Paused,
+            (_, Some(true)) => ContainerState::Running(match state.health.and_then(|health| health.status) {
+                Some(HealthStatusEnum::STARTING) => Health::Starting,
+                Some(HealthStatusEnum::HEALTHY) => Health::Healthy,
+                Some(HealthStatusEnum::UNHEALTHY) => Health::Unhealthy,
+                _ => Health::Unchecked,
+            }),
+            _ if started_at.starts_with("0001") => ContainerState::Created,
+            _ => ContainerState::Exited {
+                code: state.exit_code.unwrap_or(-1),
+                out_of_memory: state.oom_killed == Some(true),
+            },
+        },
+        started_at,
+        address: networks.into_iter().flatten().find_map(|(_, network)| network.ip_address?.parse().ok()),
+        grace: config.stop_timeout.and_then(|seconds| u64::try_from(seconds).ok()).map_or(DEFAULT_GRACE, Duration::from_secs),
+        depends_on: list(labels::DEPENDS_ON),
+        volumes: list(labels::VOLUMES),
+    }
+}

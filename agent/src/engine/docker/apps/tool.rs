@@ -1,0 +1,143 @@
+//! Runs the node's own programs, such as `tar`, in a container.
+//!
+//! The files in volumes belong to many users, and the node has no right to read them or to change their owners. A tool
+//! has these rights, but sees only one copy and has no network.
+
+use std::path::Path;
+
+use api::{Generation, message};
+use bollard::{
+    Docker, body_full,
+    errors::Error,
+    models::{ContainerCreateBody, HostConfig, HostConfigLogConfig, Mount},
+    query_parameters::{CreateContainerOptionsBuilder, CreateImageOptionsBuilder, ListContainersOptionsBuilder, RemoveContainerOptionsBuilder},
+};
+use bytes::Bytes;
+use futures_util::{StreamExt as _, TryStreamExt as _};
+
+use super::{
+    super::{DockerEngine, Open, client::ignore_statuses, images, labels},
+    Bind,
+};
+use crate::engine::EngineError;
+
+/// An image without any files, into which the node's programs are mounted.
+const HOST_IMAGE: &str = "bramble-internal/empty:1";
+
+/// The folders with the node's programs and libraries.
+const SYSTEM: [&str; 5] = ["/usr", "/bin", "/sbin", "/lib", "/lib64"];
+
+/// The capabilities for reading and recreating any file, except for device files.
+const CAPABILITIES: [&str; 5] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "SETFCAP"];
+
+/// A shell script to run on a copy.
+#[derive(Debug)]
+pub(crate) struct Tool<'a> {
+    pub(crate) copy: Generation,
+    /// Distinguishes it from the copy's other tools. It replaces an earlier tool with the same name.
+    pub(crate) name: &'a str,
+    pub(crate) script: &'a str,
+    pub(crate) binds: Vec<Bind>,
+}
+
+/// Returns the read-only mounts that complete [`HOST_IMAGE`].
+pub(super) fn system_mounts() -> Vec<Mount> {
+    let present = SYSTEM.into_iter().filter(|folder| Path::new(folder).exists());
+    present.map(|folder| Bind::new(folder, folder, true).mount()).collect()
+}
+
+/// Fails unless this node has the program.
+pub(super) fn require(path: &str) -> Result<(), EngineError> {
+    let missing = || EngineError::Refused(message!("apps.program-missing", "this Pi does not have {path}; update its system, or install that program", path));
+    Path::new(path).exists().then_some(()).ok_or_else(missing)
+}
+
+/// Kills and removes a container, if it exists.
+pub(super) async fn remove(docker: &Docker, id: &str) -> Result<(), Error> {
+    let options = RemoveContainerOptionsBuilder::new().force(true).v(true).build();
+    ignore_statuses(docker.remove_container(id, Some(options)).await, &[404])
+}
+
+impl DockerEngine {
+    pub(super) async fn ensure_host_image(&self, open: &Open) -> Result<String, EngineError> {
+        if images::inspect(&open.docker, HOST_IMAGE).await?.is_none() {
+            let options = CreateImageOptionsBuilder::new().from_src("-").repo(HOST_IMAGE).build();
+            let empty_archive = body_full(Bytes::from_static(&[0; 1024]));
+            let import = open.docker.create_image(Some(options), Some(empty_archive), None);
+            import.try_collect::<Vec<_>>().await.map_err(|error| self.app_failed(error))?;
+        }
+        Ok(HOST_IMAGE.to_owned())
+    }
+
+    /// Creates a container, in place of any other with this name.
+    pub(super) async fn create_named(&self, open: &Open, name: &str, body: ContainerCreateBody) -> Result<String, Error> {
+        remove(&open.docker, name).await?;
+        let options = CreateContainerOptionsBuilder::new().name(name).build();
+        Ok(open.docker.create_container(Some(options), body).await?.id)
+    }
+
+    /// Runs a tool, and returns whether it succeeded. If the future is dropped, the tool keeps running until it is replaced
+    /// or [removed](Self::remove_tools).
+    pub(crate) async fn run_tool(&self, tool: Tool<'_>) -> Result<bool, EngineError> {
+        let open = self.opened()?;
+        let mut labels = self.copy_labels(tool.copy);
+        labels.insert(labels::TOOL.to_owned(), tool.name.to_owned());
+        let body = ContainerCreateBody {
+            image: Some(self.ensure_host_image(&open).await?),
+            entrypoint: Some(["/bin/sh", "-ec", tool.script].map(str::to_owned).into()),
+            labels: Some(labels),
+            network_disabled: Some(true),
+            host_config: Some(HostConfig {
+                mounts: Some(system_mounts().into_iter().chain(tool.binds.iter().map(Bind::mount)).collect()),
+                network_mode: Some("none".to_owned()),
+                readonly_rootfs: Some(true),
+                cap_drop: Some(vec!["ALL".to_owned()]),
+                cap_add: Some(CAPABILITIES.map(str::to_owned).into()),
+                security_opt: Some(vec!["no-new-privileges".to_owned()]),
+                log_config: Some(HostConfigLogConfig { typ: Some("none".to_owned()), config: None }),
+                ..HostConfig::default()
+            }),
+            ..ContainerCreateBody::default()
+        };
+        let name = self.tool_name(tool.copy, tool.name);
+        let run = async {
+            let id = self.create_named(&open, &name, body).await?;
+            open.docker.start_container(&id, None).await?;
+            // The client's time limit ends a wait, but not the tool.
+            let state = loop {
+                open.docker.wait_container(&id, None).next().await;
+                let state = open.docker.inspect_container(&id, None).await?.state.unwrap_or_default();
+                if state.running != Some(true) {
+                    break state;
+                }
+            };
+            remove(&open.docker, &id).await?;
+            Ok(state.exit_code == Some(0))
+        };
+        run.await.map_err(|error| self.app_failed(error))
+    }
+
+    fn tool_name(&self, copy: Generation, name: &str) -> String {
+        format!("bramble-tool-{name}-{copy}-{}", self.config.node.tail())
+    }
+
+    /// Kills one tool.
+    pub(crate) async fn remove_tool(&self, copy: Generation, name: &str) -> Result<(), EngineError> {
+        self.remove_service(&self.tool_name(copy, name)).await
+    }
+
+    /// Kills the tools of one copy, or of all.
+    pub(crate) async fn remove_tools(&self, copy: Option<Generation>) -> Result<(), EngineError> {
+        let docker = self.opened()?.docker;
+        let mut filter = self.app_filter(copy);
+        filter.entry("label").or_default().push(labels::TOOL.to_owned());
+        let options = ListContainersOptionsBuilder::new().all(true).filters(&filter).build();
+        let remove_all = async {
+            for id in docker.list_containers(Some(options)).await?.into_iter().filter_map(|container| container.id) {
+                remove(&docker, &id).await?;
+            }
+            Ok(())
+        };
+        remove_all.await.map_err(|error| self.app_failed(error))
+    }
+}

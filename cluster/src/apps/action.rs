@@ -1,0 +1,157 @@
+//! The actions that change apps.
+
+use std::{collections::BTreeSet, fmt};
+
+use api::{Generation, apps::sync::Reason};
+use serde::{Deserialize, Serialize};
+
+use super::{Images, Outline, Place, Step};
+use crate::{
+    roles::{Permission, Requirement},
+    sealed::Sealed,
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+};
+
+/// A change to apps or their volumes.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AppAction {
+    /// Create or redeploy an app.
+    PutApp {
+        /// Its name.
+        name: String,
+        /// The version to replace, or `None` to create the app.
+        replaces: Option<u64>,
+        /// Its encrypted definition.
+        definition: Sealed,
+        /// The public part of that.
+        outline: Outline,
+        /// Its images.
+        images: Images,
+        /// The namespaces whose functions may connect to it.
+        namespaces: BTreeSet<String>,
+        /// Where a new app lives, unless volumes were kept for it.
+        place: Place,
+        /// Whether a new app waits for its volumes from a backup.
+        restoring: bool,
+        /// Whether it is stopped.
+        stopped: bool,
+    },
+    /// Change an existing app.
+    ChangeApp {
+        /// Its name.
+        name: String,
+        /// The change.
+        change: AppChange,
+    },
+    /// Order the deletion of volumes that were kept.
+    DeleteVolumes {
+        /// Their copy.
+        generation: Generation,
+    },
+    /// Forget copies that their nodes have deleted.
+    ForgetCopies {
+        /// The copies.
+        generations: BTreeSet<Generation>,
+    },
+}
+
+/// A change to one app.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AppChange {
+    /// Stop it.
+    Stop,
+    /// Start it.
+    Start,
+    /// Set the namespaces whose functions may connect to it.
+    Allow(BTreeSet<String>),
+    /// Remove it.
+    Remove {
+        /// Whether to delete its volumes too.
+        volumes: bool,
+    },
+    /// Store images that were missing.
+    PinImages {
+        /// The version that needs them.
+        version: u64,
+        /// The images.
+        images: Images,
+    },
+    /// Record that its home copy exists.
+    Ready(Generation),
+    /// Record that its node has orders with a lease.
+    Leased(Generation),
+    /// Begin a move.
+    Move(Place),
+    /// Begin a new standby copy.
+    Copy,
+    /// Finish a step of the transfer.
+    Advance {
+        /// The transfer's new copy.
+        to: Generation,
+        /// The step that is complete.
+        done: Step,
+    },
+    /// Abandon the transfer.
+    Cancel {
+        /// The transfer's new copy.
+        to: Generation,
+        /// The cause, unless an admin cancelled it.
+        failure: Option<Reason>,
+    },
+    /// Keep a standby copy.
+    Standby {
+        /// Where.
+        place: Place,
+        /// The time between copies.
+        every_minutes: u32,
+    },
+    /// Delete the standby copy, and make no more.
+    NoStandby,
+    /// Continue from the standby copy, because the node of this home copy is lost.
+    Recover(Generation),
+}
+
+impl AppAction {
+    /// Returns the action that changes the app `name`.
+    pub fn change(name: &str, change: AppChange) -> Self {
+        Self::ChangeApp {
+            name: name.to_owned(),
+            change,
+        }
+    }
+}
+
+impl FeatureAction for AppAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        change.change_apps(self)
+    }
+
+    fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
+        Requirement::global(Permission::ChangeNodes)
+    }
+
+    fn first_release(&self) -> Release {
+        Release::V0_7
+    }
+
+    fn takes_space(&self) -> bool {
+        matches!(self, Self::PutApp { .. })
+    }
+}
+
+impl fmt::Display for AppAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::PutApp { name, .. } => write!(f, "deploy app {name}"),
+            Self::ChangeApp {
+                name,
+                change: AppChange::PinImages { .. },
+            } => write!(f, "pin the images of app {name}"),
+            Self::ChangeApp { name, change } => write!(f, "change app {name}: {change:?}"),
+            Self::DeleteVolumes { generation } => write!(f, "delete the volumes {generation}"),
+            Self::ForgetCopies { generations } => write!(f, "forget {} deleted copies", generations.len()),
+        }
+    }
+}

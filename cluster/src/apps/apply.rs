@@ -1,0 +1,379 @@
+//! State transitions of apps.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use api::{
+    Generation, Message, ToMessage,
+    apps::{MAX_APPS, sync::Reason},
+    message,
+};
+
+use super::{
+    App, AppAction, AppChange, Content, Failure, Fate, Location, Place, Standby, Step, Transfer, UnusedCopy,
+    ports,
+};
+use crate::{
+    nodes::NodePhase,
+    state::{apply::Change, outcome::Refusal},
+};
+
+fn refused(message: Message) -> Refusal {
+    Refusal::App(message.into())
+}
+
+fn changed_meanwhile(name: &str) -> Refusal {
+    refused(message!(
+        "apps.changed-meanwhile",
+        "app {name} was changed in the meantime; try again",
+        name
+    ))
+}
+
+/// The side effects of a change to one app. They are collected first, because a refusal must leave the state untouched.
+#[derive(Default)]
+struct Effects {
+    event: Option<Message>,
+    unused: Vec<(Location, Fate)>,
+}
+
+impl Effects {
+    fn discard(&mut self, location: Option<Location>) {
+        self.unused.extend(location.map(|location| (location, Fate::Discarded)));
+    }
+
+    fn cancel_transfer(&mut self, app: &mut App) {
+        self.discard(app.transfer.take().map(|transfer| transfer.to));
+    }
+
+    fn end_standby(&mut self, app: &mut App) {
+        if app.moving().is_none() {
+            self.cancel_transfer(app);
+        }
+        let copy = app.standby.take().and_then(|standby| standby.copy);
+        self.discard(copy.map(|(location, _)| location));
+    }
+}
+
+impl Change<'_> {
+    pub(crate) fn change_apps(&mut self, action: AppAction) -> Result<(), Refusal> {
+        match action {
+            AppAction::PutApp {
+                name,
+                replaces,
+                definition,
+                outline,
+                images,
+                namespaces,
+                place,
+                restoring,
+                stopped,
+            } => {
+                let apps = &self.state.apps;
+                let old = apps.get(&name);
+                if old.map(|app| app.version) != replaces {
+                    return Err(changed_meanwhile(&name));
+                }
+                let is_free = |number: &u8| apps.iter().all(|(_, app)| app.number != *number);
+                let kept = apps.kept_for(&name).filter(|_| !restoring);
+                let new = App {
+                    version: self.revision,
+                    number: (1..=u8::MAX).find(is_free).unwrap_or_default(),
+                    definition,
+                    outline,
+                    images,
+                    namespaces,
+                    stopped,
+                    home: kept.cloned().unwrap_or_else(|| self.new_copy(place)),
+                    content: match kept {
+                        Some(_) => Content::Ready,
+                        None if restoring => Content::Restoring,
+                        None => Content::New,
+                    },
+                    transfer: None,
+                    failure: None,
+                    standby: None,
+                    awaits_lease: false,
+                };
+                self.put_app(&name, new)
+            }
+            AppAction::ChangeApp { name, change } => self.change_app(&name, change),
+            AppAction::DeleteVolumes { generation } => {
+                let Some(copy) = self.state.apps.unused.get_mut(&generation) else {
+                    return Err(refused(message!(
+                        "apps.volumes-not-found",
+                        "these volumes are in use or have already been deleted"
+                    )));
+                };
+                copy.fate = Fate::Discarded;
+                let text = message!("apps.volumes-deleted", "The unused volumes of {name} were deleted.", name = copy.app);
+                self.record(None, None, text);
+                Ok(())
+            }
+            AppAction::ForgetCopies { generations } => {
+                let unused = &mut self.state.apps.unused;
+                unused.retain(|id, copy| copy.fate != Fate::Discarded || !generations.contains(id));
+                Ok(())
+            }
+        }
+    }
+
+    fn new_copy(&self, Place { node, disk }: Place) -> Location {
+        let generation = Generation {
+            epoch: self.state.epoch,
+            number: self.revision,
+        };
+        Location { generation, node, disk }
+    }
+
+    fn put_app(&mut self, name: &str, new: App) -> Result<(), Refusal> {
+        ports::check(self.state, name, &new.outline).map_err(refused)?;
+        new.namespaces.iter().try_for_each(|namespace| self.check_namespace(namespace))?;
+        let app = match self.state.apps.get(name) {
+            Some(old) if old.moving().is_some() => return Err(is_moving(name)),
+            Some(old) => App {
+                version: new.version,
+                definition: new.definition,
+                outline: new.outline,
+                images: new.images,
+                namespaces: new.namespaces,
+                stopped: new.stopped,
+                ..old.clone()
+            },
+            None if self.state.apps.apps.len() >= MAX_APPS => {
+                return Err(refused(message!(
+                    "apps.too-many",
+                    "a bramble can have at most {max} apps; remove one first",
+                    max = MAX_APPS
+                )));
+            }
+            None => new,
+        };
+        let node = self.state.node(app.home.node);
+        let node = node.ok_or(Refusal::NoSuchNode(app.home.node))?.facts.name.clone();
+        let apps = &mut self.state.apps;
+        apps.unused.remove(&app.home.generation);
+        if app.content == Content::Restoring {
+            let kept = apps.unused.values_mut().filter(|copy| copy.app == name && copy.fate == Fate::Kept);
+            kept.for_each(|copy| copy.fate = Fate::Superseded);
+        }
+        if !std::mem::replace(&mut apps.have_existed, true) {
+            self.routes_changed();
+        }
+        let effects = Effects {
+            event: Some(message!("apps.deployed", "App {name} was deployed on {node}.", name, node)),
+            unused: Vec::new(),
+        };
+        self.store_app(name, Some(app), effects);
+        Ok(())
+    }
+
+    fn change_app(&mut self, name: &str, change: AppChange) -> Result<(), Refusal> {
+        let app = self.state.apps.get(name);
+        let mut app = app.ok_or_else(|| Refusal::NoSuchApp(name.to_owned()))?.clone();
+        let mut effects = Effects::default();
+        let is_home = |generation| app.home.generation == generation;
+        match change {
+            AppChange::Stop => {
+                app.stopped = true;
+                effects.event = Some(message!("apps.stopped", "App {name} was stopped.", name));
+            }
+            AppChange::Start => {
+                app.stopped = false;
+                effects.event = Some(message!("apps.started", "App {name} was started.", name));
+            }
+            AppChange::Allow(namespaces) => {
+                namespaces.iter().try_for_each(|namespace| self.check_namespace(namespace))?;
+                app.namespaces = namespaces;
+                effects.event = Some(message!("apps.access-changed", "Access to app {name} was changed.", name));
+            }
+            AppChange::Remove { volumes } => {
+                self.remove_app(name, app, volumes);
+                return Ok(());
+            }
+            AppChange::PinImages { version, images } if version == app.version => app.images.extend(images),
+            AppChange::Ready(generation) if is_home(generation) => app.content = Content::Ready,
+            AppChange::Leased(generation) if is_home(generation) => app.awaits_lease = false,
+            AppChange::Move(place) => self.begin_move(name, &mut app, place, &mut effects)?,
+            AppChange::Copy if app.transfer.is_none() && app.content == Content::Ready => {
+                let standby = app.standby.as_ref().ok_or_else(|| changed_meanwhile(name))?;
+                app.transfer = Some(self.new_transfer(standby.place.clone(), false));
+            }
+            AppChange::Advance { to, done } => self.advance(name, &mut app, to, done, &mut effects)?,
+            AppChange::Cancel { to, failure } => self.cancel(name, &mut app, to, failure, &mut effects)?,
+            AppChange::Standby { place, every_minutes } if place.node != app.home.node => {
+                let node = self.state.node_name(place.node);
+                app.awaits_lease |= app.standby.is_none();
+                if app.standby.as_ref().is_some_and(|standby| standby.place != place) {
+                    effects.end_standby(&mut app);
+                }
+                let copy = app.standby.take().and_then(|standby| standby.copy);
+                (app.standby, app.failure) = (Some(Standby { place, every_minutes, copy }), None);
+                effects.event = Some(message!("apps.standby-set", "{node} now keeps a standby copy of app {name}.", node, name));
+            }
+            AppChange::NoStandby => {
+                effects.end_standby(&mut app);
+                app.failure = None;
+                effects.event = Some(message!("apps.standby-ended", "App {name} no longer has a standby copy.", name));
+            }
+            AppChange::Recover(generation) if is_home(generation) => self.recover_app(name, &mut app, &mut effects)?,
+            AppChange::PinImages { .. }
+            | AppChange::Ready(_)
+            | AppChange::Leased(_)
+            | AppChange::Copy
+            | AppChange::Standby { .. }
+            | AppChange::Recover(_) => return Err(changed_meanwhile(name)),
+        }
+        self.store_app(name, Some(app), effects);
+        Ok(())
+    }
+
+    fn remove_app(&mut self, name: &str, mut app: App, volumes: bool) {
+        let mut effects = Effects::default();
+        effects.cancel_transfer(&mut app);
+        let is_kept = !volumes && app.content == Content::Ready;
+        let home = self.state.node(app.home.node);
+        // The standby copy may be the only one left.
+        if is_kept && home.is_none_or(|node| node.phase == NodePhase::Down) {
+            let copy = app.standby.take().and_then(|standby| standby.copy);
+            effects.unused.extend(copy.map(|(location, _)| (location, Fate::Superseded)));
+        }
+        effects.end_standby(&mut app);
+        let (fate, event) = match is_kept {
+            true => (Fate::Kept, message!("apps.removed", "App {name} was removed. Its volumes were kept.", name)),
+            false => (Fate::Discarded, message!("apps.removed-with-volumes", "App {name} and its volumes were removed.", name)),
+        };
+        effects.unused.push((app.home, fate));
+        effects.event = Some(event);
+        self.store_app(name, None, effects);
+    }
+
+    fn new_transfer(&self, place: Place, is_move: bool) -> Transfer {
+        Transfer {
+            to: self.new_copy(place),
+            is_move,
+            step: Step::Preparing,
+            since: self.at,
+        }
+    }
+
+    fn begin_move(&self, name: &str, app: &mut App, place: Place, effects: &mut Effects) -> Result<(), Refusal> {
+        if app.moving().is_some() {
+            return Err(is_moving(name));
+        }
+        if app.content != Content::Ready || app.home.place() == place {
+            return Err(changed_meanwhile(name));
+        }
+        let node = self.state.node_name(place.node);
+        effects.cancel_transfer(app);
+        (app.transfer, app.failure) = (Some(self.new_transfer(place, true)), None);
+        effects.event = Some(message!("apps.move-started", "App {name} is moving to {node}.", name, node));
+        Ok(())
+    }
+
+    fn advance(&self, name: &str, app: &mut App, to: Generation, done: Step, effects: &mut Effects) -> Result<(), Refusal> {
+        let transfer = app.transfer.take_if(|transfer| (transfer.to.generation, transfer.step) == (to, done));
+        let transfer = transfer.ok_or_else(|| changed_meanwhile(name))?;
+        let next = match done {
+            Step::Preparing if transfer.is_move => Some(Step::Stopping),
+            Step::Preparing | Step::Stopping => Some(Step::Copying),
+            Step::Copying => None,
+        };
+        if let Some(step) = next {
+            app.transfer = Some(Transfer { step, since: self.at, ..transfer });
+            return Ok(());
+        }
+        app.failure = None;
+        if !transfer.is_move {
+            let standby = app.standby.as_mut().ok_or_else(|| changed_meanwhile(name))?;
+            let older = standby.copy.replace((transfer.to, transfer.since));
+            effects.discard(older.map(|(location, _)| location));
+            return Ok(());
+        }
+        let old = std::mem::replace(&mut app.home, transfer.to);
+        match &mut app.standby {
+            // The two nodes swap roles, and the copy that was just moved is the most recent one.
+            Some(standby) if standby.place.node == app.home.node => {
+                standby.place = old.place();
+                let older = standby.copy.replace((old, transfer.since));
+                effects.discard(older.map(|(location, _)| location));
+            }
+            _ => effects.discard(Some(old)),
+        }
+        let node = self.state.node_name(app.home.node);
+        effects.event = Some(message!("apps.moved", "App {name} has moved to {node}.", name, node));
+        Ok(())
+    }
+
+    fn cancel(&self, name: &str, app: &mut App, to: Generation, failure: Option<Reason>, effects: &mut Effects) -> Result<(), Refusal> {
+        let transfer = app.transfer.take_if(|transfer| transfer.to.generation == to);
+        let transfer = transfer.ok_or_else(|| changed_meanwhile(name))?;
+        let event = match failure.as_ref().map(ToMessage::message) {
+            Some(reason) if transfer.is_move => message!("apps.move-failed", "App {name} was not moved: {reason}.", name, reason),
+            Some(reason) => message!("apps.copy-failed", "The standby copy of app {name} was not updated: {reason}.", name, reason),
+            None => message!("apps.move-cancelled", "The move of app {name} was cancelled.", name),
+        };
+        // This also keeps a drain from restarting the move at once.
+        app.failure = Some(Failure {
+            reason: event.clone().into(),
+            at: self.at,
+        });
+        effects.event = Some(event);
+        effects.discard(Some(transfer.to));
+        Ok(())
+    }
+
+    fn recover_app(&self, name: &str, app: &mut App, effects: &mut Effects) -> Result<(), Refusal> {
+        let is_back = self.state.node(app.home.node).is_some_and(|node| node.phase == NodePhase::Up);
+        let copy = app.standby.take().and_then(|standby| standby.copy);
+        let (copy, _) = copy.filter(|_| !is_back && !app.awaits_lease).ok_or_else(|| changed_meanwhile(name))?;
+        effects.cancel_transfer(app);
+        effects.unused.push((std::mem::replace(&mut app.home, copy), Fate::Superseded));
+        app.failure = None;
+        let node = self.state.node_name(app.home.node);
+        effects.event = Some(message!("apps.recovered", "App {name} continues from its standby copy on {node}.", name, node));
+        Ok(())
+    }
+
+    /// Stores or removes an app. Functions learn the names of apps when their replicas start, so those that need a new name
+    /// or address are replaced.
+    fn store_app(&mut self, name: &str, app: Option<App>, effects: Effects) {
+        let namespaces = app.iter().flat_map(|app| &app.namespaces);
+        let before: BTreeMap<_, _> = namespaces.map(|namespace| (namespace.clone(), ports::hosts(self.state, namespace))).collect();
+        let node = app.as_ref().map(|app| app.home.node);
+        let apps = &mut self.state.apps;
+        match app {
+            Some(app) => apps.apps.insert(name.to_owned(), Arc::new(app)),
+            None => apps.apps.remove(name),
+        };
+        for (location, fate) in effects.unused {
+            let (generation, app) = (location.generation, name.to_owned());
+            apps.unused.insert(generation, UnusedCopy { app, location, fate });
+        }
+        for (namespace, known) in before {
+            if ports::hosts(self.state, &namespace).is_subset(&known) {
+                continue;
+            }
+            let its = self.state.functions.iter().filter(|(function, _)| function.namespace() == namespace);
+            let renewed: Vec<_> = its.map(|(name, function)| (name.clone(), Arc::new(self.renewed(function)))).collect();
+            self.state.functions.extend(renewed);
+        }
+        if let Some(event) = effects.event {
+            self.record(None, node.filter(|node| self.state.node(*node).is_some()), event);
+        }
+    }
+
+    /// Revokes a removed namespace's access, so that a later one with the same name does not inherit it.
+    pub(crate) fn revoke_app_access(&mut self, namespace: &str) {
+        for app in self.state.apps.apps.values_mut().filter(|app| app.namespaces.contains(namespace)) {
+            Arc::make_mut(app).namespaces.remove(namespace);
+        }
+    }
+}
+
+fn is_moving(name: &str) -> Refusal {
+    refused(message!(
+        "apps.is-moving",
+        "app {name} is moving; wait until it has finished, or cancel the move",
+        name
+    ))
+}

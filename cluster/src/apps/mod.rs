@@ -1,0 +1,392 @@
+//! Apps: where each one lives, and how its volumes move (docs/internals/decisions/0044-apps.md).
+//!
+//! An app's volumes form a [`Location`]'s *copy*, and [`App::home`] is the only copy that may run. A [`Transfer`] fills a new
+//! copy. For a move, a single command then makes that copy the home and orders the old one deleted.
+//!
+//! | Module | Purpose |
+//! | --- | --- |
+//! | `action`, `apply` | the changes, and their transitions |
+//! | [`place`] | which nodes can take an app |
+//! | [`ports`] | port conflicts, and the names that functions use |
+//! | [`orders`] | each node's orders |
+//! | [`plan`] | the leader's next steps |
+//! | [`view`] | API responses |
+
+mod action;
+mod apply;
+pub mod orders;
+pub mod place;
+pub mod plan;
+pub mod ports;
+pub mod view;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use api::{
+    Devices, Generation, Memory, NodeId, Platform, Timestamp,
+    apps::{
+        Model, Port,
+        sync::{CopyReport, Disk, Reason, Report},
+    },
+    images::{ImageFacts, built_in},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{sealed::Sealed, state::State, time::Moment};
+pub use action::{AppAction, AppChange};
+
+/// The replicated data about apps.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Apps {
+    /// Never reset, because a portal cookie that an app has received stays valid after the app is removed.
+    have_existed: bool,
+    apps: BTreeMap<String, Arc<App>>,
+    /// The copies that no app uses.
+    unused: BTreeMap<Generation, UnusedCopy>,
+}
+
+impl Apps {
+    /// Whether this bramble has ever had an app.
+    pub fn have_existed(&self) -> bool {
+        self.have_existed
+    }
+
+    pub(crate) fn is_unused(&self) -> bool {
+        !self.have_existed
+    }
+
+    /// The app with this name.
+    pub fn get(&self, name: &str) -> Option<&App> {
+        self.apps.get(name).map(Arc::as_ref)
+    }
+
+    /// All apps, by name.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &App)> {
+        self.apps.iter().map(|(name, app)| (name.as_str(), app.as_ref()))
+    }
+
+    /// The copies that no app uses.
+    pub fn unused(&self) -> impl Iterator<Item = &UnusedCopy> {
+        self.unused.values()
+    }
+
+    /// The volumes that a removed app with this name left for its successor.
+    pub fn kept_for(&self, name: &str) -> Option<&Location> {
+        let mut kept = self.unused().filter(|copy| copy.fate == Fate::Kept);
+        kept.find(|copy| copy.app == name).map(|copy| &copy.location)
+    }
+
+    /// The memory that apps reserve, by node. An app that is moving reserves it on both nodes.
+    pub(crate) fn reservations(&self) -> impl Iterator<Item = (NodeId, Memory)> {
+        let running = self.apps.values().filter(|app| !app.stopped);
+        running.flat_map(|app| {
+            let target = app.moving().map(|transfer| transfer.to.node);
+            let target = target.filter(|node| *node != app.home.node);
+            let nodes = [app.home.node].into_iter().chain(target);
+            nodes.map(|node| (node, app.outline.memory))
+        })
+    }
+
+    /// The images of the apps that live on `node` or are being copied to it.
+    pub(crate) fn images_for(&self, node: NodeId) -> impl Iterator<Item = &Arc<ImageFacts>> {
+        let is_target = move |app: &App| app.transfer.as_ref().is_some_and(|transfer| transfer.to.node == node);
+        let apps = self.apps.values().filter(move |app| app.home.node == node || is_target(app));
+        apps.flat_map(|app| app.images.values())
+    }
+
+    /// The names of the apps that live on `node`.
+    pub fn on(&self, node: NodeId) -> impl Iterator<Item = &str> {
+        let its = self.iter().filter(move |(_, app)| app.home.node == node);
+        its.map(|(name, _)| name)
+    }
+}
+
+impl State {
+    /// The apps.
+    pub fn apps(&self) -> &Apps {
+        &self.apps
+    }
+}
+
+/// One app.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct App {
+    /// The revision at which it was last deployed.
+    pub version: u64,
+    /// Distinguishes its services' virtual addresses from those of other apps.
+    pub number: u8,
+    /// Its [`api::apps::Definition`].
+    pub definition: Sealed,
+    /// The part of its definition that the leader needs.
+    pub outline: Outline,
+    /// The images that have been found, by name.
+    pub images: Images,
+    /// The namespaces whose functions may connect to it.
+    pub namespaces: BTreeSet<String>,
+    /// Whether an admin has stopped it.
+    pub stopped: bool,
+    /// The copy that it runs on.
+    pub home: Location,
+    /// Whether that copy exists yet.
+    pub content: Content,
+    /// The move or standby copy in progress.
+    pub transfer: Option<Transfer>,
+    /// The last failed transfer, unless one has succeeded since.
+    pub failure: Option<Failure>,
+    /// Its standby copy, if it should have one.
+    pub standby: Option<Standby>,
+    /// Whether its node has yet to confirm the lease that comes with a standby copy. Until then, the node would keep the
+    /// app running if it were cut off.
+    pub awaits_lease: bool,
+}
+
+impl App {
+    /// The move in progress.
+    pub fn moving(&self) -> Option<&Transfer> {
+        self.transfer.as_ref().filter(|transfer| transfer.is_move)
+    }
+
+    /// The images that have not been found yet.
+    pub fn missing_images(&self) -> impl Iterator<Item = &str> {
+        self.outline.images().filter(|image| !self.images.contains_key(*image))
+    }
+}
+
+/// The results of looking up images, by name.
+pub type Images = BTreeMap<String, Arc<ImageFacts>>;
+
+/// What placement and routing need to know about an app. It contains nothing confidential.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Outline {
+    /// Its services.
+    pub services: BTreeMap<String, ServiceOutline>,
+    /// The names of its volumes.
+    pub volumes: BTreeSet<String>,
+    /// The memory that it reserves.
+    pub memory: Memory,
+    /// The devices that it needs.
+    pub devices: Devices,
+}
+
+/// One service in an [`Outline`].
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct ServiceOutline {
+    /// Its image.
+    pub image: String,
+    /// The platform that it insists on.
+    pub platform: Option<Platform>,
+    /// Its published ports.
+    pub ports: Vec<Port>,
+}
+
+impl Outline {
+    /// Summarises `model`.
+    pub fn of(model: &Model) -> Self {
+        let mut outline = Self {
+            volumes: model.volumes.keys().cloned().collect(),
+            ..Self::default()
+        };
+        for (name, service) in &model.services {
+            outline.memory = outline.memory.saturating_add(service.memory_request());
+            outline.devices = outline.devices.either(&service.devices);
+            let service = ServiceOutline {
+                image: service.image.clone(),
+                platform: service.platform.clone(),
+                ports: service.ports.clone(),
+            };
+            outline.services.insert(name.clone(), service);
+        }
+        outline
+    }
+
+    /// The images that must be looked up. Every node has the built-in ones.
+    pub fn images(&self) -> impl Iterator<Item = &str> {
+        let images = self.services.values().map(|service| service.image.as_str());
+        images.filter(|image| built_in(image).is_none())
+    }
+
+    fn ports(&self) -> impl Iterator<Item = &Port> {
+        self.services.values().flat_map(|service| &service.ports)
+    }
+}
+
+/// A disk of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Place {
+    /// The node.
+    pub node: NodeId,
+    /// Its USB disk, or `None` for its card.
+    pub disk: Option<String>,
+}
+
+/// One copy of an app's volumes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Location {
+    /// Identifies the copy.
+    pub generation: Generation,
+    /// Its node.
+    pub node: NodeId,
+    /// Its USB disk, or `None` for the card.
+    pub disk: Option<String>,
+}
+
+impl Location {
+    /// Its disk.
+    pub fn place(&self) -> Place {
+        Place {
+            node: self.node,
+            disk: self.disk.clone(),
+        }
+    }
+}
+
+/// Whether an app's home copy exists. The app starts only after [`Self::Ready`] is committed, so a node that later lacks
+/// the copy knows that it must not create another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Content {
+    /// The node must create it.
+    New,
+    /// It will be filled from a backup.
+    Restoring,
+    /// It exists.
+    Ready,
+}
+
+/// The filling of a new copy from the home copy.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Transfer {
+    /// The new copy.
+    pub to: Location,
+    /// Whether the new copy becomes the home, rather than the standby copy.
+    pub is_move: bool,
+    /// The current step.
+    pub step: Step,
+    /// When that step began.
+    pub since: Timestamp,
+}
+
+/// The steps of a [`Transfer`], in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Step {
+    /// The target fetches the images, while the app keeps running.
+    Preparing,
+    /// The app is being stopped. Only moves have this step.
+    Stopping,
+    /// The target receives the volumes.
+    Copying,
+}
+
+/// A failed transfer.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Failure {
+    /// The cause.
+    pub reason: Reason,
+    /// When it failed.
+    pub at: Timestamp,
+}
+
+/// A second node's recent copy of an app.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Standby {
+    /// Where it is kept.
+    pub place: Place,
+    /// The time between copies.
+    pub every_minutes: u32,
+    /// The latest complete copy, and when it was started.
+    pub copy: Option<(Location, Timestamp)>,
+}
+
+/// A copy that no app uses.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct UnusedCopy {
+    /// The app that it belonged to.
+    pub app: String,
+    /// The copy.
+    pub location: Location,
+    /// What happens to it.
+    pub fate: Fate,
+}
+
+/// What happens to an [`UnusedCopy`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Fate {
+    /// It is kept for the next app with that name.
+    Kept,
+    /// Its app continued from the standby copy. It may have newer data, so it is kept until an admin deletes it.
+    Superseded,
+    /// Its node must delete it.
+    Discarded,
+}
+
+/// The nodes' latest reports, in the leader's memory.
+#[derive(Clone, Debug)]
+pub struct AppReports {
+    reports: BTreeMap<NodeId, Report>,
+    /// When this leader was elected. Its predecessors granted no lease after that.
+    began: Moment,
+    /// When each node was last sent orders. Removed nodes stay, because their leases do.
+    leases: BTreeMap<NodeId, Moment>,
+}
+
+impl AppReports {
+    pub(crate) fn new(now: Moment) -> Self {
+        Self { reports: BTreeMap::new(), began: now, leases: BTreeMap::new() }
+    }
+
+    /// Notes that `node` is being sent orders, which renews its lease.
+    pub fn note_lease(&mut self, node: NodeId, now: Moment) {
+        self.leases.insert(node, now);
+    }
+
+    /// The time since the lease of `node` could last have been renewed.
+    fn lease_age(&self, node: NodeId, now: Moment) -> Duration {
+        now.since(self.leases.get(&node).copied().unwrap_or(self.began))
+    }
+
+    /// Stores the report of `node`, and forgets removed nodes.
+    pub fn record(&mut self, state: &State, node: NodeId, report: Report) {
+        self.reports.insert(node, report);
+        self.reports.retain(|id, _| state.node(*id).is_some());
+    }
+
+    /// The report on a copy.
+    pub fn copy(&self, location: &Location) -> Option<&CopyReport> {
+        self.reports.get(&location.node)?.copies.get(&location.generation)
+    }
+
+    /// The size of a copy, once it has been measured.
+    pub fn bytes(&self, location: &Location) -> Option<u64> {
+        let volumes = &self.copy(location)?.volumes;
+        let sizes = volumes.values().map(|volume| volume.bytes);
+        (!volumes.is_empty()).then(|| sizes.fold(0, u64::saturating_add))
+    }
+
+    /// The USB disks of `node`.
+    pub fn disks(&self, node: NodeId) -> &[Disk] {
+        self.reports.get(&node).map_or(&[], |report| &report.disks)
+    }
+
+    /// The published ports on which nodes cannot listen.
+    fn blocked_ports(&self) -> impl Iterator<Item = (NodeId, &Port)> {
+        self.reports.iter().flat_map(|(id, report)| report.blocked_ports.iter().map(|port| (*id, port)))
+    }
+
+    /// Whether the app's node has reported that it has no containers.
+    pub fn has_stopped(&self, app: &App) -> bool {
+        self.copy(&app.home).is_some_and(|copy| copy.services.is_empty())
+    }
+
+    /// Whether `node` has confirmed the orders that `state` has for it.
+    fn is_current(&self, state: &State, node: NodeId) -> bool {
+        let report = self.reports.get(&node);
+        report.is_some_and(|report| report.digest == orders::digest(&orders::orders(state, node)))
+    }
+}

@@ -1,0 +1,95 @@
+//! Derives each node's orders from the state.
+
+use api::{
+    NodeId,
+    apps::sync::{Order, Orders, Route, ServiceRoute, Task},
+    text::hex,
+};
+use sha2::{Digest as _, Sha256};
+
+use super::{App, Content, Fate, Location, Step, ports};
+use crate::state::State;
+
+/// Returns the orders for `node`. The controller adds the models, which only it can decrypt.
+pub fn orders(state: &State, node: NodeId) -> Orders {
+    let mut orders = Orders::default();
+    let mut add = |location: &Location, order: Order| {
+        if location.node == node {
+            let disk = location.disk.clone();
+            orders.copies.insert(location.generation, Order { disk, ..order });
+        }
+    };
+    for (name, app) in state.apps.iter() {
+        let order = |task: Task| {
+            let mut order = Order {
+                app: name.to_owned(),
+                task,
+                ..Order::default()
+            };
+            if task.needs_model() {
+                order.images = app.images.clone();
+                order.devices = state.node(node).map(|node| node.devices_allowed.both(&app.outline.devices)).unwrap_or_default();
+            }
+            order
+        };
+        let copying = app.transfer.as_ref().filter(|transfer| transfer.step == Step::Copying);
+        let reader = copying.map(|transfer| (transfer.to.node, transfer.to.generation));
+        add(&app.home, Order { reader, version: app.version, ..order(home_task(state, app)) });
+        if let Some(transfer) = &app.transfer {
+            let task = match transfer.step {
+                Step::Preparing | Step::Stopping => Task::Prepare,
+                Step::Copying => Task::Receive {
+                    from: app.home.node,
+                    source: app.home.generation,
+                },
+            };
+            add(&transfer.to, order(task));
+        }
+        if let Some((copy, _)) = app.standby.as_ref().and_then(|standby| standby.copy.as_ref()) {
+            add(copy, order(Task::Keep));
+        }
+    }
+    for copy in state.apps.unused() {
+        let task = match copy.fate {
+            Fate::Kept | Fate::Superseded => Task::Keep,
+            Fate::Discarded => Task::Discard,
+        };
+        let app = copy.app.clone();
+        add(&copy.location, Order { app, task, ..Order::default() });
+    }
+    orders.routes = state.apps.iter().map(|(name, app)| (name.to_owned(), route(app))).collect();
+    orders
+}
+
+/// Returns the task for the app's home copy.
+pub(super) fn home_task(state: &State, app: &App) -> Task {
+    let is_moving = app.moving().is_some_and(|transfer| transfer.step != Step::Preparing);
+    let is_powering_off = state.node(app.home.node).is_none_or(|node| node.power.is_some());
+    match app.content {
+        Content::New => Task::Create,
+        Content::Restoring => Task::Await,
+        Content::Ready if app.stopped || is_moving || is_powering_off || app.missing_images().next().is_some() => Task::Keep,
+        Content::Ready => Task::Run {
+            leased: app.standby.is_some(),
+        },
+    }
+}
+
+fn route(app: &App) -> Route {
+    let services = ports::addresses(app).zip(app.outline.services.values());
+    let services = services.map(|((name, address), service)| {
+        let ports = service.ports.clone();
+        (name.clone(), ServiceRoute { address, ports })
+    });
+    Route {
+        node: app.home.node,
+        namespaces: app.namespaces.clone(),
+        services: services.collect(),
+    }
+}
+
+/// Returns a value that changes whenever `orders` do.
+pub fn digest(orders: &Orders) -> String {
+    let json = serde_json::to_vec(orders).expect("our own types have string keys");
+    hex(&Sha256::digest(json)[..16])
+}

@@ -1,0 +1,171 @@
+//! Chooses a node for an app, by architecture, devices, memory and disk space.
+
+use std::cmp::Reverse;
+
+use api::{Memory, Message, NodeId, ToMessage, apps::sync::CARD_RESERVE, message, node::EngineKind};
+
+use super::{App, AppReports, Images, Outline, Place};
+use crate::{
+    nodes::{Node, reports::Reports},
+    placement::{capacity, schedule::closed},
+    state::{State, versions::Release},
+};
+
+/// What an app needs from a node.
+#[derive(Clone, Copy, Debug)]
+pub struct Needs<'a> {
+    /// Its services and devices.
+    pub outline: &'a Outline,
+    /// Its images. Any that are missing are assumed to suit every node.
+    pub images: &'a Images,
+    /// The size of its volumes.
+    pub bytes: u64,
+    /// The memory that it has already reserved, and where.
+    pub reserved: Option<(NodeId, Memory)>,
+}
+
+/// Everything that the leader knows about the nodes.
+#[derive(Clone, Copy, Debug)]
+pub struct Nodes<'a> {
+    /// The replicated state.
+    pub state: &'a State,
+    /// The nodes' vitals and images.
+    pub reports: &'a Reports,
+    /// Their copies and disks.
+    pub apps: &'a AppReports,
+}
+
+fn mebibytes(bytes: u64) -> u64 {
+    bytes.div_ceil(1 << 20)
+}
+
+impl<'a> Nodes<'a> {
+    /// Returns the needs of an existing app.
+    pub fn needs(self, app: &'a App) -> Needs<'a> {
+        Needs {
+            outline: &app.outline,
+            images: &app.images,
+            bytes: self.apps.bytes(&app.home).unwrap_or_default(),
+            reserved: (!app.stopped).then_some((app.home.node, app.outline.memory)),
+        }
+    }
+
+    /// Returns the card with the most unreserved memory that can take the app, other than that of `except`.
+    ///
+    /// # Errors
+    /// Returns each node's reason if there is none.
+    pub fn choose(self, needs: Needs<'_>, except: Option<NodeId>) -> Result<Place, Message> {
+        let others = self.state.nodes().keys().filter(|node| Some(**node) != except);
+        let places = others.map(|node| Place { node: *node, disk: None });
+        let (mut best, mut reasons) = (None, Vec::new());
+        for place in places {
+            match self.check(needs, &place) {
+                Ok(()) => best = best.max(Some((self.free_memory(needs, place.node), Reverse(place.node)))),
+                Err(reason) => reasons.push(reason),
+            }
+        }
+        match best {
+            Some((_, Reverse(node))) => Ok(Place { node, disk: None }),
+            None if reasons.is_empty() => Err(message!("apps.no-other-node", "there is no other Pi")),
+            None => Err(message!(
+                "apps.no-node",
+                "no Pi can take the app ({reasons})",
+                reasons = Message::join("; ", reasons.into_iter().take(8))
+            )),
+        }
+    }
+
+    /// Checks that the app can be put in `place`.
+    ///
+    /// # Errors
+    /// Returns the reason, with the node's name.
+    pub fn check(self, needs: Needs<'_>, place: &Place) -> Result<(), Message> {
+        self.named(place.node, |node| match closed(node) {
+            Some(reason) => Err(reason.message()),
+            None => self.runs(needs, place.node, node).and_then(|()| self.has_space(needs, place, node)),
+        })
+    }
+
+    /// Checks that the app can run on the node where its volumes already are.
+    ///
+    /// # Errors
+    /// Returns the reason, with the node's name.
+    pub fn check_home(self, needs: Needs<'_>, id: NodeId) -> Result<(), Message> {
+        self.named(id, |node| self.runs(needs, id, node))
+    }
+
+    fn named(self, id: NodeId, check: impl FnOnce(&Node) -> Result<(), Message>) -> Result<(), Message> {
+        let node = self.state.node(id).ok_or_else(|| message!("apps.node-removed", "its Pi has been removed from the bramble"))?;
+        check(node).map_err(|reason| Message::join(": ", [node.facts.name.as_str().into(), reason]))
+    }
+
+    fn runs(self, needs: Needs<'_>, id: NodeId, node: &Node) -> Result<(), Message> {
+        let facts = &node.facts;
+        if Release::of(&facts.version) < Release::V0_7 {
+            return Err(message!("apps.node-outdated", "it must be updated before it can run apps"));
+        }
+        if facts.engine != EngineKind::Docker {
+            return Err(message!("apps.needs-docker", "apps need Docker, which it does not have"));
+        }
+        for service in needs.outline.services.values() {
+            let mut platforms = facts.platforms.clone();
+            platforms.retain(|platform| service.platform.as_ref().is_none_or(|wanted| wanted == platform));
+            let image = needs.images.get(&service.image);
+            if platforms.is_empty() || image.is_some_and(|image| image.variant_for(&platforms).is_none()) {
+                return Err(message!("apps.wrong-platform", "the image {image} is not available for its processor", image = service.image));
+            }
+        }
+        let devices = needs.outline.devices.without(&facts.devices.both(&node.devices_allowed));
+        if !devices.is_empty() {
+            return Err(message!("apps.lacks-devices", "these devices are missing or have not been allowed: {devices}", devices));
+        }
+        let free = self.free_memory(needs, id);
+        if needs.outline.memory > free {
+            return Err(message!(
+                "apps.lacks-memory",
+                "the app needs {needed} MiB of memory, but only {free} MiB is unreserved",
+                needed = mebibytes(needs.outline.memory.bytes()),
+                free = free.bytes() >> 20
+            ));
+        }
+        Ok(())
+    }
+
+    fn free_memory(self, needs: Needs<'_>, id: NodeId) -> Memory {
+        let room = self.state.node(id).map(|node| capacity::for_replicas(&node.facts).memory);
+        let requested = capacity::requested(self.state).remove(&id).unwrap_or_default().memory;
+        let own = needs.reserved.filter(|(node, _)| *node == id).map(|(_, memory)| memory);
+        room.unwrap_or_default().saturating_sub(requested.saturating_sub(own.unwrap_or_default()))
+    }
+
+    fn has_space(self, needs: Needs<'_>, place: &Place, node: &Node) -> Result<(), Message> {
+        if self.reports.failed_cards().contains(&place.node) {
+            return Err(message!("apps.card-failed", "its card has failed"));
+        }
+        let held = self.reports.held(place.node).unwrap_or_default();
+        let absent = needs.images.values().filter(|facts| !held.iter().any(|image| facts.is(image)));
+        let variants = absent.filter_map(|facts| facts.variant_for(&node.facts.platforms));
+        let mut on_card = variants.fold(CARD_RESERVE, |sum, (_, variant)| sum.saturating_add(variant.size_bytes));
+        let enough = |needed: u64, free: u64| match needed <= free {
+            true => Ok(()),
+            false => Err(message!(
+                "apps.lacks-space",
+                "the app needs {needed} MiB of disk space, but only {free} MiB is free",
+                needed = mebibytes(needed),
+                free = free >> 20
+            )),
+        };
+        match &place.disk {
+            Some(id) => {
+                let disk = self.apps.disks(place.node).iter().find(|disk| disk.id == *id);
+                let free = disk.and_then(|disk| disk.free_bytes);
+                let unusable = || message!("apps.disk-unusable", "the USB disk {id} is not connected or not formatted", id);
+                enough(needs.bytes, free.ok_or_else(unusable)?)?;
+            }
+            None => on_card = on_card.saturating_add(needs.bytes),
+        }
+        // The total is zero if the node cannot measure its card.
+        let vitals = self.reports.vitals(place.node).filter(|vitals| vitals.disk_total_bytes > 0);
+        vitals.map_or(Ok(()), |vitals| enough(on_card, vitals.disk_free_bytes))
+    }
+}

@@ -1,0 +1,110 @@
+//! Checks and assigns published ports, and gives services the names and addresses at which functions reach them.
+
+use std::{collections::BTreeSet, net::Ipv4Addr, ops::RangeInclusive};
+
+use api::{
+    Message,
+    apps::{LINK_PORT, Port, Protocol},
+    message,
+};
+
+use super::{App, Outline};
+use crate::state::State;
+
+/// The ports that a node's own system may use: SSH, the portal, metrics, DHCP, mDNS and LLMNR.
+const SYSTEM: [(u16, Protocol); 9] = [
+    (22, Protocol::Tcp),
+    (80, Protocol::Tcp),
+    (443, Protocol::Tcp),
+    (8080, Protocol::Tcp),
+    (8082, Protocol::Tcp),
+    (LINK_PORT, Protocol::Tcp),
+    (68, Protocol::Udp),
+    (5353, Protocol::Udp),
+    (5355, Protocol::Udp),
+];
+
+/// The ports for services that leave the choice to Bramble. They are below those that Linux picks for outgoing connections.
+const AUTOMATIC: RangeInclusive<u16> = 30000..=32767;
+
+/// Returns an error that names the owner if `port` is not available to the app `name`.
+fn check_port(state: &State, name: &str, port: Port) -> Result<(), Message> {
+    let Port { published, protocol, .. } = port;
+    let between_nodes = state.nodes().values().map(|node| node.facts.address.port());
+    let mut configured = between_nodes.chain(state.gateway().public_port);
+    if SYSTEM.contains(&(published, protocol)) || (protocol == Protocol::Tcp && configured.any(|own| own == published)) {
+        return Err(message!(
+            "apps.port-reserved",
+            "port {published}/{protocol} is used by Bramble itself; publish the service on another port",
+            published,
+            protocol
+        ));
+    }
+    match owner(state, published, protocol).filter(|owner| *owner != name) {
+        Some(owner) => Err(message!(
+            "apps.port-taken",
+            "port {published}/{protocol} is already used by the app {owner}; choose another port",
+            published,
+            protocol,
+            owner
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Returns the app that publishes this port.
+pub fn owner(state: &State, published: u16, protocol: Protocol) -> Option<&str> {
+    let uses = |app: &App| app.outline.ports().any(|port| (port.published, port.protocol) == (published, protocol));
+    state.apps.iter().find(|(_, app)| uses(app)).map(|(name, _)| name)
+}
+
+/// Checks that the app `name` can publish all its ports.
+///
+/// # Errors
+/// Returns the first conflict, with the port's owner.
+pub fn check(state: &State, name: &str, outline: &Outline) -> Result<(), Message> {
+    outline.ports().try_for_each(|port| check_port(state, name, *port))
+}
+
+/// Chooses the ports that the Compose file leaves open. They stay the same when the app is redeployed.
+pub fn assign(state: &State, name: &str, outline: &mut Outline) {
+    let mut taken: BTreeSet<u16> = outline.ports().map(|port| port.published).collect();
+    for (service, its) in &mut outline.services {
+        let before = state.apps.get(name).and_then(|app| app.outline.services.get(service));
+        for port in its.ports.iter_mut().filter(|port| port.published == 0) {
+            let same = before.iter().flat_map(|before| &before.ports);
+            let same = same.filter(|old| (old.target, old.protocol) == (port.target, port.protocol));
+            let is_free = |published: &u16| {
+                !taken.contains(published) && check_port(state, name, Port { published: *published, ..*port }).is_ok()
+            };
+            let chosen = same.map(|old| old.published).chain(AUTOMATIC).find(is_free);
+            port.published = chosen.unwrap_or_default();
+            taken.insert(port.published);
+        }
+    }
+}
+
+/// Returns each service with its virtual address. 198.18.0.0/15 is reserved for testing, so no real network uses it.
+pub(super) fn addresses(app: &App) -> impl Iterator<Item = (&String, Ipv4Addr)> {
+    let addresses = (1..=u8::MAX).map(|service| Ipv4Addr::new(198, 18, app.number, service));
+    app.outline.services.keys().zip(addresses)
+}
+
+/// Returns the host name of a service.
+pub(super) fn host(app: &str, service: &str) -> String {
+    format!("{service}.{app}").to_lowercase()
+}
+
+/// Returns the names that the functions in `namespace` need, as `NAME=ADDRESS`.
+pub(crate) fn hosts(state: &State, namespace: &str) -> BTreeSet<String> {
+    let mut hosts = BTreeSet::new();
+    for (name, app) in state.apps.iter().filter(|(_, app)| app.namespaces.contains(namespace)) {
+        for (service, address) in addresses(app) {
+            hosts.insert(format!("{}={address}", host(name, service)));
+            if app.outline.services.len() == 1 {
+                hosts.insert(format!("{name}={address}"));
+            }
+        }
+    }
+    hosts
+}

@@ -1,0 +1,91 @@
+//! Reads apps for a backup, and restores them. The volumes stream between the backup and the app's node.
+
+use std::collections::BTreeSet;
+
+use api::{
+    apps::{Definition, sync::COPY_PREFIX},
+    ids::DEFAULT_NAMESPACE,
+    message, v1,
+};
+use axum::body::Body;
+use cluster::{
+    AppAction,
+    apps::{App, AppChange, Content, plan::check_source},
+};
+use http::Request;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Apps,
+    deploy::{Deployment, check_name},
+    find,
+};
+use crate::http::ApiError;
+
+/// An app in a backup, without its volumes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SavedApp {
+    pub(crate) name: String,
+    pub(crate) definition: Definition,
+    pub(crate) namespaces: BTreeSet<String>,
+    pub(crate) stopped: bool,
+    /// The estimated size of its volumes.
+    pub(crate) bytes: u64,
+}
+
+impl Apps {
+    /// Returns the apps that have volumes to back up.
+    pub(crate) fn saved(&self) -> Result<Vec<SavedApp>, ApiError> {
+        let state = self.bramble.state();
+        let save = |(name, app): (&str, &App)| {
+            let bytes = self.bramble.memory().apps.bytes(&app.home);
+            Ok(SavedApp {
+                name: name.to_owned(),
+                definition: self.open(&state, name, app)?,
+                namespaces: app.namespaces.clone(),
+                stopped: app.stopped,
+                bytes: bytes.unwrap_or_default(),
+            })
+        };
+        state.apps().iter().filter(|(_, app)| app.content != Content::Restoring).map(save).collect()
+    }
+
+    /// Checks that the app's volumes can be read at the moment.
+    pub(crate) fn can_export(&self, name: &str) -> Result<(), ApiError> {
+        let state = self.bramble.seen_state();
+        check_source(self.bramble.memory().nodes(&state), find(&state, name)?).map_err(ApiError::conflict)
+    }
+
+    /// Streams the app's volumes as a tar archive, and pauses the app meanwhile. An incomplete archive ends with an error.
+    pub(crate) async fn export(&self, name: &str) -> Result<Body, ApiError> {
+        let home = find(&self.bramble.state(), name)?.home.clone();
+        self.ask(home.node, Request::get(format!("{COPY_PREFIX}{}", home.generation)), Body::empty()).await
+    }
+
+    /// Whether a restore should add this app: it does not exist, or is still waiting for its volumes.
+    pub(crate) fn wants(&self, name: &str) -> bool {
+        self.bramble.state().apps().get(name).is_none_or(|app| app.content == Content::Restoring)
+    }
+
+    /// Places the app and fills its volumes. It starts only if `volumes` ends without an error.
+    pub(crate) async fn restore(&self, user: &str, app: SavedApp, volumes: Body) -> Result<(), ApiError> {
+        let SavedApp { name, definition, mut namespaces, stopped, bytes } = app;
+        check_name(&name)?;
+        if !self.wants(&name) {
+            return Err(ApiError::conflict(message!("apps.already-exists", "an app named {name} already exists; choose another name", name)));
+        }
+        namespaces.retain(|namespace| namespace == DEFAULT_NAMESPACE || self.bramble.state().namespaces().contains_key(namespace));
+        let deployment = Deployment {
+            name: &name,
+            definition,
+            namespaces: Some(namespaces),
+            place: v1::AppPlace::default(),
+            restored_bytes: Some(bytes),
+            stopped,
+        };
+        Box::pin(self.deploy(user, deployment)).await?;
+        let home = find(&self.bramble.state(), &name)?.home.clone();
+        self.ask(home.node, Request::put(format!("{COPY_PREFIX}{}", home.generation)), volumes).await?;
+        self.bramble.change(user, AppAction::change(&name, AppChange::Ready(home.generation))).await.map(drop)
+    }
+}

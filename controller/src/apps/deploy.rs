@@ -1,0 +1,218 @@
+//! The routes that check and deploy Compose files.
+
+use std::collections::BTreeSet;
+
+use api::{
+    Message, ToMessage,
+    apps::{Definition, MAX_PROJECT_BYTES, Project},
+    ids::{IdError, is_dns_label},
+    message,
+    v1::{self, Verdict},
+};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, Query, State},
+};
+use cluster::{
+    AppAction,
+    access::permissions::Permission::ChangeNodes,
+    apps::{
+        Images, Outline, Place,
+        place::{Needs, Nodes},
+        ports,
+    },
+    state::versions::Release,
+};
+use http::StatusCode;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::Apps;
+use crate::{
+    functions::{find_image, refresh_images},
+    http::{ApiError, Route, SignedIn, Tag, V1Error, post, put, read_json},
+};
+
+/// The size limit for a request. It leaves room for base64 and JSON's escapes.
+const MAX_BODY_BYTES: usize = 4 * MAX_PROJECT_BYTES;
+
+/// The names that functions already use for the gateway and for themselves.
+const RESERVED_NAMES: [&str; 3] = ["gateway", "localhost", "openfaas"];
+
+pub(super) fn routes() -> Vec<Route<Apps>> {
+    vec![
+        post("/api/v1/app-check", ChangeNodes, check)
+            .max_body(MAX_BODY_BYTES)
+            .works_without_leader()
+            .doc(Tag::Apps, "Check a Compose file without deploying it")
+            .describe(|op| op.json_body::<Project>()),
+        put("/api/v1/apps/{name}", ChangeNodes, deploy)
+            .max_body(MAX_BODY_BYTES)
+            .doc(Tag::Apps, "Create or redeploy an app")
+            .describe(|op| op.json_body::<v1::PutApp>()),
+    ]
+}
+
+/// The query of `/api/v1/app-check`.
+#[derive(Debug, Deserialize, JsonSchema)]
+struct Named {
+    /// The app's name. It defaults to the name in the file.
+    name: Option<String>,
+}
+
+async fn check(Query(Named { name }): Query<Named>, body: Bytes) -> Result<Json<v1::AppCheck>, V1Error> {
+    let (reading, _) = read(name.filter(|name| !name.is_empty()), read_json(&body)?).await?;
+    Ok(Json(reading.check))
+}
+
+/// Reads a project on another thread, because a large one takes a while on a Pi.
+async fn read(name: Option<String>, project: Project) -> Result<(compose::Reading, Project), ApiError> {
+    let reading = tokio::task::spawn_blocking(move || (compose::read(name.as_deref(), &project), project));
+    reading.await.map_err(|error| ApiError::unavailable(error.to_string()))
+}
+
+/// Returns the findings that prevent a deployment, one per line.
+fn refusal(check: v1::AppCheck) -> ApiError {
+    let findings = check.findings.into_iter().filter(|finding| matches!(finding.verdict, Verdict::Refused | Verdict::Missing));
+    let lines = findings.take(20).map(|finding| match finding.line {
+        Some(line) => message!("yaml.at-line", "line {line}: {problem}", line, problem = finding.reason),
+        None => finding.reason.message(),
+    });
+    ApiError::bad_request(Message::join("\n", lines))
+}
+
+async fn deploy(
+    State(apps): State<Apps>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Result<(StatusCode, Json<v1::App>), V1Error> {
+    let request: v1::PutApp = read_json(&body)?;
+    let exists = apps.bramble.state().apps().get(&name).is_some();
+    if exists && request.create_only {
+        return Err(ApiError::conflict(message!("apps.already-exists", "an app named {name} already exists; choose another name", name)).into());
+    }
+    check_name(&name)?;
+    let (reading, project) = read(Some(name.clone()), request.project).await?;
+    let model = reading.model.ok_or_else(|| refusal(reading.check))?;
+    let deployment = Deployment {
+        name: &name,
+        definition: Definition { project, model },
+        namespaces: request.namespaces,
+        place: request.place,
+        restored_bytes: None,
+        stopped: false,
+    };
+    apps.deploy(&user, deployment).await?;
+    let status = if exists { StatusCode::OK } else { StatusCode::CREATED };
+    Ok((status, Json(apps.view(&name)?)))
+}
+
+pub(super) fn check_name(name: &str) -> Result<(), ApiError> {
+    if RESERVED_NAMES.contains(&name) {
+        return Err(ApiError::bad_request(message!("apps.name-reserved", "the name {name} is reserved; choose another one", name)));
+    }
+    is_dns_label(name).then_some(()).ok_or_else(|| ApiError::bad_request(IdError::Name(name.to_owned()).message()))
+}
+
+/// An app to create or redeploy.
+pub(super) struct Deployment<'a> {
+    pub(super) name: &'a str,
+    pub(super) definition: Definition,
+    /// `None` keeps the current ones.
+    pub(super) namespaces: Option<BTreeSet<String>>,
+    pub(super) place: v1::AppPlace,
+    /// The size of the volumes that will follow from a backup.
+    pub(super) restored_bytes: Option<u64>,
+    pub(super) stopped: bool,
+}
+
+impl Apps {
+    /// Looks up the app's images, chooses its node and commits it.
+    pub(super) async fn deploy(&self, user: &str, deployment: Deployment<'_>) -> Result<(), ApiError> {
+        let (bramble, name) = (&self.bramble, deployment.name);
+        // A controller on trial may still roll back to a version that cannot read apps.
+        if !bramble.state().apps().have_existed() && !bramble.all_controllers_have(Release::V0_7) {
+            return Err(ApiError::unavailable(message!("apps.update-first", "apps need version 0.7 on every controller; finish updating the bramble first")));
+        }
+        let mut outline = Outline::of(&deployment.definition.model);
+        ports::assign(&bramble.state(), name, &mut outline);
+        ports::check(&bramble.state(), name, &outline).map_err(ApiError::conflict)?;
+        let images = self.find_images(&outline, deployment.restored_bytes.is_none()).await?;
+        let definition = self.seal(name, &deployment.definition)?;
+        let action = {
+            let state = bramble.state();
+            let old = state.apps().get(name);
+            let memory = bramble.memory();
+            let nodes = memory.nodes(&state);
+            let needs = Needs {
+                outline: &outline,
+                images: &images,
+                bytes: deployment.restored_bytes.unwrap_or_default(),
+                reserved: old.and_then(|old| nodes.needs(old).reserved),
+            };
+            let kept = state.apps().kept_for(name).filter(|_| deployment.restored_bytes.is_none());
+            let place = match old.map(|old| &old.home).or(kept) {
+                Some(home) => stay(nodes, needs, home.place(), &deployment.place)?,
+                None => choose(nodes, needs, &deployment.place, None)?,
+            };
+            AppAction::PutApp {
+                name: name.to_owned(),
+                replaces: old.map(|old| old.version),
+                namespaces: deployment.namespaces.or_else(|| old.map(|old| old.namespaces.clone())).unwrap_or_default(),
+                restoring: deployment.restored_bytes.is_some(),
+                stopped: deployment.stopped,
+                definition,
+                outline,
+                images,
+                place,
+            }
+        };
+        bramble.change(user, action).await.map(drop)
+    }
+
+    /// Looks up the app's images. One that is not found is left out, unless all are `required`.
+    async fn find_images(&self, outline: &Outline, required: bool) -> Result<Images, ApiError> {
+        let names: BTreeSet<_> = outline.images().collect();
+        if let Some(image) = names.first() {
+            refresh_images(&self.bramble, &self.bulk, image).await;
+        }
+        let mut images = Images::new();
+        for image in names {
+            match Box::pin(find_image(&self.bramble, image)).await {
+                Ok(facts) => images.extend([(image.to_owned(), facts)]),
+                Err(problem) if required => return Err(ApiError::bad_request(problem)),
+                Err(_) => {}
+            }
+        }
+        Ok(images)
+    }
+}
+
+/// Checks that the app can run where its volumes are, and that the user did not ask for another place.
+fn stay(nodes: Nodes<'_>, needs: Needs<'_>, home: Place, wanted: &v1::AppPlace) -> Result<Place, ApiError> {
+    let node = nodes.state.node_name(home.node);
+    if wanted.node.as_ref().is_some_and(|wanted| *wanted != node) || (wanted.disk.is_some() && wanted.disk != home.disk) {
+        return Err(ApiError::conflict(message!("apps.volumes-elsewhere", "the app's volumes are on {node}; deploy it without a place, then move it", node)));
+    }
+    let checked = nodes.check_home(needs, home.node);
+    checked.map_err(|reason| ApiError::conflict(message!("apps.cannot-run-at-home", "the app cannot run where its volumes are ({reason}); move it, or delete its volumes", reason)))?;
+    Ok(home)
+}
+
+/// Returns the place that the user asked for, or else the best one other than the node `except`.
+pub(super) fn choose(nodes: Nodes<'_>, needs: Needs<'_>, wanted: &v1::AppPlace, except: Option<api::NodeId>) -> Result<Place, ApiError> {
+    let has_disk = |id: &&api::NodeId| nodes.apps.disks(**id).iter().any(|disk| Some(&disk.id) == wanted.disk.as_ref());
+    let node = match (&wanted.node, &wanted.disk) {
+        (Some(name), _) => crate::nodes::node_by_name(nodes.state, name)?,
+        (None, Some(id)) => {
+            let unknown = || ApiError::not_found(message!("apps.disk-unusable", "the USB disk {id} is not connected or not formatted", id));
+            *nodes.state.nodes().keys().find(has_disk).ok_or_else(unknown)?
+        }
+        (None, None) => return nodes.choose(needs, except).map_err(ApiError::conflict),
+    };
+    let place = Place { node, disk: wanted.disk.clone() };
+    nodes.check(needs, &place).map_err(ApiError::conflict)?;
+    Ok(place)
+}

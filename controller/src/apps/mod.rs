@@ -1,0 +1,160 @@
+//! Apps: the management API, the nodes' orders, and the loop that advances moves. `cluster::apps` makes the decisions.
+
+mod backup;
+mod deploy;
+mod http;
+mod logs;
+mod orders;
+mod store;
+
+use std::time::Duration;
+
+use api::{
+    NodeId, ToMessage,
+    apps::{Definition, sync::SYNC_PATH},
+    versioned::{decode, encode},
+};
+use axum::body::{Body, to_bytes};
+use cluster::{
+    AppAction, Refusal, State,
+    apps::{App, AppChange, plan::plan},
+    sealed::Sealed,
+};
+use tokio_util::sync::CancellationToken;
+use transport::{Client, Peer};
+
+use crate::{
+    access::{Permits, auth::Auth},
+    http::{ApiError, NodeRoute, Route, bind, provides},
+    leader::{Bramble, LeaderTask, Vault, VaultError, run_while_leading},
+};
+pub(crate) use backup::SavedApp;
+
+/// The size limit for a node's error message.
+const MAX_ERROR_BYTES: usize = 16 << 10;
+
+/// The handles for apps.
+#[derive(Clone, Debug)]
+pub(crate) struct Apps {
+    bramble: Bramble,
+    auth: Auth,
+    vault: Vault,
+    bulk: Client,
+    log_streams: Permits,
+}
+
+provides!(Apps { bramble: Bramble });
+
+impl Apps {
+    pub(crate) fn new(bramble: &Bramble, auth: &Auth, vault: &Vault, bulk: &Client) -> Self {
+        Self {
+            bramble: bramble.clone(),
+            auth: auth.clone(),
+            vault: vault.clone(),
+            bulk: bulk.clone(),
+            log_streams: Permits::new(logs::MAX_STREAMS),
+        }
+    }
+
+    /// Returns the feature's management API routes.
+    pub(crate) fn routes(&self) -> Vec<Route> {
+        bind(self, [http::routes(), deploy::routes(), logs::routes(), store::routes()])
+    }
+
+    /// Returns the feature's routes on the node-to-node port.
+    pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
+        vec![NodeRoute::exact(SYNC_PATH, self, orders::sync)]
+    }
+
+    /// Advances the apps, and looks for their missing images, until `stop` is cancelled.
+    pub(crate) async fn run(&self, stop: &CancellationToken) {
+        let planner = run_while_leading(&self.bramble, stop, Planner(self));
+        let finder = run_while_leading(&self.bramble, stop, ImageFinder(self));
+        stop.run_until_cancelled(async { tokio::join!(planner, Box::pin(finder)) }).await;
+    }
+
+    fn seal(&self, name: &str, definition: &Definition) -> Result<Sealed, VaultError> {
+        self.vault.seal_for(&self.bramble.state(), &purpose(name), &encode(definition))
+    }
+
+    fn open(&self, state: &State, name: &str, app: &App) -> Result<Definition, VaultError> {
+        decode(&self.vault.open_for(state, &purpose(name), &app.definition)?).map_err(|_| VaultError::Sealed)
+    }
+
+    /// Sends a request to a node, and returns the body of a successful response.
+    async fn ask(&self, id: NodeId, request: ::http::request::Builder, body: Body) -> Result<Body, ApiError> {
+        let name = self.bramble.state().node_name(id);
+        let offline = || ApiError::unavailable(api::message!("apps.node-unreachable", "{name} is not responding; check its power and network", name));
+        let address = self.bramble.address(id).ok_or_else(offline)?;
+        let body = transport::Body::other(http_body_util::BodyExt::map_err(body, Into::into));
+        let request = request.body(body).map_err(|error| ApiError::bad_request(error.to_string()))?;
+        let response = self.bulk.request(Peer { id, address }, request).await.map_err(|_| offline())?;
+        let is_success = response.status().is_success();
+        let body = Body::new(response.into_body());
+        if is_success {
+            return Ok(body);
+        }
+        let error = to_bytes(body, MAX_ERROR_BYTES).await.unwrap_or_default();
+        let reason = serde_json::from_slice::<api::apps::sync::Reason>(&error).map_err(|_| offline())?;
+        Err(ApiError::conflict(api::Message::join(": ", [name.as_str().into(), reason.message()])))
+    }
+}
+
+/// Binds an encrypted definition to its app. No secret's name contains a space.
+fn purpose(name: &str) -> String {
+    format!("app {name}")
+}
+
+fn find<'a>(state: &'a State, name: &str) -> Result<&'a App, ApiError> {
+    state.apps().get(name).ok_or_else(|| Refusal::NoSuchApp(name.to_owned()).into())
+}
+
+struct Planner<'a>(&'a Apps);
+
+impl LeaderTask for Planner<'_> {
+    const INTERVAL: Duration = Duration::from_secs(1);
+
+    async fn pass(&mut self) -> Option<Duration> {
+        let bramble = &self.0.bramble;
+        let (actions, is_busy) = {
+            let state = bramble.state();
+            let actions = plan(bramble.memory().nodes(&state), bramble.clock.wall());
+            (actions, state.apps().iter().any(|(_, app)| app.transfer.is_some()))
+        };
+        for action in actions {
+            bramble.propose_and_log(action.into()).await;
+        }
+        // An app is unavailable during its move.
+        is_busy.then_some(Duration::from_millis(100))
+    }
+}
+
+/// Looks for the images that were missing when apps were restored.
+struct ImageFinder<'a>(&'a Apps);
+
+impl LeaderTask for ImageFinder<'_> {
+    const INTERVAL: Duration = Duration::from_secs(2);
+
+    async fn pass(&mut self) -> Option<Duration> {
+        let bramble = &self.0.bramble;
+        let missing: Vec<_> = {
+            let state = bramble.state();
+            let of = |(name, app): (&str, &App)| {
+                let images = app.missing_images().map(|image| (name.to_owned(), app.version, image.to_owned()));
+                images.collect::<Vec<_>>()
+            };
+            state.apps().iter().flat_map(of).collect()
+        };
+        let mut pause = None;
+        for (name, version, image) in missing {
+            let Ok(facts) = crate::functions::find_image(bramble, &image).await else {
+                pause = Some(Duration::from_secs(20));
+                continue;
+            };
+            let images = [(image, facts)].into();
+            let action = AppAction::change(&name, AppChange::PinImages { version, images });
+            bramble.propose_and_log(action.into()).await;
+        }
+        pause
+    }
+}

@@ -1,0 +1,70 @@
+//! Responds to the nodes' reports about apps (`api::apps::sync`).
+
+use std::sync::Arc;
+
+use api::{
+    NodeId,
+    apps::sync::{Answer, MAX_WAIT, Report},
+    sync::MAX_REQUEST_BYTES,
+    versioned::{decode, encode},
+};
+use cluster::{
+    State,
+    apps::orders::{digest, orders},
+    nodes::NodePhase,
+};
+use http::StatusCode;
+use tokio::time::{Instant, timeout_at};
+
+use super::Apps;
+use crate::{http::NodeRequest, leader::VaultError};
+
+/// Stores a node's report, and responds when it has new orders or after [`MAX_WAIT`].
+pub(super) async fn sync(apps: Apps, request: NodeRequest) -> Result<Vec<u8>, StatusCode> {
+    let (bramble, from) = (&apps.bramble, request.from);
+    let report: Report = decode(&request.bytes(MAX_REQUEST_BYTES).await?).map_err(|_| StatusCode::BAD_REQUEST)?;
+    let unavailable = StatusCode::SERVICE_UNAVAILABLE;
+    if !bramble.is_leader() {
+        return Err(unavailable);
+    }
+    let known = report.digest.clone();
+    let mut states = bramble.raft.watch();
+    {
+        let state = bramble.state();
+        bramble.memory().apps.record(&state, from, report);
+    }
+    let deadline = Instant::now() + MAX_WAIT;
+    loop {
+        let is_news = digest(&orders(&states.borrow_and_update(), from)) != known;
+        if is_news || !matches!(timeout_at(deadline, states.changed()).await, Ok(Ok(()))) {
+            break;
+        }
+    }
+    // A deposed leader could tell a node to run an app that has since moved.
+    if !bramble.raft.is_latest().await {
+        return Err(unavailable);
+    }
+    let state = bramble.state();
+    // An app may continue elsewhere while its node is marked as down, so that node must not get a new lease.
+    if state.node(from).is_none_or(|node| node.phase == NodePhase::Down) {
+        return Err(unavailable);
+    }
+    bramble.memory().apps.note_lease(from, bramble.clock.now());
+    apps.answer(&state, from, &known).map(|answer| encode(&answer)).map_err(|_| unavailable)
+}
+
+impl Apps {
+    fn answer(&self, state: &State, node: NodeId, known: &str) -> Result<Answer, VaultError> {
+        let mut orders = orders(state, node);
+        let digest = digest(&orders);
+        if digest == known {
+            return Ok(Answer { digest, orders: None });
+        }
+        for order in orders.copies.values_mut().filter(|order| order.task.needs_model()) {
+            if let Some(app) = state.apps().get(&order.app) {
+                order.model = Some(Arc::new(self.open(state, &order.app, app)?.model));
+            }
+        }
+        Ok(Answer { digest, orders: Some(orders) })
+    }
+}
