@@ -20,6 +20,7 @@ pub const FILES: &[File] = &files![
     "etc/issue",
     "etc/ssh/sshd_config.d/50-bramble.conf",
     "usr/lib/bramble/containerd.toml",
+    "usr/lib/bramble/format-disk",
     "usr/lib/bramble/keep-last-words",
     "usr/lib/bramble/lend-stick",
     "usr/lib/bramble/set-clock",
@@ -32,6 +33,8 @@ pub const FILES: &[File] = &files![
     "usr/lib/systemd/system/bramble-clock.path",
     "usr/lib/systemd/system/bramble-clock.service",
     "usr/lib/systemd/system/bramble-firstboot.service",
+    "usr/lib/systemd/system/bramble-format.path",
+    "usr/lib/systemd/system/bramble-format.service",
     "usr/lib/systemd/system/bramble-grow.service",
     "usr/lib/systemd/system/bramble-hostname.path",
     "usr/lib/systemd/system/bramble-hostname.service",
@@ -56,7 +59,9 @@ pub const FILES: &[File] = &files![
     "usr/lib/systemd/timesyncd.conf.d/50-bramble.conf",
     "usr/lib/systemd/zram-generator.conf",
     "usr/lib/tmpfiles.d/50-bramble.conf",
+    "usr/lib/tmpfiles.d/bramble-disks.conf",
     "usr/lib/udev/rules.d/80-bramble-devices.rules",
+    "usr/lib/udev/rules.d/80-bramble-disks.rules",
     "usr/lib/udev/rules.d/80-bramble-wifi.rules",
 ];
 

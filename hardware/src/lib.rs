@@ -28,7 +28,7 @@ mod warnings;
 pub use board::Board;
 pub use history::{Event, History};
 pub use revision::Revision;
-pub use sensors::{Readings, sticks};
+pub use sensors::{Readings, UsbDisk, sticks, usb_disks};
 pub use speed::{CardSpeed, measure as measure_card};
 pub use system::System;
 pub use warnings::{Code, Known, Warning, warnings};

@@ -11,6 +11,7 @@ use rustix::io::Errno;
 use crate::files;
 
 mod clock;
+mod disks;
 mod heat;
 mod limits;
 mod load;
@@ -22,6 +23,7 @@ mod storage;
 
 pub use self::{
     clock::{Clock, clock_source, uptime},
+    disks::{UsbDisk, usb_disks},
     heat::Frequency,
     network::{Link, LinkKind},
     power::{Power, Throttled},

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::mounts;
+use super::{disks::volumes_uuid, mounts};
 use crate::files;
 
 /// Where each stick has its files, by the kernel's name: the largest partition, such as `sda1`, or the stick itself if it has none. A
@@ -11,7 +11,8 @@ pub fn sticks(root: &Path) -> Vec<String> {
     let mounts = mounts::read(root);
     let is_used = |device: &Path| {
         let number = files::text(&device.join("dev"));
-        number.is_some_and(|number| mounts.iter().any(|mount| mount.device == number))
+        let is_mounted = number.is_some_and(|number| mounts.iter().any(|mount| mount.device == number));
+        is_mounted || volumes_uuid(root, device).is_some()
     };
     let size = |device: &Path| files::number::<u64>(&device.join("size")).unwrap_or(0);
     let is_stick = |name: &str, device: &Path| {
@@ -73,6 +74,14 @@ mod tests {
             ("sys/block/mmcblk0/size", "60000000\n"),
         ];
         assert!(sticks(tree(&card).path()).is_empty());
+    }
+
+    #[test]
+    fn a_stick_for_volumes_is_left_alone_before_it_is_mounted() {
+        let facts = "E:ID_FS_TYPE=ext4\nE:ID_FS_LABEL=bramble-apps\nE:ID_FS_UUID=1f-2e\n";
+        let mut files = STICK[..2].to_vec();
+        files.extend([("sys/block/sda/dev", "8:0\n"), ("run/udev/data/b8:0", facts)]);
+        assert!(sticks(tree(&files).path()).is_empty());
     }
 
     #[test]
