@@ -218,7 +218,10 @@ impl Agent {
     /// Publishes apps' ports on these addresses. `None` means all.
     #[must_use]
     pub fn with_app_addresses(self, app_addresses: Vec<Option<IpAddr>>) -> Self {
-        Self { app_addresses, ..self }
+        Self {
+            app_addresses,
+            ..self
+        }
     }
 
     /// Returns the handler for other nodes' requests about apps.

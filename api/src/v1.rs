@@ -22,7 +22,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, MessageId};
 
-pub use apps::{App, AppAccess, AppCheck, AppPhase, AppPlace, AppService, AppStandby, AppTransfer, AppVariable, AppVolume, Apps, Finding, FormatDisk, KeptVolumes, NewStandby, PutApp, StoreApp, Verdict};
+pub use apps::{
+    App, AppAccess, AppCheck, AppPhase, AppPlace, AppService, AppStandby, AppTransfer, AppVariable,
+    AppVolume, Apps, Finding, FormatDisk, KeptVolumes, NewStandby, PutApp, StoreApp, Verdict,
+};
 pub use backup::{
     BackupDownload, BackupSettings, ChangeBackups, LastBackup, NewBackup, PASSPHRASE_HEADER, Restored,
     SKIPPED_APPS_HEADER,

@@ -68,7 +68,15 @@ impl Features {
         let packages = Packages::new(&bramble, &vault, bulk, &config.wheels_dir);
         let apps = Apps::new(&bramble, auth, &vault, bulk);
         Self {
-            backups: Backups::new(&bramble, auth, &vault, &queue, &packages, &config.queue_dir),
+            backups: Backups::new(
+                &bramble,
+                auth,
+                &vault,
+                &queue,
+                &packages,
+                &apps,
+                &config.queue_dir,
+            ),
             clocks: Clocks::new(&bramble, bulk),
             functions: Functions::new(&bramble, auth, &vault, bulk, &queue, &packages, &config.catalogue),
             kv: KeyValueStore::new(&bramble),

@@ -39,7 +39,9 @@ pub(super) async fn run(shared: &Arc<Shared>, mut bridge: watch::Receiver<Option
         let redirect = async {
             loop {
                 let linked = engine.link_apps().await;
-                if let Err(problem) = &linked && !std::mem::replace(&mut has_warned, true) {
+                if let Err(problem) = &linked
+                    && !std::mem::replace(&mut has_warned, true)
+                {
                     warn!(%problem, "functions on this node cannot reach apps");
                 }
                 sleep(if linked.is_ok() { CHECK } else { 5 * RETRY }).await;
@@ -54,14 +56,33 @@ pub(super) async fn run(shared: &Arc<Shared>, mut bridge: watch::Receiver<Option
 }
 
 /// Returns the service that a function asked for, if its namespace may use it.
-fn destination(shared: &Shared, callers: &Callers, client: &TcpStream, from: IpAddr) -> Option<(Target, Party)> {
+fn destination(
+    shared: &Shared,
+    callers: &Callers,
+    client: &TcpStream,
+    from: IpAddr,
+) -> Option<(Target, Party)> {
     let wanted = rustix::net::sockopt::ip_original_dst(client).ok()?;
-    let namespace = callers.function(CallerIdentity::Address(from))?.namespace().to_owned();
+    let namespace = callers
+        .function(CallerIdentity::Address(from))?
+        .namespace()
+        .to_owned();
     let orders = shared.orders();
-    let mut allowed = orders.routes.iter().filter(|(_, route)| route.namespaces.contains(&namespace));
+    let mut allowed = orders
+        .routes
+        .iter()
+        .filter(|(_, route)| route.namespaces.contains(&namespace));
     let target = allowed.find_map(|(app, route)| {
-        let (service, _) = route.services.iter().find(|(_, service)| service.address == *wanted.ip())?;
-        Some(Target { app: app.clone(), service: service.clone(), protocol: Protocol::Tcp, port: wanted.port() })
+        let (service, _) = route
+            .services
+            .iter()
+            .find(|(_, service)| service.address == *wanted.ip())?;
+        Some(Target {
+            app: app.clone(),
+            service: service.clone(),
+            protocol: Protocol::Tcp,
+            port: wanted.port(),
+        })
     })?;
     Some((target, Party::Functions(namespace)))
 }

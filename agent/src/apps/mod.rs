@@ -168,7 +168,10 @@ impl Shared {
     }
 
     fn peer(&self, id: NodeId) -> Option<Peer> {
-        Some(Peer { id, address: self.members.address(id)? })
+        Some(Peer {
+            id,
+            address: self.members.address(id)?,
+        })
     }
 
     /// Gives each ordered copy a worker, and removes the containers of all others.
@@ -219,7 +222,11 @@ impl Shared {
             return Ok(());
         };
         let mut strays = engine.app_containers(None).await?;
-        strays.retain(|container| container.copy.is_none_or(|copy| !orders.copies.contains_key(&copy)));
+        strays.retain(|container| {
+            container
+                .copy
+                .is_none_or(|copy| !orders.copies.contains_key(&copy))
+        });
         services::stop(engine, &strays, Some(URGENT_GRACE)).await?;
         for stray in &strays {
             engine.remove_service(&stray.id).await?;

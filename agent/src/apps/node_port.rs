@@ -4,7 +4,10 @@ use std::{io, sync::Arc, time::Duration};
 
 use api::{
     Generation, Message, NodeId, ToMessage,
-    apps::sync::{COPY_PREFIX, CopyPhase, FORMAT_PREFIX, LOGS_PATH, LogLine, LogsRequest, Order, Reason, TUNNEL_PREFIX, Task},
+    apps::sync::{
+        COPY_PREFIX, CopyPhase, FORMAT_PREFIX, LOGS_PATH, LogLine, LogsRequest, Order, Reason, TUNNEL_PREFIX,
+        Task,
+    },
     message,
     versioned::decode,
 };
@@ -30,7 +33,10 @@ use crate::engine::LogsWanted;
 const ORDER_WAIT: (u32, Duration) = (300, Duration::from_millis(50));
 
 fn forbidden() -> Message {
-    message!("apps.request-refused", "it has no order that allows this request; try again in a moment")
+    message!(
+        "apps.request-refused",
+        "it has no order that allows this request; try again in a moment"
+    )
 }
 
 fn streamed(pieces: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Response<Body> {
@@ -43,14 +49,21 @@ impl Apps {
         let path = request.uri().path().to_owned();
         let is_controller = self.0.members.is_controller(peer) == Some(true);
         let copy = path.strip_prefix(COPY_PREFIX).and_then(|copy| copy.parse().ok());
-        let result = match (copy, path.strip_prefix(TUNNEL_PREFIX), path.strip_prefix(FORMAT_PREFIX)) {
+        let result = match (
+            copy,
+            path.strip_prefix(TUNNEL_PREFIX),
+            path.strip_prefix(FORMAT_PREFIX),
+        ) {
             (Some(copy), ..) if request.method() == Method::GET => {
-                let reader = request.uri().query().and_then(|copy| Some((peer, copy.parse().ok()?)));
+                let reader = request
+                    .uri()
+                    .query()
+                    .and_then(|copy| Some((peer, copy.parse().ok()?)));
                 match reader.is_some() || is_controller {
                     true => self.export(copy, reader).await,
                     false => Err(forbidden()),
                 }
-            },
+            }
             (_, Some(target), _) => self.tunnel(peer, target, request).await,
             _ if !is_controller => Err(forbidden()),
             (Some(copy), ..) => Box::pin(self.import(copy, request.into_body())).await,
@@ -67,10 +80,20 @@ impl Apps {
     }
 
     /// Waits briefly for an order for `copy` that satisfies `allows`.
-    async fn ordered(&self, copy: Generation, allows: impl Fn(&Order) -> bool) -> Result<(Arc<Storage>, Order), Message> {
+    async fn ordered(
+        &self,
+        copy: Generation,
+        allows: impl Fn(&Order) -> bool,
+    ) -> Result<(Arc<Storage>, Order), Message> {
         for _ in 0..ORDER_WAIT.0 {
             let storage = lock(&self.0.copies).get(&copy).cloned();
-            let order = self.0.orders().copies.get(&copy).filter(|order| allows(order)).cloned();
+            let order = self
+                .0
+                .orders()
+                .copies
+                .get(&copy)
+                .filter(|order| allows(order))
+                .cloned();
             if let Some(found) = storage.zip(order) {
                 return Ok(found);
             }
@@ -81,8 +104,15 @@ impl Apps {
 
     /// Sends a copy for a backup, or to the `reader` of a transfer. A reader must wait for the order that names it, because
     /// only that order keeps a moving app from writing afterwards.
-    async fn export(&self, copy: Generation, reader: Option<(NodeId, Generation)>) -> Result<Response<Body>, Message> {
-        let allows = |order: &Order| matches!(order.task, Task::Keep | Task::Run { .. }) && (reader.is_none() || order.reader == reader);
+    async fn export(
+        &self,
+        copy: Generation,
+        reader: Option<(NodeId, Generation)>,
+    ) -> Result<Response<Body>, Message> {
+        let allows = |order: &Order| {
+            matches!(order.task, Task::Keep | Task::Run { .. })
+                && (reader.is_none() || order.reader == reader)
+        };
         let (storage, order) = self.ordered(copy, allows).await?;
         transfer::export(self.0.clone(), storage, Order { reader, ..order }).map(streamed)
     }
@@ -97,11 +127,17 @@ impl Apps {
                 imported = transfer::import(&self.0, &storage, body.into_data_stream()) => imported.map_err(|error| error.message())?,
             }
         }
-        self.0.update(&storage, |report| report.phase = CopyPhase::Present);
+        self.0
+            .update(&storage, |report| report.phase = CopyPhase::Present);
         Ok(Response::new(Body::empty()))
     }
 
-    async fn tunnel(&self, peer: NodeId, target: &str, request: Request<Incoming>) -> Result<Response<Body>, Message> {
+    async fn tunnel(
+        &self,
+        peer: NodeId,
+        target: &str,
+        request: Request<Incoming>,
+    ) -> Result<Response<Body>, Message> {
         let permits = self.0.limits.admit(Party::Node(peer)).ok_or_else(forbidden)?;
         let target = Target::parse(target).ok_or_else(forbidden)?;
         let service = self.0.connect_here(&target).await.ok_or_else(forbidden)?;
@@ -114,7 +150,9 @@ impl Apps {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
         let headers = [(header::CONNECTION, "upgrade"), (header::UPGRADE, TUNNEL)];
-        response.headers_mut().extend(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
+        response
+            .headers_mut()
+            .extend(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
         Ok(response)
     }
 
@@ -125,18 +163,42 @@ impl Apps {
     }
 
     async fn logs(&self, body: Incoming) -> Result<Response<Body>, Message> {
-        let body = Limited::new(body, 4096).collect().await.map_err(|_| forbidden())?;
+        let body = Limited::new(body, 4096)
+            .collect()
+            .await
+            .map_err(|_| forbidden())?;
         let request: LogsRequest = decode(&body.to_bytes()).map_err(|_| forbidden())?;
         let (engine, orders) = (self.0.engine.get().ok_or_else(forbidden)?, self.0.orders());
-        let wanted = LogsWanted { tail: Some(request.tail), since: None, follow: request.follow };
+        let wanted = LogsWanted {
+            tail: Some(request.tail),
+            since: None,
+            follow: request.follow,
+        };
         let mut streams = Vec::new();
-        for container in engine.app_containers(None).await.map_err(|error| error.message())? {
+        for container in engine
+            .app_containers(None)
+            .await
+            .map_err(|error| error.message())?
+        {
             let order = container.copy.and_then(|copy| orders.copies.get(&copy));
-            if order.is_some_and(|order| order.app == request.app) && request.service.as_ref().is_none_or(|service| *service == container.service) {
-                let lines = engine.service_logs(&container.id, wanted).map_err(|error| error.message())?;
-                streams.push(lines.map(move |line| LogLine { service: container.service.clone(), timestamp: line.time, text: line.text }));
+            if order.is_some_and(|order| order.app == request.app)
+                && request
+                    .service
+                    .as_ref()
+                    .is_none_or(|service| *service == container.service)
+            {
+                let lines = engine
+                    .service_logs(&container.id, wanted)
+                    .map_err(|error| error.message())?;
+                streams.push(lines.map(move |line| LogLine {
+                    service: container.service.clone(),
+                    timestamp: line.time,
+                    text: line.text,
+                }));
             }
         }
-        Ok(streamed(stream::select_all(streams).map(|line| Ok(Bytes::from(serde_json::to_string(&line)? + "\n")))))
+        Ok(streamed(stream::select_all(streams).map(|line| {
+            Ok(Bytes::from(serde_json::to_string(&line)? + "\n"))
+        })))
     }
 }

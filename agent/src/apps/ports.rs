@@ -38,12 +38,23 @@ pub(super) async fn run(shared: &Arc<Shared>, addresses: &[Option<IpAddr>]) {
         let orders = updates.borrow_and_update().clone().unwrap_or_default();
         let mut wanted = BTreeMap::new();
         for (app, route) in &orders.routes {
-            for (service, port) in route.services.iter().flat_map(|(name, service)| service.ports.iter().map(move |port| (name, port))) {
-                let target = Target { app: app.clone(), service: service.clone(), protocol: port.protocol, port: port.target };
+            for (service, port) in route
+                .services
+                .iter()
+                .flat_map(|(name, service)| service.ports.iter().map(move |port| (name, port)))
+            {
+                let target = Target {
+                    app: app.clone(),
+                    service: service.clone(),
+                    protocol: port.protocol,
+                    port: port.target,
+                };
                 wanted.insert(*port, target);
             }
         }
-        let outdated: Vec<_> = listeners.extract_if(.., |(port, _), (target, _)| wanted.get(port) != Some(target)).collect();
+        let outdated: Vec<_> = listeners
+            .extract_if(.., |(port, _), (target, _)| wanted.get(port) != Some(target))
+            .collect();
         for (_, (_, task)) in outdated {
             // Another service may be about to take the port.
             task.abort();
@@ -64,19 +75,32 @@ pub(super) async fn run(shared: &Arc<Shared>, addresses: &[Option<IpAddr>]) {
         let pause = if blocked.is_empty() { Duration::MAX } else { RETRY };
         // The virtual Pis of a demo share their ports, so only one of them can listen.
         if shared.config.is_its_own_machine() {
-            shared.report.send_if_modified(|report| std::mem::replace(&mut report.blocked_ports, blocked.clone()) != blocked);
+            shared.report.send_if_modified(|report| {
+                std::mem::replace(&mut report.blocked_ports, blocked.clone()) != blocked
+            });
         }
         _ = timeout(pause, updates.changed()).await;
     }
 }
 
-async fn listen(shared: &Arc<Shared>, address: Option<IpAddr>, port: u16, target: &Target) -> io::Result<AbortOnDropHandle<()>> {
+async fn listen(
+    shared: &Arc<Shared>,
+    address: Option<IpAddr>,
+    port: u16,
+    target: &Target,
+) -> io::Result<AbortOnDropHandle<()>> {
     // An IPv6 socket takes IPv4 too. The second address is for systems without IPv6.
     let all = [IpAddr::from(Ipv6Addr::UNSPECIFIED), Ipv4Addr::UNSPECIFIED.into()];
-    let addresses = address.map_or(all, |address| [address; 2]).map(|address| SocketAddr::new(address, port));
+    let addresses = address
+        .map_or(all, |address| [address; 2])
+        .map(|address| SocketAddr::new(address, port));
     let (shared, target) = (shared.clone(), target.clone());
     Ok(AbortOnDropHandle::new(match target.protocol {
-        Protocol::Tcp => tokio::spawn(serve_tcp(shared, TcpListener::bind(&addresses[..]).await?, target)),
+        Protocol::Tcp => tokio::spawn(serve_tcp(
+            shared,
+            TcpListener::bind(&addresses[..]).await?,
+            target,
+        )),
         Protocol::Udp => tokio::spawn(serve_udp(shared, UdpSocket::bind(&addresses[..]).await?, target)),
     }))
 }
@@ -102,7 +126,9 @@ async fn serve_udp(shared: Arc<Shared>, socket: UdpSocket, target: Target) {
         if clients.get(&client).is_none_or(mpsc::Sender::is_closed) {
             clients.retain(|_, queue| !queue.is_closed());
             while sessions.try_join_next().is_some() {}
-            let Some(permits) = shared.limits.admit(Party::Clients(target.app.clone())) else { continue };
+            let Some(permits) = shared.limits.admit(Party::Clients(target.app.clone())) else {
+                continue;
+            };
             let (queue, requests) = mpsc::channel(UDP_QUEUE);
             let session = udp_session(shared.clone(), socket.clone(), client, target.clone(), requests);
             sessions.spawn(async move { (Box::pin(session).await, drop(permits)) });
@@ -113,7 +139,13 @@ async fn serve_udp(shared: Arc<Shared>, socket: UdpSocket, target: Target) {
 }
 
 /// Forwards one client's datagrams, until it is idle or the app moves.
-async fn udp_session(shared: Arc<Shared>, socket: Arc<UdpSocket>, client: SocketAddr, target: Target, mut requests: mpsc::Receiver<Bytes>) -> Option<()> {
+async fn udp_session(
+    shared: Arc<Shared>,
+    socket: Arc<UdpSocket>,
+    client: SocketAddr,
+    target: Target,
+    mut requests: mpsc::Receiver<Bytes>,
+) -> Option<()> {
     let mut orders = shared.orders.subscribe();
     let mut service = datagrams(shared.connect(&target).await?);
     loop {

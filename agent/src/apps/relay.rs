@@ -60,7 +60,9 @@ impl Target {
         Some(Self {
             app: app.to_owned(),
             service: service.to_owned(),
-            protocol: [Protocol::Tcp, Protocol::Udp].into_iter().find(|known| known.to_string() == protocol)?,
+            protocol: [Protocol::Tcp, Protocol::Udp]
+                .into_iter()
+                .find(|known| known.to_string() == protocol)?,
             port: port.parse().ok()?,
         })
     }
@@ -86,7 +88,10 @@ pub(super) struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { total: Arc::new(Semaphore::new(CONNECTIONS.0)), shares: Mutex::default() }
+        Self {
+            total: Arc::new(Semaphore::new(CONNECTIONS.0)),
+            shares: Mutex::default(),
+        }
     }
 }
 
@@ -95,9 +100,18 @@ impl Limits {
     pub(super) fn admit(&self, party: Party) -> Option<[OwnedSemaphorePermit; 2]> {
         let mut shares = lock(&self.shares);
         shares.retain(|_, share| Arc::strong_count(share) > 1);
-        let size = if matches!(party, Party::Node(_)) { 2 * CONNECTIONS.1 } else { CONNECTIONS.1 };
-        let share = shares.entry(party).or_insert_with(|| Arc::new(Semaphore::new(size)));
-        Some([share.clone().try_acquire_owned().ok()?, self.total.clone().try_acquire_owned().ok()?])
+        let size = if matches!(party, Party::Node(_)) {
+            2 * CONNECTIONS.1
+        } else {
+            CONNECTIONS.1
+        };
+        let share = shares
+            .entry(party)
+            .or_insert_with(|| Arc::new(Semaphore::new(size)));
+        Some([
+            share.clone().try_acquire_owned().ok()?,
+            self.total.clone().try_acquire_owned().ok()?,
+        ])
     }
 }
 
@@ -108,13 +122,21 @@ impl Shared {
         if node == self.config.node {
             return self.connect_here(target).await;
         }
-        let Target { app, service, protocol, port } = target;
+        let Target {
+            app,
+            service,
+            protocol,
+            port,
+        } = target;
         let request = Request::get(format!("{TUNNEL_PREFIX}{app}/{service}/{protocol}/{port}"))
             .header(header::CONNECTION, "upgrade")
             .header(header::UPGRADE, TUNNEL);
-        let upgrade = self.bulk.upgrade(self.peer(node)?, request.body(Body::empty()).ok()?);
+        let upgrade = self
+            .bulk
+            .upgrade(self.peer(node)?, request.body(Body::empty()).ok()?);
         let response = timeout(2 * CONNECT_LIMIT, upgrade).await.ok()?.ok()?;
-        let tunnel = (response.status() == StatusCode::SWITCHING_PROTOCOLS).then(|| hyper::upgrade::on(response))?;
+        let tunnel =
+            (response.status() == StatusCode::SWITCHING_PROTOCOLS).then(|| hyper::upgrade::on(response))?;
         Some(Box::new(TokioIo::new(tunnel.await.ok()?)))
     }
 
@@ -122,10 +144,14 @@ impl Shared {
     pub(super) async fn connect_here(&self, target: &Target) -> Option<Box<dyn Connection>> {
         let orders = self.orders();
         let mut copies = orders.copies.iter().filter(|(_, order)| order.app == target.app);
-        let address = copies.find_map(|(copy, _)| lock(&self.addresses).get(copy)?.get(&target.service).copied())?;
+        let address =
+            copies.find_map(|(copy, _)| lock(&self.addresses).get(copy)?.get(&target.service).copied())?;
         let address = SocketAddr::new(address, target.port);
         if target.protocol == Protocol::Tcp {
-            let stream = timeout(CONNECT_LIMIT, TcpStream::connect(address)).await.ok()?.ok()?;
+            let stream = timeout(CONNECT_LIMIT, TcpStream::connect(address))
+                .await
+                .ok()?
+                .ok()?;
             tune(&stream);
             return Some(Box::new(stream));
         }
@@ -138,7 +164,9 @@ impl Shared {
 
     /// Forwards a TCP client's connection in the background, or closes it if the party has too many.
     pub(super) fn forward(self: &Arc<Self>, mut client: TcpStream, target: Target, party: Party) {
-        let Some(permits) = self.limits.admit(party) else { return };
+        let Some(permits) = self.limits.admit(party) else {
+            return;
+        };
         let shared = self.clone();
         tokio::spawn(async move {
             tune(&client);
@@ -167,7 +195,9 @@ pub(super) async fn join(mut client: impl Connection, mut service: Box<dyn Conne
 
 /// Reads and writes datagrams on a stream.
 pub(super) fn datagrams<C: Connection>(stream: C) -> Framed<C, LengthDelimitedCodec> {
-    LengthDelimitedCodec::builder().length_field_type::<u16>().new_framed(stream)
+    LengthDelimitedCodec::builder()
+        .length_field_type::<u16>()
+        .new_framed(stream)
 }
 
 async fn exchange_datagrams(stream: impl Connection, socket: UdpSocket) -> io::Result<()> {

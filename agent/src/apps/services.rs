@@ -34,10 +34,20 @@ use crate::engine::{
 const MAX_GRACE: Duration = Duration::from_secs(240);
 
 /// Stops containers, each before those that it depends on. With `grace`, they all stop at once within that time.
-pub(super) async fn stop(engine: &DockerEngine, containers: &[AppContainer], grace: Option<Duration>) -> Result<(), EngineError> {
-    let mut live: Vec<_> = containers.iter().filter(|container| container.state.is_live()).collect();
+pub(super) async fn stop(
+    engine: &DockerEngine,
+    containers: &[AppContainer],
+    grace: Option<Duration>,
+) -> Result<(), EngineError> {
+    let mut live: Vec<_> = containers
+        .iter()
+        .filter(|container| container.state.is_live())
+        .collect();
     while !live.is_empty() {
-        let is_needed = |container: &&AppContainer| live.iter().any(|other| other.depends_on.contains(&container.service));
+        let is_needed = |container: &&AppContainer| {
+            live.iter()
+                .any(|other| other.depends_on.contains(&container.service))
+        };
         let (mut later, mut now): (Vec<_>, Vec<_>) = live.iter().copied().partition(is_needed);
         // Containers of different versions can depend on each other.
         if now.is_empty() || grace.is_some() {
@@ -47,7 +57,9 @@ pub(super) async fn stop(engine: &DockerEngine, containers: &[AppContainer], gra
             if container.state == ContainerState::Paused {
                 engine.pause_service(&container.id, false).await?;
             }
-            engine.stop_service(&container.id, container.grace.min(grace.unwrap_or(MAX_GRACE))).await
+            engine
+                .stop_service(&container.id, container.grace.min(grace.unwrap_or(MAX_GRACE)))
+                .await
         });
         try_join_all(stops).await?;
         live = later;
@@ -69,16 +81,29 @@ impl Resolved {
     /// Adds a managed volume for each path that the service's image declares as a volume. Docker would otherwise keep that
     /// data where it is neither moved nor backed up.
     fn add_image_volumes(&mut self, name: &str, paths: Vec<String>) {
-        let Some(service) = self.model.services.get_mut(name) else { return };
+        let Some(service) = self.model.services.get_mut(name) else {
+            return;
+        };
         for target in paths {
-            let mut used = service.mounts.iter().map(|mount| &mount.target).chain(service.tmpfs.keys());
+            let mut used = service
+                .mounts
+                .iter()
+                .map(|mount| &mount.target)
+                .chain(service.tmpfs.keys());
             if used.any(|used| used.trim_end_matches('/') == target.trim_end_matches('/')) {
                 continue;
             }
-            let slug: String = target.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(60).collect();
+            let slug: String = target
+                .chars()
+                .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
+                .take(60)
+                .collect();
             let volume = format!("{name}{slug}-{}", &fingerprint(&target)[..4]);
             self.model.volumes.insert(volume.clone(), Volume::default());
-            let source = MountSource::Volume { name: volume, read_only: false };
+            let source = MountSource::Volume {
+                name: volume,
+                read_only: false,
+            };
             service.mounts.push(Mount { target, source });
         }
     }
@@ -90,16 +115,30 @@ impl Resolved {
             _ => None,
         });
         // A restart gives the other container a new network.
-        let shared = containers.iter().find(|container| Some(&container.service) == service.network_of.as_ref());
+        let shared = containers
+            .iter()
+            .find(|container| Some(&container.service) == service.network_of.as_ref());
         let shared = shared.map(|container| (&container.id, &container.started_at));
-        fingerprint(&(service, self.images.get(name), Vec::from_iter(volumes), self.aliases(name), shared))
+        fingerprint(&(
+            service,
+            self.images.get(name),
+            Vec::from_iter(volumes),
+            self.aliases(name),
+            shared,
+        ))
     }
 
     /// Returns the names of a service, and of those that share its network.
     fn aliases(&self, name: &str) -> Vec<String> {
         let services = self.model.services.iter();
-        let here = services.filter(|(other, service)| *other == name || service.network_of.as_deref() == Some(name));
-        let names = here.flat_map(|(name, service)| [name].into_iter().chain(&service.aliases).chain(&service.hostname));
+        let here =
+            services.filter(|(other, service)| *other == name || service.network_of.as_deref() == Some(name));
+        let names = here.flat_map(|(name, service)| {
+            [name]
+                .into_iter()
+                .chain(&service.aliases)
+                .chain(&service.hostname)
+        });
         BTreeSet::from_iter(names.cloned()).into_iter().collect()
     }
 }
@@ -114,19 +153,35 @@ pub(super) struct Services {
 
 impl Default for Services {
     fn default() -> Self {
-        Self { began: Instant::now(), resolved: None, histories: BTreeMap::new() }
+        Self {
+            began: Instant::now(),
+            resolved: None,
+            histories: BTreeMap::new(),
+        }
     }
 }
 
 impl Services {
     /// Takes every step that is due, and returns the time until the next one.
-    pub(super) async fn pass(&mut self, shared: &Arc<Shared>, storage: &Arc<Storage>, order: &Order) -> Result<Option<Duration>, EngineError> {
+    pub(super) async fn pass(
+        &mut self,
+        shared: &Arc<Shared>,
+        storage: &Arc<Storage>,
+        order: &Order,
+    ) -> Result<Option<Duration>, EngineError> {
         let engine = &storage.engine;
         let mut containers = engine.app_containers(Some(storage.copy)).await?;
-        for container in containers.iter_mut().filter(|container| container.state == ContainerState::Paused) {
+        for container in containers
+            .iter_mut()
+            .filter(|container| container.state == ContainerState::Paused)
+        {
             engine.pause_service(&container.id, false).await?;
         }
-        if self.resolved.as_ref().is_none_or(|resolved| resolved.version != order.version) {
+        if self
+            .resolved
+            .as_ref()
+            .is_none_or(|resolved| resolved.version != order.version)
+        {
             // The previous version keeps running until the images are here.
             self.resolved = Some(resolve(shared, storage, order).await?);
             self.histories.clear();
@@ -138,18 +193,29 @@ impl Services {
         pause
     }
 
-    async fn converge(&mut self, shared: &Shared, storage: &Storage, order: &Order, resolved: &Resolved) -> Result<Option<Duration>, EngineError> {
+    async fn converge(
+        &mut self,
+        shared: &Shared,
+        storage: &Storage,
+        order: &Order,
+        resolved: &Resolved,
+    ) -> Result<Option<Duration>, EngineError> {
         let (engine, model) = (&storage.engine, &resolved.model);
         loop {
             let containers = engine.app_containers(Some(storage.copy)).await?;
             let is_current = |container: &AppContainer| {
                 let service = model.services.get(&container.service);
-                let has_settings = service.is_some_and(|service| resolved.fingerprint(&container.service, service, &containers) == container.fingerprint);
+                let has_settings = service.is_some_and(|service| {
+                    resolved.fingerprint(&container.service, service, &containers) == container.fingerprint
+                });
                 // The files are in memory, so they are missing after a reboot.
                 has_settings && (container.state.is_live() || storage.has_service_files(&container.service))
             };
             let (current, outdated): (Vec<_>, Vec<_>) = containers.iter().cloned().partition(is_current);
-            let current: BTreeMap<_, _> = current.iter().map(|container| (container.service.as_str(), container)).collect();
+            let current: BTreeMap<_, _> = current
+                .iter()
+                .map(|container| (container.service.as_str(), container))
+                .collect();
             let address = |(name, service): (&String, &Service)| {
                 let container = current.get(service.network_of.as_deref().unwrap_or(name))?;
                 Some((name.clone(), container.address?))
@@ -163,13 +229,22 @@ impl Services {
                 if let Some(container) = current.get(name.as_str()) {
                     history.observe(container.state, now);
                 }
-                decisions.insert(name, (decide(name, service, &current, history, now), history.restarts));
+                decisions.insert(
+                    name,
+                    (decide(name, service, &current, history, now), history.restarts),
+                );
             }
             let reports = decisions.iter().map(|(name, (decision, restarts))| {
-                let report = ServiceReport { phase: decision.phase, reason: decision.reason.as_ref().map(reason), restarts: *restarts };
+                let report = ServiceReport {
+                    phase: decision.phase,
+                    reason: decision.reason.as_ref().map(reason),
+                    restarts: *restarts,
+                };
                 ((*name).clone(), report)
             });
-            shared.update(storage, |report| (report.version, report.services) = (order.version, reports.collect()));
+            shared.update(storage, |report| {
+                (report.version, report.services) = (order.version, reports.collect())
+            });
 
             if !outdated.is_empty() {
                 stop(engine, &outdated, None).await?;
@@ -178,9 +253,20 @@ impl Services {
                 }
                 continue;
             }
-            let mut steps = decisions.iter().map(|(name, (decision, _))| (*name, decision.step));
-            let Some((name, step)) = steps.clone().find(|(_, step)| matches!(step, Step::Create | Step::Restart)) else {
-                let pauses = steps.by_ref().filter_map(|(_, step)| if let Step::Wait(pause) = step { Some(pause) } else { None });
+            let mut steps = decisions
+                .iter()
+                .map(|(name, (decision, _))| (*name, decision.step));
+            let Some((name, step)) = steps
+                .clone()
+                .find(|(_, step)| matches!(step, Step::Create | Step::Restart))
+            else {
+                let pauses = steps.by_ref().filter_map(|(_, step)| {
+                    if let Step::Wait(pause) = step {
+                        Some(pause)
+                    } else {
+                        None
+                    }
+                });
                 return Ok(pauses.min());
             };
             let start = async {
@@ -192,22 +278,41 @@ impl Services {
                 engine.start_service(&id, &model.services[name].image).await
             };
             let result = Box::pin(start).await.map_err(|error| error.message());
-            self.histories.entry(name.clone()).or_default().attempted(result, self.began.elapsed());
+            self.histories
+                .entry(name.clone())
+                .or_default()
+                .attempted(result, self.began.elapsed());
         }
     }
 }
 
 /// Fetches the app's images, and reports the progress.
-async fn resolve(shared: &Arc<Shared>, storage: &Arc<Storage>, order: &Order) -> Result<Resolved, EngineError> {
+async fn resolve(
+    shared: &Arc<Shared>,
+    storage: &Arc<Storage>,
+    order: &Order,
+) -> Result<Resolved, EngineError> {
     let model = order.model.as_deref().cloned().unwrap_or_default();
-    let starting = model.services.keys().map(|name| (name.clone(), ServiceReport::default())).collect();
-    shared.update(storage, |report| (report.version, report.services) = (order.version, starting));
-    let mut resolved = Resolved { version: order.version, model: model.clone(), images: BTreeMap::new() };
+    let starting = model
+        .services
+        .keys()
+        .map(|name| (name.clone(), ServiceReport::default()))
+        .collect();
+    shared.update(storage, |report| {
+        (report.version, report.services) = (order.version, starting)
+    });
+    let mut resolved = Resolved {
+        version: order.version,
+        model: model.clone(),
+        images: BTreeMap::new(),
+    };
     for (name, service) in &model.services {
         let progress: Progress = {
             let (shared, storage, name) = (shared.clone(), storage.clone(), name.clone());
             Arc::new(move |message: Message| {
-                shared.update(&storage, |report| report.services.entry(name.clone()).or_default().reason = Some(reason(&message)));
+                shared.update(&storage, |report| {
+                    report.services.entry(name.clone()).or_default().reason = Some(reason(&message))
+                });
             })
         };
         let (image, volumes) = storage.engine.app_image(order, &service.image, &progress).await?;
@@ -217,13 +322,24 @@ async fn resolve(shared: &Arc<Shared>, storage: &Arc<Storage>, order: &Order) ->
     Ok(resolved)
 }
 
-async fn create(storage: &Storage, order: &Order, resolved: &Resolved, name: &str, containers: &[AppContainer]) -> Result<String, EngineError> {
+async fn create(
+    storage: &Storage,
+    order: &Order,
+    resolved: &Resolved,
+    name: &str,
+    containers: &[AppContainer],
+) -> Result<String, EngineError> {
     let service = &resolved.model.services[name];
     let writable = service.mounts.iter().filter_map(|mount| match &mount.source {
-        MountSource::Volume { name, read_only: false } => Some(name.as_str()),
+        MountSource::Volume {
+            name,
+            read_only: false,
+        } => Some(name.as_str()),
         _ => None,
     });
-    let owner = containers.iter().find(|container| Some(&container.service) == service.network_of.as_ref());
+    let owner = containers
+        .iter()
+        .find(|container| Some(&container.service) == service.network_of.as_ref());
     let new = NewContainer {
         copy: storage.copy,
         order,

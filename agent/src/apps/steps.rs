@@ -35,8 +35,15 @@ impl History {
     pub(super) fn observe(&mut self, state: ContainerState, now: Duration) {
         match state {
             ContainerState::Running(_) | ContainerState::Paused => _ = self.started.get_or_insert(now),
-            ContainerState::Exited { .. } if self.ended.is_none() && let Some(started) = self.started => {
-                self.failures = if now.saturating_sub(started) >= STABLE { 0 } else { self.failures.saturating_add(1) };
+            ContainerState::Exited { .. }
+                if self.ended.is_none()
+                    && let Some(started) = self.started =>
+            {
+                self.failures = if now.saturating_sub(started) >= STABLE {
+                    0
+                } else {
+                    self.failures.saturating_add(1)
+                };
                 self.ended = Some(now);
             }
             ContainerState::Exited { .. } | ContainerState::Created => {}
@@ -56,8 +63,12 @@ impl History {
 
     /// Returns the remaining pause before the next attempt.
     fn pause(&self, now: Duration) -> Duration {
-        let pause = BACKOFF.0.saturating_mul(1 << self.failures.saturating_sub(1).min(8)).min(BACKOFF.1);
-        self.ended.map_or(Duration::ZERO, |ended| (ended + pause).saturating_sub(now))
+        let pause = BACKOFF
+            .0
+            .saturating_mul(1 << self.failures.saturating_sub(1).min(8))
+            .min(BACKOFF.1);
+        self.ended
+            .map_or(Duration::ZERO, |ended| (ended + pause).saturating_sub(now))
     }
 }
 
@@ -83,24 +94,58 @@ pub(super) struct Decision {
 }
 
 /// Decides for `service`. `current` holds the containers that have their service's current settings.
-pub(super) fn decide(name: &str, service: &Service, current: &BTreeMap<&str, &AppContainer>, history: &History, now: Duration) -> Decision {
-    let rest = |phase, reason| Decision { step: Step::Rest, phase, reason };
+pub(super) fn decide(
+    name: &str,
+    service: &Service,
+    current: &BTreeMap<&str, &AppContainer>,
+    history: &History,
+    now: Duration,
+) -> Decision {
+    let rest = |phase, reason| Decision {
+        step: Step::Rest,
+        phase,
+        reason,
+    };
     let state = current.get(name).map(|container| container.state);
     let (step, problem) = match state {
-        Some(ContainerState::Running(Health::Starting)) => return rest(ServicePhase::Starting, Some(message!("apps.awaits-health", "waiting for its health check"))),
-        Some(ContainerState::Running(Health::Unhealthy)) => return rest(ServicePhase::Failing, Some(message!("apps.unhealthy", "its health check is failing; see its logs"))),
-        Some(ContainerState::Running(_) | ContainerState::Paused) => return rest(ServicePhase::Running, None),
-        Some(ContainerState::Exited { code: 0, .. }) if service.restart != Restart::Always => return rest(ServicePhase::Completed, None),
+        Some(ContainerState::Running(Health::Starting)) => {
+            return rest(
+                ServicePhase::Starting,
+                Some(message!("apps.awaits-health", "waiting for its health check")),
+            );
+        }
+        Some(ContainerState::Running(Health::Unhealthy)) => {
+            return rest(
+                ServicePhase::Failing,
+                Some(message!(
+                    "apps.unhealthy",
+                    "its health check is failing; see its logs"
+                )),
+            );
+        }
+        Some(ContainerState::Running(_) | ContainerState::Paused) => {
+            return rest(ServicePhase::Running, None);
+        }
+        Some(ContainerState::Exited { code: 0, .. }) if service.restart != Restart::Always => {
+            return rest(ServicePhase::Completed, None);
+        }
         // It was killed before this process started, for example by a power cut.
-        Some(ContainerState::Exited { .. }) if history.started.is_none() => (Step::Create, history.error.clone()),
+        Some(ContainerState::Exited { .. }) if history.started.is_none() => {
+            (Step::Create, history.error.clone())
+        }
         Some(ContainerState::Exited { code, out_of_memory }) => {
             let problem = match out_of_memory {
-                true => message!("apps.out-of-memory", "it ran out of memory; raise its memory limit, or move the app to a larger Pi"),
+                true => message!(
+                    "apps.out-of-memory",
+                    "it ran out of memory; raise its memory limit, or move the app to a larger Pi"
+                ),
                 false => message!("apps.exited", "it exited with code {code}; see its logs", code),
             };
             match service.restart {
                 Restart::No => return rest(ServicePhase::Failing, Some(problem)),
-                Restart::OnFailure(Some(most)) if history.restarts >= most => return rest(ServicePhase::Failing, Some(problem)),
+                Restart::OnFailure(Some(most)) if history.restarts >= most => {
+                    return rest(ServicePhase::Failing, Some(problem));
+                }
                 _ if history.error.is_some() => (Step::Create, history.error.clone()),
                 Restart::OnFailure(_) | Restart::Always => (Step::Restart, Some(problem)),
             }
@@ -108,13 +153,19 @@ pub(super) fn decide(name: &str, service: &Service, current: &BTreeMap<&str, &Ap
         Some(ContainerState::Created) | None => (Step::Create, history.error.clone()),
     };
     // As in Compose, dependencies do not delay a restart.
-    if step == Step::Create && let Some(reason) = awaited(service, current) {
+    if step == Step::Create
+        && let Some(reason) = awaited(service, current)
+    {
         return rest(ServicePhase::Starting, Some(reason));
     }
     let pause = history.pause(now);
     Decision {
         step: if pause.is_zero() { step } else { Step::Wait(pause) },
-        phase: if problem.is_some() { ServicePhase::Failing } else { ServicePhase::Starting },
+        phase: if problem.is_some() {
+            ServicePhase::Failing
+        } else {
+            ServicePhase::Starting
+        },
         reason: problem,
     }
 }
@@ -122,13 +173,21 @@ pub(super) fn decide(name: &str, service: &Service, current: &BTreeMap<&str, &Ap
 /// Returns the reason if a dependency is not ready.
 fn awaited(service: &Service, current: &BTreeMap<&str, &AppContainer>) -> Option<Message> {
     service.depends_on.iter().find_map(|(name, condition)| {
-        match (condition, current.get(name.as_str()).map(|container| container.state)) {
-            (Condition::Started, Some(ContainerState::Running(_) | ContainerState::Exited { code: 0, .. }))
+        match (
+            condition,
+            current.get(name.as_str()).map(|container| container.state),
+        ) {
+            (
+                Condition::Started,
+                Some(ContainerState::Running(_) | ContainerState::Exited { code: 0, .. }),
+            )
             | (Condition::Healthy, Some(ContainerState::Running(Health::Healthy)))
             | (Condition::Completed, Some(ContainerState::Exited { code: 0, .. })) => None,
-            (Condition::Healthy, Some(ContainerState::Running(Health::Unchecked))) => {
-                Some(message!("apps.no-health-check", "waiting for {name} to be healthy, but that service has no health check; add one", name))
-            }
+            (Condition::Healthy, Some(ContainerState::Running(Health::Unchecked))) => Some(message!(
+                "apps.no-health-check",
+                "waiting for {name} to be healthy, but that service has no health check; add one",
+                name
+            )),
             _ => Some(message!("apps.awaits-service", "waiting for {name}", name)),
         }
     })
@@ -141,12 +200,34 @@ mod tests {
     const RUNNING: ContainerState = ContainerState::Running(Health::Unchecked);
 
     fn exited(code: i64) -> ContainerState {
-        ContainerState::Exited { code, out_of_memory: false }
+        ContainerState::Exited {
+            code,
+            out_of_memory: false,
+        }
     }
 
-    fn step(service: &Service, states: &[(&str, ContainerState)], history: &History, seconds: u64) -> (Step, ServicePhase) {
-        let containers: Vec<_> = states.iter().map(|(name, state)| (*name, AppContainer { state: *state, ..AppContainer::default() })).collect();
-        let current = containers.iter().map(|(name, container)| (*name, container)).collect();
+    fn step(
+        service: &Service,
+        states: &[(&str, ContainerState)],
+        history: &History,
+        seconds: u64,
+    ) -> (Step, ServicePhase) {
+        let containers: Vec<_> = states
+            .iter()
+            .map(|(name, state)| {
+                (
+                    *name,
+                    AppContainer {
+                        state: *state,
+                        ..AppContainer::default()
+                    },
+                )
+            })
+            .collect();
+        let current = containers
+            .iter()
+            .map(|(name, container)| (*name, container))
+            .collect();
         let decision = decide("web", service, &current, history, Duration::from_secs(seconds));
         (decision.step, decision.phase)
     }
@@ -156,13 +237,24 @@ mod tests {
         let healthy = ContainerState::Running(Health::Healthy);
         for (condition, too_early, ready) in [
             (Condition::Started, ContainerState::Created, RUNNING),
-            (Condition::Healthy, ContainerState::Running(Health::Starting), healthy),
+            (
+                Condition::Healthy,
+                ContainerState::Running(Health::Starting),
+                healthy,
+            ),
             (Condition::Healthy, RUNNING, healthy),
             (Condition::Completed, exited(1), exited(0)),
         ] {
-            let service = Service { depends_on: [("db".to_owned(), condition)].into(), ..Service::default() };
+            let service = Service {
+                depends_on: [("db".to_owned(), condition)].into(),
+                ..Service::default()
+            };
             let with = |state| step(&service, &[("db", state)], &History::default(), 0).0;
-            assert_eq!((with(too_early), with(ready)), (Step::Rest, Step::Create), "{condition:?}");
+            assert_eq!(
+                (with(too_early), with(ready)),
+                (Step::Rest, Step::Create),
+                "{condition:?}"
+            );
         }
     }
 
@@ -172,21 +264,41 @@ mod tests {
             (Restart::No, 0, (Step::Rest, ServicePhase::Completed)),
             (Restart::No, 1, (Step::Rest, ServicePhase::Failing)),
             (Restart::OnFailure(None), 0, (Step::Rest, ServicePhase::Completed)),
-            (Restart::OnFailure(Some(0)), 1, (Step::Rest, ServicePhase::Failing)),
-            (Restart::OnFailure(Some(1)), 1, (Step::Restart, ServicePhase::Failing)),
+            (
+                Restart::OnFailure(Some(0)),
+                1,
+                (Step::Rest, ServicePhase::Failing),
+            ),
+            (
+                Restart::OnFailure(Some(1)),
+                1,
+                (Step::Restart, ServicePhase::Failing),
+            ),
             (Restart::Always, 0, (Step::Restart, ServicePhase::Failing)),
         ] {
             let mut history = History::default();
             history.observe(RUNNING, Duration::ZERO);
             history.observe(exited(code), Duration::from_secs(5));
-            let service = Service { restart, ..Service::default() };
-            assert_eq!(step(&service, &[("web", exited(code))], &history, 9), expected, "{restart:?}");
+            let service = Service {
+                restart,
+                ..Service::default()
+            };
+            assert_eq!(
+                step(&service, &[("web", exited(code))], &history, 9),
+                expected,
+                "{restart:?}"
+            );
         }
     }
 
     #[test]
     fn every_service_starts_again_after_a_power_cut() {
-        let found = step(&Service::default(), &[("web", exited(137))], &History::default(), 0);
+        let found = step(
+            &Service::default(),
+            &[("web", exited(137))],
+            &History::default(),
+            0,
+        );
         assert_eq!(found, (Step::Create, ServicePhase::Starting));
     }
 

@@ -55,7 +55,10 @@ pub(super) fn fingerprint(value: &impl Serialize) -> String {
 }
 
 pub(super) fn io_failed(error: io::Error) -> EngineError {
-    EngineError::Failed { what: message!("apps.storage-failed", "failed to access the app's files"), source: Box::new(error) }
+    EngineError::Failed {
+        what: message!("apps.storage-failed", "failed to access the app's files"),
+        source: Box::new(error),
+    }
 }
 
 /// One copy of an app's volumes.
@@ -84,22 +87,36 @@ impl Storage {
             disk: order.disk.clone(),
             disks: shared.disks.clone(),
             state_dir: config.state_dir.clone(),
-            relative: ["apps", &config.bramble, &format!("{}-{copy}", order.app)].iter().collect(),
+            relative: ["apps", &config.bramble, &format!("{}-{copy}", order.app)]
+                .iter()
+                .collect(),
             memory: in_memory(config.node).join("apps").join(copy.to_string()),
             was_full: AtomicBool::new(false),
         }
     }
 
     fn disk(&self) -> Result<PathBuf, Message> {
-        let Some(id) = &self.disk else { return Ok(self.state_dir.clone()) };
+        let Some(id) = &self.disk else {
+            return Ok(self.state_dir.clone());
+        };
         let path = self.disks.as_ref().and_then(|disks| disks.path(id));
-        path.ok_or_else(|| message!("apps.disk-missing", "the USB disk with the app's volumes is not connected; plug it in again"))
+        path.ok_or_else(|| {
+            message!(
+                "apps.disk-missing",
+                "the USB disk with the app's volumes is not connected; plug it in again"
+            )
+        })
     }
 
     /// Returns the folder of the complete copy.
     pub(super) fn folder(&self) -> Result<PathBuf, Message> {
         let folder = self.disk()?.join(&self.relative);
-        let is_complete = ["volumes", "created"].iter().all(|name| folder.join(name).symlink_metadata().is_ok_and(|found| found.is_dir()));
+        let is_complete = ["volumes", "created"].iter().all(|name| {
+            folder
+                .join(name)
+                .symlink_metadata()
+                .is_ok_and(|found| found.is_dir())
+        });
         is_complete.then_some(folder).ok_or_else(|| message!("apps.volumes-missing", "the app's volumes are missing from its Pi, so it was not started; remove it and restore a backup"))
     }
 
@@ -111,14 +128,23 @@ impl Storage {
 
     /// Whether the copy is on a card that has run into its reserve. Some space must be freed before this ends.
     pub(super) fn is_full(&self) -> bool {
-        let margin = if self.was_full.load(Ordering::Relaxed) { CARD_RESERVE / 4 } else { 0 };
-        let is_full = self.disk.is_none() && self.free_bytes().is_some_and(|free| free < CARD_RESERVE + margin);
+        let margin = if self.was_full.load(Ordering::Relaxed) {
+            CARD_RESERVE / 4
+        } else {
+            0
+        };
+        let is_full =
+            self.disk.is_none() && self.free_bytes().is_some_and(|free| free < CARD_RESERVE + margin);
         self.was_full.store(is_full, Ordering::Relaxed);
         is_full
     }
 
     fn partial(&self) -> Result<PathBuf, EngineError> {
-        Ok(self.disk().map_err(EngineError::Refused)?.join(&self.relative).with_added_extension("part"))
+        Ok(self
+            .disk()
+            .map_err(EngineError::Refused)?
+            .join(&self.relative)
+            .with_added_extension("part"))
     }
 
     /// Returns an empty folder to fill, and then to pass to [`Self::complete`].
@@ -137,7 +163,10 @@ impl Storage {
             fs::rename(&partial, partial.with_extension(""))?;
             Ok(rustix::fs::syncfs(&folder)?)
         });
-        complete.await.unwrap_or_else(|error| Err(io::Error::other(error))).map_err(io_failed)?;
+        complete
+            .await
+            .unwrap_or_else(|error| Err(io::Error::other(error)))
+            .map_err(io_failed)?;
         self.folder().map(drop).map_err(EngineError::Refused)
     }
 
@@ -168,7 +197,13 @@ impl Storage {
         if !folder.exists() {
             return Ok(());
         }
-        self.run_tool("write", folder, "find . -mindepth 1 -delete", &self.scratch("write")?).await?;
+        self.run_tool(
+            "write",
+            folder,
+            "find . -mindepth 1 -delete",
+            &self.scratch("write")?,
+        )
+        .await?;
         fs::remove_dir(folder).map_err(io_failed)
     }
 
@@ -179,31 +214,53 @@ impl Storage {
 
     fn renew(&self, folder: &Path) -> Result<PathBuf, EngineError> {
         _ = fs::remove_dir_all(folder);
-        private_folder(&self.memory).and_then(|()| private_folder(folder)).map_err(io_failed)?;
+        private_folder(&self.memory)
+            .and_then(|()| private_folder(folder))
+            .map_err(io_failed)?;
         Ok(folder.to_owned())
     }
 
     /// Runs a shell script in `folder`. Only the tool `write` can change it.
-    pub(super) async fn run_tool(&self, name: &str, folder: &Path, script: &str, scratch: &Path) -> Result<(), EngineError> {
+    pub(super) async fn run_tool(
+        &self,
+        name: &str,
+        folder: &Path,
+        script: &str,
+        scratch: &Path,
+    ) -> Result<(), EngineError> {
         let tool = Tool {
             copy: self.copy,
             name,
             script: &format!("exec 2>/io/errors; umask 022; cd /data; {script}"),
-            binds: vec![Bind::new(folder, "/data", name != "write"), Bind::new(scratch, "/io", false)],
+            binds: vec![
+                Bind::new(folder, "/data", name != "write"),
+                Bind::new(scratch, "/io", false),
+            ],
         };
         if Box::pin(self.engine.run_tool(tool)).await? {
             return Ok(());
         }
         let errors = fs::read(scratch.join("errors")).unwrap_or_default();
-        let error = String::from_utf8_lossy(&errors).lines().next().unwrap_or("killed").to_owned();
-        Err(EngineError::Refused(message!("apps.tool-failed", "failed to read or write the volumes: {error}", error)))
+        let error = String::from_utf8_lossy(&errors)
+            .lines()
+            .next()
+            .unwrap_or("killed")
+            .to_owned();
+        Err(EngineError::Refused(message!(
+            "apps.tool-failed",
+            "failed to read or write the volumes: {error}",
+            error
+        )))
     }
 
     /// Creates the volumes that never existed, and copies changed files into the others.
     ///
     /// # Errors
     /// Fails if a volume that was created is missing.
-    pub(super) async fn prepare_volumes(&self, volumes: &BTreeMap<String, Volume>) -> Result<(), EngineError> {
+    pub(super) async fn prepare_volumes(
+        &self,
+        volumes: &BTreeMap<String, Volume>,
+    ) -> Result<(), EngineError> {
         let folder = self.folder().map_err(EngineError::Refused)?;
         let scratch = self.scratch("write")?;
         let (mut script, mut markers) = (String::new(), String::new());
@@ -212,7 +269,11 @@ impl Storage {
             let found = folder.join("volumes").join(name).symlink_metadata();
             // A link could make Docker mount any folder of the node.
             if found.map_or(marker.is_some(), |found| found.is_symlink()) {
-                return Err(EngineError::Refused(message!("apps.volume-missing", "the volume {name} is missing, and an empty one would hide that; remove the app and restore a backup", name)));
+                return Err(EngineError::Refused(message!(
+                    "apps.volume-missing",
+                    "the volume {name} is missing, and an empty one would hide that; remove the app and restore a backup",
+                    name
+                )));
             }
             let files = fingerprint(&(&volume.files, &volume.file));
             if marker.as_ref() != Some(&files) {
@@ -222,7 +283,15 @@ impl Storage {
         }
         match script.is_empty() {
             true => Ok(()),
-            false => self.run_tool("write", &folder, &format!("{script}sync -f .\n{markers}sync -f ."), &scratch).await,
+            false => {
+                self.run_tool(
+                    "write",
+                    &folder,
+                    &format!("{script}sync -f .\n{markers}sync -f ."),
+                    &scratch,
+                )
+                .await
+            }
         }
     }
 
@@ -240,24 +309,41 @@ impl Storage {
     }
 
     /// Writes a service's read-only files, and returns everything that it mounts.
-    pub(super) fn binds(&self, service: &str, mounts: &[Mount], volumes: &BTreeMap<String, Volume>) -> Result<Vec<Bind>, EngineError> {
+    pub(super) fn binds(
+        &self,
+        service: &str,
+        mounts: &[Mount],
+        volumes: &BTreeMap<String, Volume>,
+    ) -> Result<Vec<Bind>, EngineError> {
         let folder = self.folder().map_err(EngineError::Refused)?;
         let files = self.renew(&self.service_files(service))?;
         let bind = |(index, Mount { target, source }): (usize, &Mount)| {
             let path = files.join(index.to_string());
             match source {
                 MountSource::Volume { name, read_only } => Ok(Bind {
-                    copies_image: volumes.get(name).is_some_and(|volume| !volume.no_copy && volume.file.is_none()),
+                    copies_image: volumes
+                        .get(name)
+                        .is_some_and(|volume| !volume.no_copy && volume.file.is_none()),
                     ..Bind::new(folder.join("volumes").join(name), target, *read_only)
                 }),
                 MountSource::File(file) => write_file(&path, file).map(|()| Bind::new(path, target, true)),
-                MountSource::Folder(files) => write_files(&path, files).map(|()| Bind::new(path, target, true)),
+                MountSource::Folder(files) => {
+                    write_files(&path, files).map(|()| Bind::new(path, target, true))
+                }
                 MountSource::LocalTime => Ok(Bind::new("/etc/localtime", target, true)),
             }
         };
-        let binds: Vec<_> = mounts.iter().enumerate().map(bind).collect::<io::Result<_>>().map_err(io_failed)?;
+        let binds: Vec<_> = mounts
+            .iter()
+            .enumerate()
+            .map(bind)
+            .collect::<io::Result<_>>()
+            .map_err(io_failed)?;
         // A node without a time zone uses UTC, as containers do.
-        Ok(binds.into_iter().filter(|bind| bind.source != Path::new("/etc/localtime") || bind.source.exists()).collect())
+        Ok(binds
+            .into_iter()
+            .filter(|bind| bind.source != Path::new("/etc/localtime") || bind.source.exists())
+            .collect())
     }
 }
 
@@ -271,7 +357,9 @@ fn seed(name: &str, volume: &Volume, scratch: &Path) -> io::Result<String> {
     let (source, target) = (scratch.join(format!("seed-{name}")), format!("'volumes/{name}'"));
     if let Some(file) = &volume.file {
         write_file(&source, file)?;
-        return Ok(format!("cp -T '/io/seed-{name}' {target}; chown {user}:{group} {target}\n"));
+        return Ok(format!(
+            "cp -T '/io/seed-{name}' {target}; chown {user}:{group} {target}\n"
+        ));
     }
     write_files(&source, &volume.files)?;
     Ok(format!(
@@ -293,7 +381,10 @@ fn private_folder(path: &Path) -> io::Result<()> {
 /// Writes a file that every user of a container can read. On the node, its private parent folder protects it.
 fn write_file(path: &Path, file: &File) -> io::Result<()> {
     fs::write(path, &file.content)?;
-    fs::set_permissions(path, Permissions::from_mode(if file.executable { 0o755 } else { 0o644 }))
+    fs::set_permissions(
+        path,
+        Permissions::from_mode(if file.executable { 0o755 } else { 0o644 }),
+    )
 }
 
 fn write_files(folder: &Path, files: &Files) -> io::Result<()> {
@@ -302,7 +393,10 @@ fn write_files(folder: &Path, files: &Files) -> io::Result<()> {
         if !is_safe(path) {
             return Err(io::ErrorKind::InvalidFilename.into());
         }
-        Path::new(path).ancestors().skip(1).try_for_each(|parent| open_folder(&folder.join(parent)))?;
+        Path::new(path)
+            .ancestors()
+            .skip(1)
+            .try_for_each(|parent| open_folder(&folder.join(parent)))?;
         write_file(&folder.join(path), file)?;
     }
     Ok(())

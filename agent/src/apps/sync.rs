@@ -29,9 +29,15 @@ pub(super) async fn run(shared: &Shared) {
     let mut digest = String::new();
     let mut renewed: Option<Instant> = None;
     loop {
-        publish(&shared.has_lease, renewed.is_some_and(|renewed| renewed.elapsed() < LEASE));
+        publish(
+            &shared.has_lease,
+            renewed.is_some_and(|renewed| renewed.elapsed() < LEASE),
+        );
         let disks = shared.disks.as_ref().map(Disks::list).unwrap_or_default();
-        let mut report = Report { disks, ..reports.borrow_and_update().clone() };
+        let mut report = Report {
+            disks,
+            ..reports.borrow_and_update().clone()
+        };
         // The leader holds a request only if the digest is current. Constant changes would replace every held request, so
         // the lease is renewed by one that is neither held nor replaced.
         let must_renew = renewed.is_none_or(|renewed| renewed.elapsed() > LEASE / 4);
@@ -66,6 +72,9 @@ async fn ask(shared: &Shared, report: &Report) -> Option<Answer> {
     let leader = shared.peer(shared.members.leader()?)?;
     let request = Request::post(SYNC_PATH).body(Body::from(Bytes::from(encode(report))));
     let response = shared.client.request(leader, request.ok()?).await.ok()?;
-    let body = response.status().is_success().then(|| Limited::new(response.into_body(), MAX_ANSWER_BYTES))?;
+    let body = response
+        .status()
+        .is_success()
+        .then(|| Limited::new(response.into_body(), MAX_ANSWER_BYTES))?;
     decode(&body.collect().await.ok()?.to_bytes()).ok()
 }

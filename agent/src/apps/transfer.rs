@@ -45,24 +45,34 @@ const STALL: Duration = Duration::from_secs(120);
 const PROGRESS: Duration = Duration::from_millis(500);
 
 fn interrupted() -> EngineError {
-    EngineError::Refused(message!("apps.transfer-interrupted", "the transfer of the volumes was interrupted"))
+    EngineError::Refused(message!(
+        "apps.transfer-interrupted",
+        "the transfer of the volumes was interrupted"
+    ))
 }
 
 fn make_pipe(scratch: &Path) -> Result<PathBuf, EngineError> {
     let path = scratch.join("pipe");
-    rustix::fs::mknodat(CWD, &path, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).map_err(|error| io_failed(error.into()))?;
+    rustix::fs::mknodat(CWD, &path, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)
+        .map_err(|error| io_failed(error.into()))?;
     Ok(path)
 }
 
 /// Streams the copy. A running app is paused meanwhile, so the archive holds what a power cut would leave. The stream ends
 /// with an error unless the archive is complete.
-pub(super) fn export(shared: Arc<Shared>, storage: Arc<Storage>, order: Order) -> Result<impl Stream<Item = io::Result<Bytes>>, Message> {
+pub(super) fn export(
+    shared: Arc<Shared>,
+    storage: Arc<Storage>,
+    order: Order,
+) -> Result<impl Stream<Item = io::Result<Bytes>>, Message> {
     let folder = storage.folder()?;
     let (pieces, receiver) = mpsc::channel(2);
     let sender = tokio::spawn(async move {
         // While the gate is held, the worker neither starts nor resumes anything.
         let gate = storage.gate.lock().await;
-        let is_same = |current: &Order| current.task == order.task && (order.reader.is_none() || current.reader == order.reader);
+        let is_same = |current: &Order| {
+            current.task == order.task && (order.reader.is_none() || current.reader == order.reader)
+        };
         let sent = tokio::select! {
             biased;
             () = shared.until_order_changes(&storage, is_same) => Err(interrupted()),
@@ -88,18 +98,28 @@ pub(super) fn export(shared: Arc<Shared>, storage: Arc<Storage>, order: Order) -
     }))
 }
 
-async fn send(storage: &Storage, folder: &Path, task: Task, pieces: &mpsc::Sender<Bytes>) -> Result<(), EngineError> {
+async fn send(
+    storage: &Storage,
+    folder: &Path,
+    task: Task,
+    pieces: &mpsc::Sender<Bytes>,
+) -> Result<(), EngineError> {
     let engine = &storage.engine;
     let containers = engine.app_containers(Some(storage.copy)).await?;
     if matches!(task, Task::Run { .. }) {
-        for container in containers.iter().filter(|container| matches!(container.state, ContainerState::Running(_))) {
+        for container in containers
+            .iter()
+            .filter(|container| matches!(container.state, ContainerState::Running(_)))
+        {
             engine.pause_service(&container.id, true).await?;
         }
     } else {
         services::stop(engine, &containers, None).await?;
     }
     let scratch = storage.scratch("read")?;
-    let mut pipe = pipe::OpenOptions::new().open_receiver(make_pipe(&scratch)?).map_err(io_failed)?;
+    let mut pipe = pipe::OpenOptions::new()
+        .open_receiver(make_pipe(&scratch)?)
+        .map_err(io_failed)?;
     _ = rustix::pipe::fcntl_setpipe_size(&pipe, PIECE);
     let forward = async {
         loop {
@@ -107,7 +127,10 @@ async fn send(storage: &Storage, folder: &Path, task: Task, pieces: &mpsc::Sende
             if pipe.read_buf(&mut piece).await.map_err(io_failed)? == 0 {
                 return Ok(());
             }
-            pieces.send_timeout(piece.freeze(), STALL).await.map_err(|_| interrupted())?;
+            pieces
+                .send_timeout(piece.freeze(), STALL)
+                .await
+                .map_err(|_| interrupted())?;
         }
     };
     let script = format!("{TAR} --create --format=pax --sparse --warning=no-file-ignored created volumes");
@@ -115,23 +138,40 @@ async fn send(storage: &Storage, folder: &Path, task: Task, pieces: &mpsc::Sende
 }
 
 /// Fills the copy from the copy `source` on the node `from`, unless it is complete.
-pub(super) async fn fetch(shared: &Shared, storage: &Storage, from: NodeId, source: Generation) -> Result<(), EngineError> {
+pub(super) async fn fetch(
+    shared: &Shared,
+    storage: &Storage,
+    from: NodeId,
+    source: Generation,
+) -> Result<(), EngineError> {
     if storage.folder().is_ok() {
         return Ok(());
     }
-    let request = Request::get(format!("{COPY_PREFIX}{source}?{}", storage.copy)).body(Body::empty()).map_err(|_| interrupted())?;
-    let response = shared.bulk.request(shared.peer(from).ok_or_else(interrupted)?, request).await;
+    let request = Request::get(format!("{COPY_PREFIX}{source}?{}", storage.copy))
+        .body(Body::empty())
+        .map_err(|_| interrupted())?;
+    let response = shared
+        .bulk
+        .request(shared.peer(from).ok_or_else(interrupted)?, request)
+        .await;
     let response = response.map_err(|error| EngineError::Refused(error.message()))?;
     if response.status().is_success() {
         return import(shared, storage, response.into_body().into_data_stream()).await;
     }
-    let body = Limited::new(response.into_body(), 16 << 10).collect().await.map_err(|_| interrupted())?;
+    let body = Limited::new(response.into_body(), 16 << 10)
+        .collect()
+        .await
+        .map_err(|_| interrupted())?;
     let reason: Reason = serde_json::from_slice(&body.to_bytes()).map_err(|_| interrupted())?;
     Err(EngineError::Refused(reason.message()))
 }
 
 /// Fills the copy from an archive. The copy appears only if the stream ends without an error.
-pub(super) async fn import<E>(shared: &Shared, storage: &Storage, archive: impl Stream<Item = Result<Bytes, E>>) -> Result<(), EngineError> {
+pub(super) async fn import<E>(
+    shared: &Shared,
+    storage: &Storage,
+    archive: impl Stream<Item = Result<Bytes, E>>,
+) -> Result<(), EngineError> {
     let partial = storage.begin().await?;
     let scratch = storage.scratch("write")?;
     let path = make_pipe(&scratch)?;
@@ -152,7 +192,10 @@ pub(super) async fn import<E>(shared: &Shared, storage: &Storage, archive: impl 
             received += piece.len() as u64;
             if reported.elapsed() >= PROGRESS {
                 if storage.is_full() {
-                    return Err(EngineError::Refused(message!("apps.no-space", "the volumes do not fit on the card; use a USB disk, or free some space")));
+                    return Err(EngineError::Refused(message!(
+                        "apps.no-space",
+                        "the volumes do not fit on the card; use a USB disk, or free some space"
+                    )));
                 }
                 shared.update(storage, |report| report.received_bytes = received);
                 reported = Instant::now();
@@ -160,7 +203,9 @@ pub(super) async fn import<E>(shared: &Shared, storage: &Storage, archive: impl 
         }
         Ok(())
     };
-    let script = format!("{TAR} --extract --read-full-records --same-permissions --same-owner --warning=no-timestamp created volumes");
+    let script = format!(
+        "{TAR} --extract --read-full-records --same-permissions --same-owner --warning=no-timestamp created volumes"
+    );
     if let Err(error) = tokio::try_join!(storage.run_tool("write", &partial, &script, &scratch), forward) {
         // This frees the space.
         _ = storage.begin().await;

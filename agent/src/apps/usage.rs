@@ -37,15 +37,22 @@ impl Meter {
     fn add(&mut self, sizes: Sizes, writes: &[(u64, Vec<String>)], elapsed: Duration) {
         let mut shares: BTreeMap<&String, u64> = BTreeMap::new();
         for (bytes, volumes) in writes {
-            let changed: Vec<_> = volumes.iter().filter(|name| sizes.get(*name) != self.sizes.get(*name)).collect();
+            let changed: Vec<_> = volumes
+                .iter()
+                .filter(|name| sizes.get(*name) != self.sizes.get(*name))
+                .collect();
             for name in &changed {
                 *shares.entry(name).or_default() += bytes / changed.len() as u64;
             }
         }
         for (name, (bytes, _)) in &sizes {
             // Older kernels do not count buffered writes.
-            let growth = self.sizes.get(name).map_or(0, |(before, _)| bytes.saturating_sub(*before));
-            *self.written.entry(name.clone()).or_default() += growth.max(shares.get(name).copied().unwrap_or_default());
+            let growth = self
+                .sizes
+                .get(name)
+                .map_or(0, |(before, _)| bytes.saturating_sub(*before));
+            *self.written.entry(name.clone()).or_default() +=
+                growth.max(shares.get(name).copied().unwrap_or_default());
         }
         (self.sizes, self.period) = (sizes, self.period + elapsed);
         if self.period >= 2 * DAY {
@@ -55,8 +62,21 @@ impl Meter {
     }
 
     fn usage(&self) -> BTreeMap<String, VolumeUsage> {
-        let daily = |name: &String| self.written.get(name)?.saturating_mul(DAY.as_secs()).checked_div(self.period.as_secs());
-        let usage = |(name, (bytes, _)): (&String, &(u64, String))| (name.clone(), VolumeUsage { bytes: *bytes, daily_write_bytes: daily(name) });
+        let daily = |name: &String| {
+            self.written
+                .get(name)?
+                .saturating_mul(DAY.as_secs())
+                .checked_div(self.period.as_secs())
+        };
+        let usage = |(name, (bytes, _)): (&String, &(u64, String))| {
+            (
+                name.clone(),
+                VolumeUsage {
+                    bytes: *bytes,
+                    daily_write_bytes: daily(name),
+                },
+            )
+        };
         self.sizes.iter().map(usage).collect()
     }
 }
@@ -67,25 +87,45 @@ pub(super) async fn run(shared: &Shared, storage: &Storage) {
     let mut pause = Duration::from_secs(3);
     loop {
         sleep(pause).await;
-        let task = shared.order(storage).map(|order| order.task).filter(|_| storage.folder().is_ok());
+        let task = shared
+            .order(storage)
+            .map(|order| order.task)
+            .filter(|_| storage.folder().is_ok());
         let is_running = matches!(task, Some(Task::Run { .. }));
         if !is_running && (task != Some(Task::Keep) || free.is_some()) {
             continue;
         }
         let (mut writes, mut now_counters) = (Vec::new(), BTreeMap::new());
-        for container in storage.engine.app_containers(Some(storage.copy)).await.unwrap_or_default() {
-            let total = storage.engine.written_bytes(&container.id).await.unwrap_or_default();
+        for container in storage
+            .engine
+            .app_containers(Some(storage.copy))
+            .await
+            .unwrap_or_default()
+        {
+            let total = storage
+                .engine
+                .written_bytes(&container.id)
+                .await
+                .unwrap_or_default();
             let run = (container.id, container.started_at);
-            writes.push((total.saturating_sub(counters.get(&run).copied().unwrap_or_default()), container.volumes));
+            writes.push((
+                total.saturating_sub(counters.get(&run).copied().unwrap_or_default()),
+                container.volumes,
+            ));
             now_counters.insert(run, total);
         }
-        let has_changed = now_counters != counters || free.zip(storage.free_bytes()).is_none_or(|(before, now): (u64, u64)| before.abs_diff(now) >= NOTICEABLE_BYTES);
+        let has_changed = now_counters != counters
+            || free
+                .zip(storage.free_bytes())
+                .is_none_or(|(before, now): (u64, u64)| before.abs_diff(now) >= NOTICEABLE_BYTES);
         let measuring = Instant::now();
         let sizes = match has_changed {
             true => measure(storage).await,
             false => Some(meter.sizes.clone()),
         };
-        pause = (began.elapsed() / 4).clamp(INTERVAL.0, INTERVAL.1).max(20 * measuring.elapsed());
+        pause = (began.elapsed() / 4)
+            .clamp(INTERVAL.0, INTERVAL.1)
+            .max(20 * measuring.elapsed());
         let Some(sizes) = sizes else { continue };
         match last - began >= WARM_UP {
             true => meter.add(sizes, &writes, last.elapsed()),
@@ -102,14 +142,24 @@ pub(super) async fn run(shared: &Shared, storage: &Storage) {
 async fn measure(storage: &Storage) -> Option<Sizes> {
     let scratch = storage.scratch("measure").ok()?;
     // Files can disappear while they are counted.
-    let script = "cd volumes; du --summarize --block-size=1 --time --time-style=+%s.%N -- * >/io/sizes || true";
-    storage.run_tool("measure", &storage.folder().ok()?, script, &scratch).await.ok()?;
+    let script =
+        "cd volumes; du --summarize --block-size=1 --time --time-style=+%s.%N -- * >/io/sizes || true";
+    storage
+        .run_tool("measure", &storage.folder().ok()?, script, &scratch)
+        .await
+        .ok()?;
     let parse = |line: &str| {
         let mut fields = line.splitn(3, '\t');
         let size = (fields.next()?.parse().ok()?, fields.next()?.to_owned());
         Some((fields.next()?.to_owned(), size))
     };
-    Some(fs::read_to_string(scratch.join("sizes")).ok()?.lines().filter_map(parse).collect())
+    Some(
+        fs::read_to_string(scratch.join("sizes"))
+            .ok()?
+            .lines()
+            .filter_map(parse)
+            .collect(),
+    )
 }
 
 #[cfg(test)]
@@ -119,10 +169,21 @@ mod tests {
     #[test]
     fn writes_count_towards_the_volumes_that_changed_and_growth_always_counts() {
         let sizes = |data: (u64, &str), log: (u64, &str)| -> Sizes {
-            [("data", data), ("log", log), ("config", (10, "0"))].map(|(name, (bytes, time))| (name.to_owned(), (bytes, time.to_owned()))).into()
+            [("data", data), ("log", log), ("config", (10, "0"))]
+                .map(|(name, (bytes, time))| (name.to_owned(), (bytes, time.to_owned())))
+                .into()
         };
-        let mut meter = Meter { sizes: sizes((500, "1"), (0, "1")), ..Meter::default() };
-        assert_eq!(meter.usage()["data"], VolumeUsage { bytes: 500, daily_write_bytes: None });
+        let mut meter = Meter {
+            sizes: sizes((500, "1"), (0, "1")),
+            ..Meter::default()
+        };
+        assert_eq!(
+            meter.usage()["data"],
+            VolumeUsage {
+                bytes: 500,
+                daily_write_bytes: None
+            }
+        );
         let writes = [(1000, vec!["data".to_owned(), "config".to_owned()])];
         meter.add(sizes((500, "2"), (30, "2")), &writes, DAY / 24);
         let daily = ["data", "log", "config"].map(|name| meter.usage()[name].daily_write_bytes);

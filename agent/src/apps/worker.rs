@@ -1,11 +1,6 @@
 //! Carries out the leader's task for one copy, and reports on it.
 
-use std::{
-    collections::BTreeMap,
-    future::pending,
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 
 use api::{
     Message, ToMessage,
@@ -14,8 +9,16 @@ use api::{
 };
 use tokio::time::{sleep, timeout};
 
-use super::{RETRY, Shared, URGENT_GRACE, lock, services::{self, Services}, storage::Storage, transfer, usage};
-use crate::{bounded, engine::{EngineError, Progress}};
+use super::{
+    RETRY, Shared, URGENT_GRACE, lock,
+    services::{self, Services},
+    storage::Storage,
+    transfer, usage,
+};
+use crate::{
+    bounded,
+    engine::{EngineError, Progress},
+};
 
 /// The longest time between checks of the containers. Docker's events announce most changes at once.
 const CHECK: Duration = Duration::from_secs(20);
@@ -50,12 +53,24 @@ impl Shared {
     /// Completes when the order for the copy no longer satisfies `holds`.
     pub(super) async fn until_order_changes(&self, storage: &Storage, holds: impl Fn(&Order) -> bool) {
         let mut orders = self.orders.subscribe();
-        _ = orders.wait_for(|orders| !orders.as_ref().and_then(|orders| orders.copies.get(&storage.copy)).is_some_and(&holds)).await;
+        _ = orders
+            .wait_for(|orders| {
+                !orders
+                    .as_ref()
+                    .and_then(|orders| orders.copies.get(&storage.copy))
+                    .is_some_and(&holds)
+            })
+            .await;
     }
 }
 
 pub(super) async fn run(shared: Arc<Shared>, storage: Arc<Storage>) {
-    let worker = Worker { shared: &shared, storage: &storage, services: Services::default(), attempts: 0 };
+    let worker = Worker {
+        shared: &shared,
+        storage: &storage,
+        services: Services::default(),
+        attempts: 0,
+    };
     tokio::join!(Box::pin(worker.run()), Box::pin(usage::run(&shared, &storage)));
 }
 
@@ -76,11 +91,16 @@ enum Obstacle {
 
 /// Returns what keeps the task from being done, if anything.
 fn obstacle(shared: &Shared, storage: &Storage, task: Task) -> Option<Obstacle> {
-    if matches!(task, Task::Keep | Task::Run { .. }) && let Err(message) = storage.folder() {
+    if matches!(task, Task::Keep | Task::Run { .. })
+        && let Err(message) = storage.folder()
+    {
         return Some(Obstacle::Missing(message));
     }
     if task == (Task::Run { leased: true }) && !*shared.has_lease.borrow() {
-        return Some(Obstacle::Blocked(message!("apps.lease-ended", "the app was stopped because its Pi lost contact with the leader")));
+        return Some(Obstacle::Blocked(message!(
+            "apps.lease-ended",
+            "the app was stopped because its Pi lost contact with the leader"
+        )));
     }
     let is_full = matches!(task, Task::Run { .. }) && storage.is_full();
     is_full.then(|| Obstacle::Blocked(message!("apps.card-full", "the app was stopped because its Pi's card is almost full; move it to a USB disk or another Pi, or free some space")))
@@ -108,7 +128,9 @@ impl Worker<'_> {
                     };
                     let pause = self.attempt(&order, found.as_ref()).await;
                     drop(gate);
-                    let Some(pause) = pause else { return pending().await };
+                    let Some(pause) = pause else {
+                        return pending().await;
+                    };
                     _ = timeout(pause, events.changed()).await;
                 }
             };
@@ -130,8 +152,15 @@ impl Worker<'_> {
         };
         self.attempts += 1;
         let is_transfer = matches!(order.task, Task::Prepare | Task::Receive { .. });
-        let gives_up = is_transfer && (self.attempts >= ATTEMPTS || matches!(error, EngineError::Refused(_)) && self.storage.is_full());
-        let is_listed = self.shared.report.borrow().copies.contains_key(&self.storage.copy);
+        let gives_up = is_transfer
+            && (self.attempts >= ATTEMPTS
+                || matches!(error, EngineError::Refused(_)) && self.storage.is_full());
+        let is_listed = self
+            .shared
+            .report
+            .borrow()
+            .copies
+            .contains_key(&self.storage.copy);
         self.shared.update(self.storage, |report| {
             report.reason = Some(reason(&error));
             if gives_up {
@@ -148,7 +177,11 @@ impl Worker<'_> {
         Some(RETRY * self.attempts.min(10))
     }
 
-    async fn pass(&mut self, order: &Order, obstacle: Option<&Obstacle>) -> Result<Option<Duration>, EngineError> {
+    async fn pass(
+        &mut self,
+        order: &Order,
+        obstacle: Option<&Obstacle>,
+    ) -> Result<Option<Duration>, EngineError> {
         let (shared, storage) = (self.shared, self.storage);
         if matches!(order.task, Task::Run { .. }) && obstacle.is_none() {
             shared.update(storage, |report| report.phase = CopyPhase::Present);
@@ -165,10 +198,14 @@ impl Worker<'_> {
             (Task::Await, None) if storage.folder().is_ok() => (CopyPhase::Present, None),
             (Task::Await, None) => (CopyPhase::Pending, None),
             (Task::Prepare, None) => self.prepare(order).await.map(|()| (CopyPhase::Prepared, None))?,
-            (Task::Receive { from, source }, None) => transfer::fetch(shared, storage, from, source).await.map(|()| (CopyPhase::Present, None))?,
+            (Task::Receive { from, source }, None) => transfer::fetch(shared, storage, from, source)
+                .await
+                .map(|()| (CopyPhase::Present, None))?,
             (Task::Discard, None) => storage.delete().await.map(|()| (CopyPhase::Gone, None))?,
         };
-        shared.update(storage, |report| (report.phase, report.reason) = (phase, problem.map(reason)));
+        shared.update(storage, |report| {
+            (report.phase, report.reason) = (phase, problem.map(reason))
+        });
         Ok(None)
     }
 
@@ -177,8 +214,13 @@ impl Worker<'_> {
         let (shared, storage, engine) = (self.shared, self.storage, &self.storage.engine);
         let containers = engine.app_containers(Some(storage.copy)).await?;
         let live = containers.iter().filter(|container| container.state.is_live());
-        let stopping = ServiceReport { phase: ServicePhase::Stopping, ..ServiceReport::default() };
-        let stopping: BTreeMap<_, _> = live.map(|container| (container.service.clone(), stopping.clone())).collect();
+        let stopping = ServiceReport {
+            phase: ServicePhase::Stopping,
+            ..ServiceReport::default()
+        };
+        let stopping: BTreeMap<_, _> = live
+            .map(|container| (container.service.clone(), stopping.clone()))
+            .collect();
         shared.update(storage, |report| report.services = stopping);
         lock(&shared.addresses).remove(&storage.copy);
         services::stop(engine, &containers, is_urgent.then_some(URGENT_GRACE)).await?;
@@ -197,7 +239,10 @@ impl Worker<'_> {
     async fn prepare(&self, order: &Order) -> Result<(), EngineError> {
         let progress: Progress = Arc::new(|_| {});
         for service in order.model.iter().flat_map(|model| model.services.values()) {
-            self.storage.engine.app_image(order, &service.image, &progress).await?;
+            self.storage
+                .engine
+                .app_image(order, &service.image, &progress)
+                .await?;
         }
         Ok(())
     }

@@ -57,8 +57,14 @@ pub struct Project {
 impl Project {
     /// Returns the size that counts towards [`MAX_PROJECT_BYTES`].
     pub fn bytes(&self) -> usize {
-        let variables = self.variables.iter().map(|(name, value)| name.len() + value.len());
-        let files = self.files.iter().map(|(path, file)| path.len() + file.content.len());
+        let variables = self
+            .variables
+            .iter()
+            .map(|(name, value)| name.len() + value.len());
+        let files = self
+            .files
+            .iter()
+            .map(|(path, file)| path.len() + file.content.len());
         self.compose.len() + variables.chain(files).sum::<usize>()
     }
 }

@@ -95,7 +95,8 @@ impl Service {
     /// Returns the memory to reserve for it. A limit is often generous, so it only lowers the default.
     pub fn memory_request(&self) -> Memory {
         let default = self.memory_limit.unwrap_or(DEFAULT_SERVICE_MEMORY);
-        self.memory_reservation.unwrap_or(default.min(DEFAULT_SERVICE_MEMORY))
+        self.memory_reservation
+            .unwrap_or(default.min(DEFAULT_SERVICE_MEMORY))
     }
 }
 

@@ -17,7 +17,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Model, Port};
-use crate::{Devices, Generation, Message, MessageId, NodeId, ToMessage, images::ImageFacts, versioned::Versioned};
+use crate::{
+    Devices, Generation, Message, MessageId, NodeId, ToMessage, images::ImageFacts, versioned::Versioned,
+};
 
 /// Where the leader takes a [`Report`], and responds with an [`Answer`].
 pub const SYNC_PATH: &str = "/v1/app-sync";

@@ -38,7 +38,8 @@ struct Effects {
 
 impl Effects {
     fn discard(&mut self, location: Option<Location>) {
-        self.unused.extend(location.map(|location| (location, Fate::Discarded)));
+        self.unused
+            .extend(location.map(|location| (location, Fate::Discarded)));
     }
 
     fn cancel_transfer(&mut self, app: &mut App) {
@@ -105,7 +106,11 @@ impl Change<'_> {
                     )));
                 };
                 copy.fate = Fate::Discarded;
-                let text = message!("apps.volumes-deleted", "The unused volumes of {name} were deleted.", name = copy.app);
+                let text = message!(
+                    "apps.volumes-deleted",
+                    "The unused volumes of {name} were deleted.",
+                    name = copy.app
+                );
                 self.record(None, None, text);
                 Ok(())
             }
@@ -122,12 +127,18 @@ impl Change<'_> {
             epoch: self.state.epoch,
             number: self.revision,
         };
-        Location { generation, node, disk }
+        Location {
+            generation,
+            node,
+            disk,
+        }
     }
 
     fn put_app(&mut self, name: &str, new: App) -> Result<(), Refusal> {
         ports::check(self.state, name, &new.outline).map_err(refused)?;
-        new.namespaces.iter().try_for_each(|namespace| self.check_namespace(namespace))?;
+        new.namespaces
+            .iter()
+            .try_for_each(|namespace| self.check_namespace(namespace))?;
         let app = match self.state.apps.get(name) {
             Some(old) if old.moving().is_some() => return Err(is_moving(name)),
             Some(old) => App {
@@ -153,14 +164,22 @@ impl Change<'_> {
         let apps = &mut self.state.apps;
         apps.unused.remove(&app.home.generation);
         if app.content == Content::Restoring {
-            let kept = apps.unused.values_mut().filter(|copy| copy.app == name && copy.fate == Fate::Kept);
+            let kept = apps
+                .unused
+                .values_mut()
+                .filter(|copy| copy.app == name && copy.fate == Fate::Kept);
             kept.for_each(|copy| copy.fate = Fate::Superseded);
         }
         if !std::mem::replace(&mut apps.have_existed, true) {
             self.routes_changed();
         }
         let effects = Effects {
-            event: Some(message!("apps.deployed", "App {name} was deployed on {node}.", name, node)),
+            event: Some(message!(
+                "apps.deployed",
+                "App {name} was deployed on {node}.",
+                name,
+                node
+            )),
             unused: Vec::new(),
         };
         self.store_app(name, Some(app), effects);
@@ -182,9 +201,15 @@ impl Change<'_> {
                 effects.event = Some(message!("apps.started", "App {name} was started.", name));
             }
             AppChange::Allow(namespaces) => {
-                namespaces.iter().try_for_each(|namespace| self.check_namespace(namespace))?;
+                namespaces
+                    .iter()
+                    .try_for_each(|namespace| self.check_namespace(namespace))?;
                 app.namespaces = namespaces;
-                effects.event = Some(message!("apps.access-changed", "Access to app {name} was changed.", name));
+                effects.event = Some(message!(
+                    "apps.access-changed",
+                    "Access to app {name} was changed.",
+                    name
+                ));
             }
             AppChange::Remove { volumes } => {
                 self.remove_app(name, app, volumes);
@@ -207,15 +232,33 @@ impl Change<'_> {
                     effects.end_standby(&mut app);
                 }
                 let copy = app.standby.take().and_then(|standby| standby.copy);
-                (app.standby, app.failure) = (Some(Standby { place, every_minutes, copy }), None);
-                effects.event = Some(message!("apps.standby-set", "{node} now keeps a standby copy of app {name}.", node, name));
+                (app.standby, app.failure) = (
+                    Some(Standby {
+                        place,
+                        every_minutes,
+                        copy,
+                    }),
+                    None,
+                );
+                effects.event = Some(message!(
+                    "apps.standby-set",
+                    "{node} now keeps a standby copy of app {name}.",
+                    node,
+                    name
+                ));
             }
             AppChange::NoStandby => {
                 effects.end_standby(&mut app);
                 app.failure = None;
-                effects.event = Some(message!("apps.standby-ended", "App {name} no longer has a standby copy.", name));
+                effects.event = Some(message!(
+                    "apps.standby-ended",
+                    "App {name} no longer has a standby copy.",
+                    name
+                ));
             }
-            AppChange::Recover(generation) if is_home(generation) => self.recover_app(name, &mut app, &mut effects)?,
+            AppChange::Recover(generation) if is_home(generation) => {
+                self.recover_app(name, &mut app, &mut effects)?
+            }
             AppChange::PinImages { .. }
             | AppChange::Ready(_)
             | AppChange::Leased(_)
@@ -235,12 +278,28 @@ impl Change<'_> {
         // The standby copy may be the only one left.
         if is_kept && home.is_none_or(|node| node.phase == NodePhase::Down) {
             let copy = app.standby.take().and_then(|standby| standby.copy);
-            effects.unused.extend(copy.map(|(location, _)| (location, Fate::Superseded)));
+            effects
+                .unused
+                .extend(copy.map(|(location, _)| (location, Fate::Superseded)));
         }
         effects.end_standby(&mut app);
         let (fate, event) = match is_kept {
-            true => (Fate::Kept, message!("apps.removed", "App {name} was removed. Its volumes were kept.", name)),
-            false => (Fate::Discarded, message!("apps.removed-with-volumes", "App {name} and its volumes were removed.", name)),
+            true => (
+                Fate::Kept,
+                message!(
+                    "apps.removed",
+                    "App {name} was removed. Its volumes were kept.",
+                    name
+                ),
+            ),
+            false => (
+                Fate::Discarded,
+                message!(
+                    "apps.removed-with-volumes",
+                    "App {name} and its volumes were removed.",
+                    name
+                ),
+            ),
         };
         effects.unused.push((app.home, fate));
         effects.event = Some(event);
@@ -256,7 +315,13 @@ impl Change<'_> {
         }
     }
 
-    fn begin_move(&self, name: &str, app: &mut App, place: Place, effects: &mut Effects) -> Result<(), Refusal> {
+    fn begin_move(
+        &self,
+        name: &str,
+        app: &mut App,
+        place: Place,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
         if app.moving().is_some() {
             return Err(is_moving(name));
         }
@@ -266,12 +331,26 @@ impl Change<'_> {
         let node = self.state.node_name(place.node);
         effects.cancel_transfer(app);
         (app.transfer, app.failure) = (Some(self.new_transfer(place, true)), None);
-        effects.event = Some(message!("apps.move-started", "App {name} is moving to {node}.", name, node));
+        effects.event = Some(message!(
+            "apps.move-started",
+            "App {name} is moving to {node}.",
+            name,
+            node
+        ));
         Ok(())
     }
 
-    fn advance(&self, name: &str, app: &mut App, to: Generation, done: Step, effects: &mut Effects) -> Result<(), Refusal> {
-        let transfer = app.transfer.take_if(|transfer| (transfer.to.generation, transfer.step) == (to, done));
+    fn advance(
+        &self,
+        name: &str,
+        app: &mut App,
+        to: Generation,
+        done: Step,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        let transfer = app
+            .transfer
+            .take_if(|transfer| (transfer.to.generation, transfer.step) == (to, done));
         let transfer = transfer.ok_or_else(|| changed_meanwhile(name))?;
         let next = match done {
             Step::Preparing if transfer.is_move => Some(Step::Stopping),
@@ -279,7 +358,11 @@ impl Change<'_> {
             Step::Copying => None,
         };
         if let Some(step) = next {
-            app.transfer = Some(Transfer { step, since: self.at, ..transfer });
+            app.transfer = Some(Transfer {
+                step,
+                since: self.at,
+                ..transfer
+            });
             return Ok(());
         }
         app.failure = None;
@@ -300,17 +383,43 @@ impl Change<'_> {
             _ => effects.discard(Some(old)),
         }
         let node = self.state.node_name(app.home.node);
-        effects.event = Some(message!("apps.moved", "App {name} has moved to {node}.", name, node));
+        effects.event = Some(message!(
+            "apps.moved",
+            "App {name} has moved to {node}.",
+            name,
+            node
+        ));
         Ok(())
     }
 
-    fn cancel(&self, name: &str, app: &mut App, to: Generation, failure: Option<Reason>, effects: &mut Effects) -> Result<(), Refusal> {
+    fn cancel(
+        &self,
+        name: &str,
+        app: &mut App,
+        to: Generation,
+        failure: Option<Reason>,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
         let transfer = app.transfer.take_if(|transfer| transfer.to.generation == to);
         let transfer = transfer.ok_or_else(|| changed_meanwhile(name))?;
         let event = match failure.as_ref().map(ToMessage::message) {
-            Some(reason) if transfer.is_move => message!("apps.move-failed", "App {name} was not moved: {reason}.", name, reason),
-            Some(reason) => message!("apps.copy-failed", "The standby copy of app {name} was not updated: {reason}.", name, reason),
-            None => message!("apps.move-cancelled", "The move of app {name} was cancelled.", name),
+            Some(reason) if transfer.is_move => message!(
+                "apps.move-failed",
+                "App {name} was not moved: {reason}.",
+                name,
+                reason
+            ),
+            Some(reason) => message!(
+                "apps.copy-failed",
+                "The standby copy of app {name} was not updated: {reason}.",
+                name,
+                reason
+            ),
+            None => message!(
+                "apps.move-cancelled",
+                "The move of app {name} was cancelled.",
+                name
+            ),
         };
         // This also keeps a drain from restarting the move at once.
         app.failure = Some(Failure {
@@ -323,14 +432,26 @@ impl Change<'_> {
     }
 
     fn recover_app(&self, name: &str, app: &mut App, effects: &mut Effects) -> Result<(), Refusal> {
-        let is_back = self.state.node(app.home.node).is_some_and(|node| node.phase == NodePhase::Up);
+        let is_back = self
+            .state
+            .node(app.home.node)
+            .is_some_and(|node| node.phase == NodePhase::Up);
         let copy = app.standby.take().and_then(|standby| standby.copy);
-        let (copy, _) = copy.filter(|_| !is_back && !app.awaits_lease).ok_or_else(|| changed_meanwhile(name))?;
+        let (copy, _) = copy
+            .filter(|_| !is_back && !app.awaits_lease)
+            .ok_or_else(|| changed_meanwhile(name))?;
         effects.cancel_transfer(app);
-        effects.unused.push((std::mem::replace(&mut app.home, copy), Fate::Superseded));
+        effects
+            .unused
+            .push((std::mem::replace(&mut app.home, copy), Fate::Superseded));
         app.failure = None;
         let node = self.state.node_name(app.home.node);
-        effects.event = Some(message!("apps.recovered", "App {name} continues from its standby copy on {node}.", name, node));
+        effects.event = Some(message!(
+            "apps.recovered",
+            "App {name} continues from its standby copy on {node}.",
+            name,
+            node
+        ));
         Ok(())
     }
 
@@ -338,7 +459,9 @@ impl Change<'_> {
     /// or address are replaced.
     fn store_app(&mut self, name: &str, app: Option<App>, effects: Effects) {
         let namespaces = app.iter().flat_map(|app| &app.namespaces);
-        let before: BTreeMap<_, _> = namespaces.map(|namespace| (namespace.clone(), ports::hosts(self.state, namespace))).collect();
+        let before: BTreeMap<_, _> = namespaces
+            .map(|namespace| (namespace.clone(), ports::hosts(self.state, namespace)))
+            .collect();
         let node = app.as_ref().map(|app| app.home.node);
         let apps = &mut self.state.apps;
         match app {
@@ -353,8 +476,14 @@ impl Change<'_> {
             if ports::hosts(self.state, &namespace).is_subset(&known) {
                 continue;
             }
-            let its = self.state.functions.iter().filter(|(function, _)| function.namespace() == namespace);
-            let renewed: Vec<_> = its.map(|(name, function)| (name.clone(), Arc::new(self.renewed(function)))).collect();
+            let its = self
+                .state
+                .functions
+                .iter()
+                .filter(|(function, _)| function.namespace() == namespace);
+            let renewed: Vec<_> = its
+                .map(|(name, function)| (name.clone(), Arc::new(self.renewed(function))))
+                .collect();
             self.state.functions.extend(renewed);
         }
         if let Some(event) = effects.event {
@@ -364,7 +493,13 @@ impl Change<'_> {
 
     /// Revokes a removed namespace's access, so that a later one with the same name does not inherit it.
     pub(crate) fn revoke_app_access(&mut self, namespace: &str) {
-        for app in self.state.apps.apps.values_mut().filter(|app| app.namespaces.contains(namespace)) {
+        for app in self
+            .state
+            .apps
+            .apps
+            .values_mut()
+            .filter(|app| app.namespaces.contains(namespace))
+        {
             Arc::make_mut(app).namespaces.remove(namespace);
         }
     }

@@ -94,8 +94,15 @@ impl Apps {
 
     /// The images of the apps that live on `node` or are being copied to it.
     pub(crate) fn images_for(&self, node: NodeId) -> impl Iterator<Item = &Arc<ImageFacts>> {
-        let is_target = move |app: &App| app.transfer.as_ref().is_some_and(|transfer| transfer.to.node == node);
-        let apps = self.apps.values().filter(move |app| app.home.node == node || is_target(app));
+        let is_target = move |app: &App| {
+            app.transfer
+                .as_ref()
+                .is_some_and(|transfer| transfer.to.node == node)
+        };
+        let apps = self
+            .apps
+            .values()
+            .filter(move |app| app.home.node == node || is_target(app));
         apps.flat_map(|app| app.images.values())
     }
 
@@ -153,7 +160,9 @@ impl App {
 
     /// The images that have not been found yet.
     pub fn missing_images(&self) -> impl Iterator<Item = &str> {
-        self.outline.images().filter(|image| !self.images.contains_key(*image))
+        self.outline
+            .images()
+            .filter(|image| !self.images.contains_key(*image))
     }
 }
 
@@ -338,7 +347,11 @@ pub struct AppReports {
 
 impl AppReports {
     pub(crate) fn new(now: Moment) -> Self {
-        Self { reports: BTreeMap::new(), began: now, leases: BTreeMap::new() }
+        Self {
+            reports: BTreeMap::new(),
+            began: now,
+            leases: BTreeMap::new(),
+        }
     }
 
     /// Notes that `node` is being sent orders, which renews its lease.
@@ -376,7 +389,9 @@ impl AppReports {
 
     /// The published ports on which nodes cannot listen.
     fn blocked_ports(&self) -> impl Iterator<Item = (NodeId, &Port)> {
-        self.reports.iter().flat_map(|(id, report)| report.blocked_ports.iter().map(|port| (*id, port)))
+        self.reports
+            .iter()
+            .flat_map(|(id, report)| report.blocked_ports.iter().map(|port| (*id, port)))
     }
 
     /// Whether the app's node has reported that it has no containers.

@@ -28,13 +28,26 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
             };
             if task.needs_model() {
                 order.images = app.images.clone();
-                order.devices = state.node(node).map(|node| node.devices_allowed.both(&app.outline.devices)).unwrap_or_default();
+                order.devices = state
+                    .node(node)
+                    .map(|node| node.devices_allowed.both(&app.outline.devices))
+                    .unwrap_or_default();
             }
             order
         };
-        let copying = app.transfer.as_ref().filter(|transfer| transfer.step == Step::Copying);
+        let copying = app
+            .transfer
+            .as_ref()
+            .filter(|transfer| transfer.step == Step::Copying);
         let reader = copying.map(|transfer| (transfer.to.node, transfer.to.generation));
-        add(&app.home, Order { reader, version: app.version, ..order(home_task(state, app)) });
+        add(
+            &app.home,
+            Order {
+                reader,
+                version: app.version,
+                ..order(home_task(state, app))
+            },
+        );
         if let Some(transfer) = &app.transfer {
             let task = match transfer.step {
                 Step::Preparing | Step::Stopping => Task::Prepare,
@@ -55,20 +68,37 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
             Fate::Discarded => Task::Discard,
         };
         let app = copy.app.clone();
-        add(&copy.location, Order { app, task, ..Order::default() });
+        add(
+            &copy.location,
+            Order {
+                app,
+                task,
+                ..Order::default()
+            },
+        );
     }
-    orders.routes = state.apps.iter().map(|(name, app)| (name.to_owned(), route(app))).collect();
+    orders.routes = state
+        .apps
+        .iter()
+        .map(|(name, app)| (name.to_owned(), route(app)))
+        .collect();
     orders
 }
 
 /// Returns the task for the app's home copy.
 pub(super) fn home_task(state: &State, app: &App) -> Task {
-    let is_moving = app.moving().is_some_and(|transfer| transfer.step != Step::Preparing);
+    let is_moving = app
+        .moving()
+        .is_some_and(|transfer| transfer.step != Step::Preparing);
     let is_powering_off = state.node(app.home.node).is_none_or(|node| node.power.is_some());
     match app.content {
         Content::New => Task::Create,
         Content::Restoring => Task::Await,
-        Content::Ready if app.stopped || is_moving || is_powering_off || app.missing_images().next().is_some() => Task::Keep,
+        Content::Ready
+            if app.stopped || is_moving || is_powering_off || app.missing_images().next().is_some() =>
+        {
+            Task::Keep
+        }
         Content::Ready => Task::Run {
             leased: app.standby.is_some(),
         },

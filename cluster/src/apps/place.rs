@@ -56,7 +56,10 @@ impl<'a> Nodes<'a> {
     /// Returns each node's reason if there is none.
     pub fn choose(self, needs: Needs<'_>, except: Option<NodeId>) -> Result<Place, Message> {
         let others = self.state.nodes().keys().filter(|node| Some(**node) != except);
-        let places = others.map(|node| Place { node: *node, disk: None });
+        let places = others.map(|node| Place {
+            node: *node,
+            disk: None,
+        });
         let (mut best, mut reasons) = (None, Vec::new());
         for place in places {
             match self.check(needs, &place) {
@@ -82,7 +85,9 @@ impl<'a> Nodes<'a> {
     pub fn check(self, needs: Needs<'_>, place: &Place) -> Result<(), Message> {
         self.named(place.node, |node| match closed(node) {
             Some(reason) => Err(reason.message()),
-            None => self.runs(needs, place.node, node).and_then(|()| self.has_space(needs, place, node)),
+            None => self
+                .runs(needs, place.node, node)
+                .and_then(|()| self.has_space(needs, place, node)),
         })
     }
 
@@ -95,29 +100,49 @@ impl<'a> Nodes<'a> {
     }
 
     fn named(self, id: NodeId, check: impl FnOnce(&Node) -> Result<(), Message>) -> Result<(), Message> {
-        let node = self.state.node(id).ok_or_else(|| message!("apps.node-removed", "its Pi has been removed from the bramble"))?;
+        let node = self
+            .state
+            .node(id)
+            .ok_or_else(|| message!("apps.node-removed", "its Pi has been removed from the bramble"))?;
         check(node).map_err(|reason| Message::join(": ", [node.facts.name.as_str().into(), reason]))
     }
 
     fn runs(self, needs: Needs<'_>, id: NodeId, node: &Node) -> Result<(), Message> {
         let facts = &node.facts;
         if Release::of(&facts.version) < Release::V0_7 {
-            return Err(message!("apps.node-outdated", "it must be updated before it can run apps"));
+            return Err(message!(
+                "apps.node-outdated",
+                "it must be updated before it can run apps"
+            ));
         }
         if facts.engine != EngineKind::Docker {
-            return Err(message!("apps.needs-docker", "apps need Docker, which it does not have"));
+            return Err(message!(
+                "apps.needs-docker",
+                "apps need Docker, which it does not have"
+            ));
         }
         for service in needs.outline.services.values() {
             let mut platforms = facts.platforms.clone();
             platforms.retain(|platform| service.platform.as_ref().is_none_or(|wanted| wanted == platform));
             let image = needs.images.get(&service.image);
             if platforms.is_empty() || image.is_some_and(|image| image.variant_for(&platforms).is_none()) {
-                return Err(message!("apps.wrong-platform", "the image {image} is not available for its processor", image = service.image));
+                return Err(message!(
+                    "apps.wrong-platform",
+                    "the image {image} is not available for its processor",
+                    image = service.image
+                ));
             }
         }
-        let devices = needs.outline.devices.without(&facts.devices.both(&node.devices_allowed));
+        let devices = needs
+            .outline
+            .devices
+            .without(&facts.devices.both(&node.devices_allowed));
         if !devices.is_empty() {
-            return Err(message!("apps.lacks-devices", "these devices are missing or have not been allowed: {devices}", devices));
+            return Err(message!(
+                "apps.lacks-devices",
+                "these devices are missing or have not been allowed: {devices}",
+                devices
+            ));
         }
         let free = self.free_memory(needs, id);
         if needs.outline.memory > free {
@@ -132,10 +157,20 @@ impl<'a> Nodes<'a> {
     }
 
     fn free_memory(self, needs: Needs<'_>, id: NodeId) -> Memory {
-        let room = self.state.node(id).map(|node| capacity::for_replicas(&node.facts).memory);
-        let requested = capacity::requested(self.state).remove(&id).unwrap_or_default().memory;
-        let own = needs.reserved.filter(|(node, _)| *node == id).map(|(_, memory)| memory);
-        room.unwrap_or_default().saturating_sub(requested.saturating_sub(own.unwrap_or_default()))
+        let room = self
+            .state
+            .node(id)
+            .map(|node| capacity::for_replicas(&node.facts).memory);
+        let requested = capacity::requested(self.state)
+            .remove(&id)
+            .unwrap_or_default()
+            .memory;
+        let own = needs
+            .reserved
+            .filter(|(node, _)| *node == id)
+            .map(|(_, memory)| memory);
+        room.unwrap_or_default()
+            .saturating_sub(requested.saturating_sub(own.unwrap_or_default()))
     }
 
     fn has_space(self, needs: Needs<'_>, place: &Place, node: &Node) -> Result<(), Message> {
@@ -143,9 +178,14 @@ impl<'a> Nodes<'a> {
             return Err(message!("apps.card-failed", "its card has failed"));
         }
         let held = self.reports.held(place.node).unwrap_or_default();
-        let absent = needs.images.values().filter(|facts| !held.iter().any(|image| facts.is(image)));
+        let absent = needs
+            .images
+            .values()
+            .filter(|facts| !held.iter().any(|image| facts.is(image)));
         let variants = absent.filter_map(|facts| facts.variant_for(&node.facts.platforms));
-        let mut on_card = variants.fold(CARD_RESERVE, |sum, (_, variant)| sum.saturating_add(variant.size_bytes));
+        let mut on_card = variants.fold(CARD_RESERVE, |sum, (_, variant)| {
+            sum.saturating_add(variant.size_bytes)
+        });
         let enough = |needed: u64, free: u64| match needed <= free {
             true => Ok(()),
             false => Err(message!(
@@ -159,13 +199,22 @@ impl<'a> Nodes<'a> {
             Some(id) => {
                 let disk = self.apps.disks(place.node).iter().find(|disk| disk.id == *id);
                 let free = disk.and_then(|disk| disk.free_bytes);
-                let unusable = || message!("apps.disk-unusable", "the USB disk {id} is not connected or not formatted", id);
+                let unusable = || {
+                    message!(
+                        "apps.disk-unusable",
+                        "the USB disk {id} is not connected or not formatted",
+                        id
+                    )
+                };
                 enough(needs.bytes, free.ok_or_else(unusable)?)?;
             }
             None => on_card = on_card.saturating_add(needs.bytes),
         }
         // The total is zero if the node cannot measure its card.
-        let vitals = self.reports.vitals(place.node).filter(|vitals| vitals.disk_total_bytes > 0);
+        let vitals = self
+            .reports
+            .vitals(place.node)
+            .filter(|vitals| vitals.disk_total_bytes > 0);
         vitals.map_or(Ok(()), |vitals| enough(on_card, vitals.disk_free_bytes))
     }
 }

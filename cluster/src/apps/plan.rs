@@ -21,16 +21,27 @@ pub const FENCE: Duration = LEASE.saturating_add(Duration::from_secs(30));
 /// Returns the actions to propose. Each names what it relies on, so that it is refused if the app has changed meanwhile.
 pub fn plan(nodes: Nodes<'_>, now: Timestamp) -> Vec<AppAction> {
     let apps = &nodes.state.apps;
-    let changes = apps.iter().filter_map(|(name, app)| Some((name, next(nodes, app, now)?)));
+    let changes = apps
+        .iter()
+        .filter_map(|(name, app)| Some((name, next(nodes, app, now)?)));
     // A new transfer affects the room that is left for the next.
     let mut has_begun = false;
     let changes = changes.filter(|(_, change)| {
         !matches!(change, AppChange::Move(_) | AppChange::Copy) || !std::mem::replace(&mut has_begun, true)
     });
-    let mut actions: Vec<_> = changes.map(|(name, change)| AppAction::change(name, change)).collect();
-    let discarded = apps.unused().filter(|copy| copy.fate == Fate::Discarded).map(|copy| &copy.location);
+    let mut actions: Vec<_> = changes
+        .map(|(name, change)| AppAction::change(name, change))
+        .collect();
+    let discarded = apps
+        .unused()
+        .filter(|copy| copy.fate == Fate::Discarded)
+        .map(|copy| &copy.location);
     let gone = discarded.filter(|location| {
-        nodes.state.node(location.node).is_none() || nodes.apps.copy(location).is_some_and(|copy| copy.phase == CopyPhase::Gone)
+        nodes.state.node(location.node).is_none()
+            || nodes
+                .apps
+                .copy(location)
+                .is_some_and(|copy| copy.phase == CopyPhase::Gone)
     });
     let generations: BTreeSet<_> = gone.map(|location| location.generation).collect();
     actions.extend((!generations.is_empty()).then_some(AppAction::ForgetCopies { generations }));
@@ -38,7 +49,10 @@ pub fn plan(nodes: Nodes<'_>, now: Timestamp) -> Vec<AppAction> {
 }
 
 fn next(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Option<AppChange> {
-    let is_present = nodes.apps.copy(&app.home).is_some_and(|copy| copy.phase == CopyPhase::Present);
+    let is_present = nodes
+        .apps
+        .copy(&app.home)
+        .is_some_and(|copy| copy.phase == CopyPhase::Present);
     if app.content != Content::Ready {
         return is_present.then_some(AppChange::Ready(app.home.generation));
     }
@@ -48,20 +62,35 @@ fn next(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Option<AppChange> {
     if let Some(transfer) = &app.transfer {
         let to = transfer.to.generation;
         return match progress(nodes, app, transfer) {
-            Ok(is_done) => is_done.then_some(AppChange::Advance { to, done: transfer.step }),
-            Err(reason) => Some(AppChange::Cancel { to, failure: Some(reason.into()) }),
+            Ok(is_done) => is_done.then_some(AppChange::Advance {
+                to,
+                done: transfer.step,
+            }),
+            Err(reason) => Some(AppChange::Cancel {
+                to,
+                failure: Some(reason.into()),
+            }),
         };
     }
-    let has_just_failed = app.failure.as_ref().is_some_and(|failure| !has_passed(failure.at, RETRY_AFTER, now));
+    let has_just_failed = app
+        .failure
+        .as_ref()
+        .is_some_and(|failure| !has_passed(failure.at, RETRY_AFTER, now));
     if !is_present || has_just_failed || !is_available(nodes.state, app.home.node) {
         return None;
     }
     if let Some(Ok(place)) = drain(nodes, app) {
         return Some(AppChange::Move(place));
     }
-    let standby = app.standby.as_ref().filter(|standby| is_available(nodes.state, standby.place.node))?;
+    let standby = app
+        .standby
+        .as_ref()
+        .filter(|standby| is_available(nodes.state, standby.place.node))?;
     let interval = Duration::from_secs(u64::from(standby.every_minutes) * 60);
-    let is_due = standby.copy.as_ref().is_none_or(|(_, at)| has_passed(*at, interval, now));
+    let is_due = standby
+        .copy
+        .as_ref()
+        .is_none_or(|(_, at)| has_passed(*at, interval, now));
     is_due.then_some(AppChange::Copy)
 }
 
@@ -73,7 +102,10 @@ fn has_passed(then: Timestamp, wait: Duration, now: Timestamp) -> bool {
 /// Whether the node is up and is not about to restart.
 fn is_available(state: &State, id: NodeId) -> bool {
     let is_updating = updates::order(state, id).is_some();
-    !is_updating && state.node(id).is_some_and(|node| node.phase == NodePhase::Up && node.power.is_none())
+    !is_updating
+        && state
+            .node(id)
+            .is_some_and(|node| node.phase == NodePhase::Up && node.power.is_none())
 }
 
 /// Returns whether the transfer's step is complete, or the reason to give up.
@@ -81,8 +113,18 @@ fn progress(nodes: Nodes<'_>, app: &App, transfer: &Transfer) -> Result<bool, Me
     let state = nodes.state;
     let target = nodes.apps.copy(&transfer.to);
     let phase = target.map(|copy| copy.phase).unwrap_or_default();
-    let is_lost = |id| state.node(id).is_none_or(|node| node.phase == NodePhase::Down || node.power.is_some());
-    let lost = |id| message!("apps.transfer-node-lost", "{node} went offline", node = state.node_name(id));
+    let is_lost = |id| {
+        state
+            .node(id)
+            .is_none_or(|node| node.phase == NodePhase::Down || node.power.is_some())
+    };
+    let lost = |id| {
+        message!(
+            "apps.transfer-node-lost",
+            "{node} went offline",
+            node = state.node_name(id)
+        )
+    };
     if is_lost(transfer.to.node) {
         return Err(lost(transfer.to.node));
     }
@@ -90,7 +132,10 @@ fn progress(nodes: Nodes<'_>, app: &App, transfer: &Transfer) -> Result<bool, Me
         return Ok(true);
     }
     if phase == CopyPhase::Failed {
-        return Err(target.and_then(|copy| copy.reason.as_ref()).map(ToMessage::message).unwrap_or_default());
+        return Err(target
+            .and_then(|copy| copy.reason.as_ref())
+            .map(ToMessage::message)
+            .unwrap_or_default());
     }
     if is_lost(app.home.node) {
         return Err(lost(app.home.node));
@@ -108,7 +153,10 @@ pub(super) fn drain(nodes: Nodes<'_>, app: &App) -> Option<Result<Place, Message
     nodes.state.node(app.home.node).filter(|node| node.drained)?;
     Some(match app.home.disk.is_none() && app.outline.devices.is_empty() {
         true => nodes.choose(nodes.needs(app), Some(app.home.node)),
-        false => Err(message!("apps.bound-to-hardware", "it uses a USB disk or devices, so you must choose its new Pi")),
+        false => Err(message!(
+            "apps.bound-to-hardware",
+            "it uses a USB disk or devices, so you must choose its new Pi"
+        )),
     })
 }
 
@@ -118,8 +166,16 @@ pub(super) fn drain(nodes: Nodes<'_>, app: &App) -> Option<Result<Place, Message
 /// Fails with the names of those apps.
 pub fn check_removal(state: &State, id: NodeId) -> Result<(), Message> {
     let apps = Vec::from_iter(state.apps.on(id)).join(", ");
-    match state.node(id).filter(|node| node.phase == NodePhase::Up && !apps.is_empty()) {
-        Some(node) => Err(message!("apps.node-has-apps", "{node} still has apps ({apps}); move or remove them first", node = node.facts.name, apps)),
+    match state
+        .node(id)
+        .filter(|node| node.phase == NodePhase::Up && !apps.is_empty())
+    {
+        Some(node) => Err(message!(
+            "apps.node-has-apps",
+            "{node} still has apps ({apps}); move or remove them first",
+            node = node.facts.name,
+            apps
+        )),
         None => Ok(()),
     }
 }
@@ -129,12 +185,19 @@ pub fn check_removal(state: &State, id: NodeId) -> Result<(), Message> {
 /// # Errors
 /// Fails if they are not available.
 pub fn check_source(nodes: Nodes<'_>, app: &App) -> Result<(), Message> {
-    let is_missing = nodes.apps.copy(&app.home).is_some_and(|copy| copy.phase == CopyPhase::Missing);
+    let is_missing = nodes
+        .apps
+        .copy(&app.home)
+        .is_some_and(|copy| copy.phase == CopyPhase::Missing);
     if app.content == Content::Ready && !is_missing && is_available(nodes.state, app.home.node) {
         return Ok(());
     }
     let node = nodes.state.node_name(app.home.node);
-    Err(message!("apps.source-unavailable", "the app's volumes on {node} are not available at the moment", node))
+    Err(message!(
+        "apps.source-unavailable",
+        "the app's volumes on {node} are not available at the moment",
+        node
+    ))
 }
 
 /// Returns the change that continues the app from its standby copy.
@@ -143,10 +206,23 @@ pub fn check_source(nodes: Nodes<'_>, app: &App) -> Result<(), Message> {
 /// Fails if there is no usable copy, or if the app could still be running.
 pub fn recover(nodes: Nodes<'_>, app: &App, now: Moment) -> Result<AppChange, Message> {
     let copy = app.standby.as_ref().and_then(|standby| standby.copy.as_ref());
-    let (copy, _) = copy.filter(|_| !app.awaits_lease).ok_or_else(|| message!("apps.no-standby-copy", "this app has no standby copy; restore a backup instead"))?;
+    let (copy, _) = copy.filter(|_| !app.awaits_lease).ok_or_else(|| {
+        message!(
+            "apps.no-standby-copy",
+            "this app has no standby copy; restore a backup instead"
+        )
+    })?;
     let node = nodes.state.node_name(app.home.node);
-    if nodes.state.node(app.home.node).is_some_and(|node| node.phase == NodePhase::Up) {
-        return Err(message!("apps.home-is-up", "{node} is online, so the app does not need its standby copy; move it instead", node));
+    if nodes
+        .state
+        .node(app.home.node)
+        .is_some_and(|node| node.phase == NodePhase::Up)
+    {
+        return Err(message!(
+            "apps.home-is-up",
+            "{node} is online, so the app does not need its standby copy; move it instead",
+            node
+        ));
     }
     let silence = nodes.apps.lease_age(app.home.node, now);
     if silence < FENCE {
@@ -157,10 +233,17 @@ pub fn recover(nodes: Nodes<'_>, app: &App, now: Moment) -> Result<AppChange, Me
             seconds = FENCE.saturating_sub(silence).as_secs() + 1
         ));
     }
-    let is_present = nodes.apps.copy(copy).is_some_and(|copy| copy.phase == CopyPhase::Present);
+    let is_present = nodes
+        .apps
+        .copy(copy)
+        .is_some_and(|copy| copy.phase == CopyPhase::Present);
     if !is_present || !is_available(nodes.state, copy.node) {
         let node = nodes.state.node_name(copy.node);
-        return Err(message!("apps.standby-unavailable", "the standby copy on {node} is not available; check that Pi and its disk", node));
+        return Err(message!(
+            "apps.standby-unavailable",
+            "the standby copy on {node} is not available; check that Pi and its disk",
+            node
+        ));
     }
     Ok(AppChange::Recover(app.home.generation))
 }

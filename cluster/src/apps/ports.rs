@@ -29,10 +29,14 @@ const AUTOMATIC: RangeInclusive<u16> = 30000..=32767;
 
 /// Returns an error that names the owner if `port` is not available to the app `name`.
 fn check_port(state: &State, name: &str, port: Port) -> Result<(), Message> {
-    let Port { published, protocol, .. } = port;
+    let Port {
+        published, protocol, ..
+    } = port;
     let between_nodes = state.nodes().values().map(|node| node.facts.address.port());
     let mut configured = between_nodes.chain(state.gateway().public_port);
-    if SYSTEM.contains(&(published, protocol)) || (protocol == Protocol::Tcp && configured.any(|own| own == published)) {
+    if SYSTEM.contains(&(published, protocol))
+        || (protocol == Protocol::Tcp && configured.any(|own| own == published))
+    {
         return Err(message!(
             "apps.port-reserved",
             "port {published}/{protocol} is used by Bramble itself; publish the service on another port",
@@ -54,7 +58,11 @@ fn check_port(state: &State, name: &str, port: Port) -> Result<(), Message> {
 
 /// Returns the app that publishes this port.
 pub fn owner(state: &State, published: u16, protocol: Protocol) -> Option<&str> {
-    let uses = |app: &App| app.outline.ports().any(|port| (port.published, port.protocol) == (published, protocol));
+    let uses = |app: &App| {
+        app.outline
+            .ports()
+            .any(|port| (port.published, port.protocol) == (published, protocol))
+    };
     state.apps.iter().find(|(_, app)| uses(app)).map(|(name, _)| name)
 }
 
@@ -63,19 +71,33 @@ pub fn owner(state: &State, published: u16, protocol: Protocol) -> Option<&str> 
 /// # Errors
 /// Returns the first conflict, with the port's owner.
 pub fn check(state: &State, name: &str, outline: &Outline) -> Result<(), Message> {
-    outline.ports().try_for_each(|port| check_port(state, name, *port))
+    outline
+        .ports()
+        .try_for_each(|port| check_port(state, name, *port))
 }
 
 /// Chooses the ports that the Compose file leaves open. They stay the same when the app is redeployed.
 pub fn assign(state: &State, name: &str, outline: &mut Outline) {
     let mut taken: BTreeSet<u16> = outline.ports().map(|port| port.published).collect();
     for (service, its) in &mut outline.services {
-        let before = state.apps.get(name).and_then(|app| app.outline.services.get(service));
+        let before = state
+            .apps
+            .get(name)
+            .and_then(|app| app.outline.services.get(service));
         for port in its.ports.iter_mut().filter(|port| port.published == 0) {
             let same = before.iter().flat_map(|before| &before.ports);
             let same = same.filter(|old| (old.target, old.protocol) == (port.target, port.protocol));
             let is_free = |published: &u16| {
-                !taken.contains(published) && check_port(state, name, Port { published: *published, ..*port }).is_ok()
+                !taken.contains(published)
+                    && check_port(
+                        state,
+                        name,
+                        Port {
+                            published: *published,
+                            ..*port
+                        },
+                    )
+                    .is_ok()
             };
             let chosen = same.map(|old| old.published).chain(AUTOMATIC).find(is_free);
             port.published = chosen.unwrap_or_default();
@@ -98,7 +120,11 @@ pub(super) fn host(app: &str, service: &str) -> String {
 /// Returns the names that the functions in `namespace` need, as `NAME=ADDRESS`.
 pub(crate) fn hosts(state: &State, namespace: &str) -> BTreeSet<String> {
     let mut hosts = BTreeSet::new();
-    for (name, app) in state.apps.iter().filter(|(_, app)| app.namespaces.contains(namespace)) {
+    for (name, app) in state
+        .apps
+        .iter()
+        .filter(|(_, app)| app.namespaces.contains(namespace))
+    {
         for (service, address) in addresses(app) {
             hosts.insert(format!("{}={address}", host(name, service)));
             if app.outline.services.len() == 1 {

@@ -26,10 +26,17 @@ pub fn list(nodes: Nodes<'_>, now: Timestamp) -> v1::Apps {
         reusable: copy.fate == Fate::Kept,
         bytes: nodes.apps.bytes(&copy.location),
     });
-    let up = state.nodes().iter().filter(|(_, node)| node.phase == NodePhase::Up);
+    let up = state
+        .nodes()
+        .iter()
+        .filter(|(_, node)| node.phase == NodePhase::Up);
     let disks = up.map(|(id, node)| (node.facts.name.clone(), nodes.apps.disks(*id).to_vec()));
     v1::Apps {
-        apps: state.apps.iter().map(|(name, its)| app(nodes, name, its, now)).collect(),
+        apps: state
+            .apps
+            .iter()
+            .map(|(name, its)| app(nodes, name, its, now))
+            .collect(),
         kept: kept.collect(),
         disks: disks.filter(|(_, disks)| !disks.is_empty()).collect(),
     }
@@ -38,13 +45,20 @@ pub fn list(nodes: Nodes<'_>, now: Timestamp) -> v1::Apps {
 /// Returns one app.
 pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
     let state = nodes.state;
-    let is_up = state.node(app.home.node).is_some_and(|node| node.phase == NodePhase::Up);
+    let is_up = state
+        .node(app.home.node)
+        .is_some_and(|node| node.phase == NodePhase::Up);
     let report = nodes.apps.copy(&app.home);
     let services = services(nodes, name, app, report.filter(|_| is_up));
     let (status, sentence) = status(nodes, app, report, &services);
     let usage = |name: &String| report.and_then(|report| report.volumes.get(name));
     // The node adds volumes that only an image asks for.
-    let volumes: BTreeSet<_> = app.outline.volumes.iter().chain(report.iter().flat_map(|report| report.volumes.keys())).collect();
+    let volumes: BTreeSet<_> = app
+        .outline
+        .volumes
+        .iter()
+        .chain(report.iter().flat_map(|report| report.volumes.keys()))
+        .collect();
     let volumes = volumes.into_iter().map(|name| v1::AppVolume {
         name: name.clone(),
         bytes: usage(name).map(|usage| usage.bytes),
@@ -100,53 +114,110 @@ fn services(nodes: Nodes<'_>, name: &str, app: &App, report: Option<&CopyReport>
     services.collect()
 }
 
-fn status(nodes: Nodes<'_>, app: &App, report: Option<&CopyReport>, services: &[v1::AppService]) -> (AppPhase, Message) {
+fn status(
+    nodes: Nodes<'_>,
+    app: &App,
+    report: Option<&CopyReport>,
+    services: &[v1::AppService],
+) -> (AppPhase, Message) {
     let node = nodes.state.node_name(app.home.node);
     match nodes.state.node(app.home.node) {
-        None => return (AppPhase::Offline, message!("apps.status-removed", "Its Pi has been removed. Continue from a standby copy, or remove the app and restore a backup.")),
+        None => {
+            return (
+                AppPhase::Offline,
+                message!(
+                    "apps.status-removed",
+                    "Its Pi has been removed. Continue from a standby copy, or remove the app and restore a backup."
+                ),
+            );
+        }
         Some(its) if its.phase == NodePhase::Down => {
-            return (AppPhase::Offline, message!("apps.status-offline", "{node} is offline. The app will start when that Pi is back.", node));
+            return (
+                AppPhase::Offline,
+                message!(
+                    "apps.status-offline",
+                    "{node} is offline. The app will start when that Pi is back.",
+                    node
+                ),
+            );
         }
         Some(_) => {}
     }
     if let Some(transfer) = app.moving() {
         let to = nodes.state.node_name(transfer.to.node);
-        return (AppPhase::Moving, message!("apps.status-moving", "Moving from {node} to {to}.", node, to));
+        return (
+            AppPhase::Moving,
+            message!("apps.status-moving", "Moving from {node} to {to}.", node, to),
+        );
     }
     if app.content == Content::Restoring {
-        return (AppPhase::Restoring, message!("apps.status-restoring", "Waiting for its volumes from a backup. If the restore was interrupted, restore the backup again."));
+        return (
+            AppPhase::Restoring,
+            message!(
+                "apps.status-restoring",
+                "Waiting for its volumes from a backup. If the restore was interrupted, restore the backup again."
+            ),
+        );
     }
     if let Some(reason) = report.and_then(|report| report.reason.as_ref()) {
         return (AppPhase::Failing, reason.message().sentence());
     }
     if let Some(image) = app.missing_images().next() {
-        return (AppPhase::Failing, message!("apps.status-no-image", "The image {image} was not found. Push or build it, or connect the bramble to the Internet.", image));
+        return (
+            AppPhase::Failing,
+            message!(
+                "apps.status-no-image",
+                "The image {image} was not found. Push or build it, or connect the bramble to the Internet.",
+                image
+            ),
+        );
     }
     if home_task(nodes.state, app) == Task::Keep {
         return match nodes.apps.has_stopped(app) {
-            true => (AppPhase::Stopped, message!("apps.status-stopped", "Stopped. Its volumes are on {node}.", node)),
-            false => (AppPhase::Stopping, message!("apps.status-stopping", "Stopping on {node}.", node)),
+            true => (
+                AppPhase::Stopped,
+                message!("apps.status-stopped", "Stopped. Its volumes are on {node}.", node),
+            ),
+            false => (
+                AppPhase::Stopping,
+                message!("apps.status-stopping", "Stopping on {node}.", node),
+            ),
         };
     }
     let explained = |service: &v1::AppService| {
         let reason = service.reason.as_ref()?.message();
-        Some(message!("apps.status-service", "Service {service}: {reason}", service = service.name, reason))
+        Some(message!(
+            "apps.status-service",
+            "Service {service}: {reason}",
+            service = service.name,
+            reason
+        ))
     };
     let with = |phase| services.iter().filter(move |service| service.status == phase);
     if let Some(failing) = with(ServicePhase::Failing).next() {
         return (AppPhase::Failing, explained(failing).unwrap_or_default());
     }
-    let is_settled = |service: &v1::AppService| matches!(service.status, ServicePhase::Running | ServicePhase::Completed);
+    let is_settled =
+        |service: &v1::AppService| matches!(service.status, ServicePhase::Running | ServicePhase::Completed);
     if services.iter().all(is_settled) && report.is_some_and(|report| report.phase == CopyPhase::Present) {
-        return (AppPhase::Running, message!("apps.status-running", "Running on {node}.", node));
+        return (
+            AppPhase::Running,
+            message!("apps.status-running", "Running on {node}.", node),
+        );
     }
     let waiting = with(ServicePhase::Starting).find_map(explained);
-    (AppPhase::Starting, waiting.unwrap_or_else(|| message!("apps.status-starting", "Starting on {node}.", node)))
+    (
+        AppPhase::Starting,
+        waiting.unwrap_or_else(|| message!("apps.status-starting", "Starting on {node}.", node)),
+    )
 }
 
 fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) -> Vec<Reason> {
     let mut warnings = Vec::new();
-    let writes = volumes.iter().filter_map(|volume| volume.daily_write_bytes).fold(0, u64::saturating_add);
+    let writes = volumes
+        .iter()
+        .filter_map(|volume| volume.daily_write_bytes)
+        .fold(0, u64::saturating_add);
     if app.home.disk.is_none() && writes >= HEAVY_WRITES {
         warnings.push(message!(
             "apps.card-wear",
@@ -155,9 +226,17 @@ fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) 
         ));
     }
     if let Some(Err(reason)) = plan::drain(nodes, app).filter(|_| app.moving().is_none()) {
-        warnings.push(message!("apps.stays-on-drained", "Its Pi is being drained, but the app cannot move automatically: {reason}.", reason));
+        warnings.push(message!(
+            "apps.stays-on-drained",
+            "Its Pi is being drained, but the app cannot move automatically: {reason}.",
+            reason
+        ));
     }
-    for (id, port) in nodes.apps.blocked_ports().filter(|(_, port)| ports::owner(nodes.state, port.published, port.protocol) == Some(name)) {
+    for (id, port) in nodes
+        .apps
+        .blocked_ports()
+        .filter(|(_, port)| ports::owner(nodes.state, port.published, port.protocol) == Some(name))
+    {
         warnings.push(message!(
             "apps.port-blocked",
             "{node} cannot publish port {port}/{protocol}, because another program there uses it.",
@@ -176,7 +255,10 @@ fn transfer(nodes: Nodes<'_>, app: &App, transfer: &Transfer) -> v1::AppTransfer
         Step::Stopping => message!("apps.step-stopping", "Stopping the app."),
         Step::Copying => message!("apps.step-copying", "Copying the volumes to {to}.", to),
     };
-    let done_bytes = nodes.apps.copy(&transfer.to).map_or(0, |copy| copy.received_bytes);
+    let done_bytes = nodes
+        .apps
+        .copy(&transfer.to)
+        .map_or(0, |copy| copy.received_bytes);
     v1::AppTransfer {
         to,
         is_move: transfer.is_move,
@@ -189,7 +271,15 @@ fn transfer(nodes: Nodes<'_>, app: &App, transfer: &Transfer) -> v1::AppTransfer
 fn targets(nodes: Nodes<'_>, app: &App) -> BTreeMap<String, Option<Reason>> {
     let others = nodes.state.nodes().iter().filter(|(id, _)| **id != app.home.node);
     let targets = others.map(|(id, node)| {
-        let refusal = nodes.check(nodes.needs(app), &Place { node: *id, disk: None }).err();
+        let refusal = nodes
+            .check(
+                nodes.needs(app),
+                &Place {
+                    node: *id,
+                    disk: None,
+                },
+            )
+            .err();
         (node.facts.name.clone(), refusal.map(Reason::from))
     });
     targets.collect()

@@ -250,8 +250,11 @@ pub fn holders(
 pub fn add_image_holders(orders: &mut Orders, state: &State, reports: &Reports, node: NodeId) {
     orders.holdings = reports.holdings_version(node);
     let Some(its) = state.node(node) else { return };
-    let replicas = state.replicas_on(node).filter(|(_, replica)| !replica.is_draining());
-    let of_replicas = replicas.filter_map(|(_, replica)| state.function(&replica.function)?.image_of(replica.version));
+    let replicas = state
+        .replicas_on(node)
+        .filter(|(_, replica)| !replica.is_draining());
+    let of_replicas =
+        replicas.filter_map(|(_, replica)| state.function(&replica.function)?.image_of(replica.version));
     for facts in of_replicas.chain(state.apps().images_for(node)) {
         let Some((platform, _)) = facts.variant_for(&its.facts.platforms) else {
             continue;
@@ -304,7 +307,8 @@ pub fn learned(state: &State, reports: &Reports) -> Vec<Action> {
 /// The images pinned to functions and apps.
 fn pinned(state: &State) -> impl Iterator<Item = &Arc<ImageFacts>> {
     let functions = state.functions().values();
-    let of_functions = functions.flat_map(|function| function.image.iter().chain(function.older_images.values()));
+    let of_functions =
+        functions.flat_map(|function| function.image.iter().chain(function.older_images.values()));
     of_functions.chain(state.apps().iter().flat_map(|(_, app)| app.images.values()))
 }
 

@@ -56,7 +56,9 @@ impl Departures {
         let stopping = state.apps().iter().filter(|(_, app)| !apps.has_stopped(app));
         busy.extend(stopping.map(|(_, app)| app.home.node));
         // Without the controllers, the other nodes would never get their turn.
-        let apps_go_first = leaving.iter().any(|(id, _)| busy.contains(id) && state.apps().on(*id).next().is_some());
+        let apps_go_first = leaving
+            .iter()
+            .any(|(id, _)| busy.contains(id) && state.apps().on(*id).next().is_some());
         let others_go_first = state.nodes().iter().any(|(id, node)| {
             let is_on = node.is_leaving() || liveness.silence(*id, now) <= SILENCE;
             !node.controller && node.power.is_some() && is_on
@@ -64,7 +66,8 @@ impl Departures {
         let mut due: Vec<NodeId> = Vec::new();
         for (id, node) in leaving {
             let since = *self.since.entry(id).or_insert(now);
-            let waits = busy.contains(&id) || (node.controller && (has_successor || others_go_first || apps_go_first));
+            let waits = busy.contains(&id)
+                || (node.controller && (has_successor || others_go_first || apps_go_first));
             if !waits || now.since(since) >= PATIENCE {
                 due.push(id);
             }
@@ -108,7 +111,14 @@ mod tests {
     /// Returns the nodes that are due to power off after `seconds` without any reports.
     fn turn(world: &World, departures: &mut Departures, seconds: u64) -> Vec<NodeId> {
         let (heard, now) = (Liveness::new(moment(0)), moment(seconds * 1000));
-        let due = departures.decide(&world.state, &world.plan(), &AppReports::new(now), &heard, pi(1), now);
+        let due = departures.decide(
+            &world.state,
+            &world.plan(),
+            &AppReports::new(now),
+            &heard,
+            pi(1),
+            now,
+        );
         let node = |action| match action {
             Action::Node(NodeAction::MarkNode {
                 id,

@@ -247,7 +247,10 @@ impl LeaderMemory {
             self.jobs.crews.give_way(now);
         }
         let liveness = &self.liveness;
-        actions.extend(self.departures.decide(state, &plan, &self.apps, liveness, leader, now));
+        actions.extend(
+            self.departures
+                .decide(state, &plan, &self.apps, liveness, leader, now),
+        );
         self.urgent = urgent(state, &observed.waiting);
         let is_due = self.autoscaler.is_due(state, now);
         if is_due {

@@ -3,8 +3,8 @@
 use std::{error::Error, fmt};
 
 use api::{
-    Egress, FunctionName, Message, NodeId, Revision, Timestamp, ToMessage, apps::sync::Reason, ids::DEFAULT_NAMESPACE,
-    join::BrambleId, message, namespaces, versioned::Versioned,
+    Egress, FunctionName, Message, NodeId, Revision, Timestamp, ToMessage, apps::sync::Reason,
+    ids::DEFAULT_NAMESPACE, join::BrambleId, message, namespaces, versioned::Versioned,
 };
 use serde::{Deserialize, Serialize};
 

@@ -47,7 +47,12 @@ impl Apps {
                 bytes: bytes.unwrap_or_default(),
             })
         };
-        state.apps().iter().filter(|(_, app)| app.content != Content::Restoring).map(save).collect()
+        state
+            .apps()
+            .iter()
+            .filter(|(_, app)| app.content != Content::Restoring)
+            .map(save)
+            .collect()
     }
 
     /// Checks that the app's volumes can be read at the moment.
@@ -59,22 +64,43 @@ impl Apps {
     /// Streams the app's volumes as a tar archive, and pauses the app meanwhile. An incomplete archive ends with an error.
     pub(crate) async fn export(&self, name: &str) -> Result<Body, ApiError> {
         let home = find(&self.bramble.state(), name)?.home.clone();
-        self.ask(home.node, Request::get(format!("{COPY_PREFIX}{}", home.generation)), Body::empty()).await
+        self.ask(
+            home.node,
+            Request::get(format!("{COPY_PREFIX}{}", home.generation)),
+            Body::empty(),
+        )
+        .await
     }
 
     /// Whether a restore should add this app: it does not exist, or is still waiting for its volumes.
     pub(crate) fn wants(&self, name: &str) -> bool {
-        self.bramble.state().apps().get(name).is_none_or(|app| app.content == Content::Restoring)
+        self.bramble
+            .state()
+            .apps()
+            .get(name)
+            .is_none_or(|app| app.content == Content::Restoring)
     }
 
     /// Places the app and fills its volumes. It starts only if `volumes` ends without an error.
     pub(crate) async fn restore(&self, user: &str, app: SavedApp, volumes: Body) -> Result<(), ApiError> {
-        let SavedApp { name, definition, mut namespaces, stopped, bytes } = app;
+        let SavedApp {
+            name,
+            definition,
+            mut namespaces,
+            stopped,
+            bytes,
+        } = app;
         check_name(&name)?;
         if !self.wants(&name) {
-            return Err(ApiError::conflict(message!("apps.already-exists", "an app named {name} already exists; choose another name", name)));
+            return Err(ApiError::conflict(message!(
+                "apps.already-exists",
+                "an app named {name} already exists; choose another name",
+                name
+            )));
         }
-        namespaces.retain(|namespace| namespace == DEFAULT_NAMESPACE || self.bramble.state().namespaces().contains_key(namespace));
+        namespaces.retain(|namespace| {
+            namespace == DEFAULT_NAMESPACE || self.bramble.state().namespaces().contains_key(namespace)
+        });
         let deployment = Deployment {
             name: &name,
             definition,
@@ -85,7 +111,15 @@ impl Apps {
         };
         Box::pin(self.deploy(user, deployment)).await?;
         let home = find(&self.bramble.state(), &name)?.home.clone();
-        self.ask(home.node, Request::put(format!("{COPY_PREFIX}{}", home.generation)), volumes).await?;
-        self.bramble.change(user, AppAction::change(&name, AppChange::Ready(home.generation))).await.map(drop)
+        self.ask(
+            home.node,
+            Request::put(format!("{COPY_PREFIX}{}", home.generation)),
+            volumes,
+        )
+        .await?;
+        self.bramble
+            .change(user, AppAction::change(&name, AppChange::Ready(home.generation)))
+            .await
+            .map(drop)
     }
 }

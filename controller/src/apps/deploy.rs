@@ -69,14 +69,24 @@ async fn check(Query(Named { name }): Query<Named>, body: Bytes) -> Result<Json<
 /// Reads a project on another thread, because a large one takes a while on a Pi.
 async fn read(name: Option<String>, project: Project) -> Result<(compose::Reading, Project), ApiError> {
     let reading = tokio::task::spawn_blocking(move || (compose::read(name.as_deref(), &project), project));
-    reading.await.map_err(|error| ApiError::unavailable(error.to_string()))
+    reading
+        .await
+        .map_err(|error| ApiError::unavailable(error.to_string()))
 }
 
 /// Returns the findings that prevent a deployment, one per line.
 fn refusal(check: v1::AppCheck) -> ApiError {
-    let findings = check.findings.into_iter().filter(|finding| matches!(finding.verdict, Verdict::Refused | Verdict::Missing));
+    let findings = check
+        .findings
+        .into_iter()
+        .filter(|finding| matches!(finding.verdict, Verdict::Refused | Verdict::Missing));
     let lines = findings.take(20).map(|finding| match finding.line {
-        Some(line) => message!("yaml.at-line", "line {line}: {problem}", line, problem = finding.reason),
+        Some(line) => message!(
+            "yaml.at-line",
+            "line {line}: {problem}",
+            line,
+            problem = finding.reason
+        ),
         None => finding.reason.message(),
     });
     ApiError::bad_request(Message::join("\n", lines))
@@ -91,7 +101,12 @@ async fn deploy(
     let request: v1::PutApp = read_json(&body)?;
     let exists = apps.bramble.state().apps().get(&name).is_some();
     if exists && request.create_only {
-        return Err(ApiError::conflict(message!("apps.already-exists", "an app named {name} already exists; choose another name", name)).into());
+        return Err(ApiError::conflict(message!(
+            "apps.already-exists",
+            "an app named {name} already exists; choose another name",
+            name
+        ))
+        .into());
     }
     check_name(&name)?;
     let (reading, project) = read(Some(name.clone()), request.project).await?;
@@ -105,15 +120,25 @@ async fn deploy(
         stopped: false,
     };
     apps.deploy(&user, deployment).await?;
-    let status = if exists { StatusCode::OK } else { StatusCode::CREATED };
+    let status = if exists {
+        StatusCode::OK
+    } else {
+        StatusCode::CREATED
+    };
     Ok((status, Json(apps.view(&name)?)))
 }
 
 pub(super) fn check_name(name: &str) -> Result<(), ApiError> {
     if RESERVED_NAMES.contains(&name) {
-        return Err(ApiError::bad_request(message!("apps.name-reserved", "the name {name} is reserved; choose another one", name)));
+        return Err(ApiError::bad_request(message!(
+            "apps.name-reserved",
+            "the name {name} is reserved; choose another one",
+            name
+        )));
     }
-    is_dns_label(name).then_some(()).ok_or_else(|| ApiError::bad_request(IdError::Name(name.to_owned()).message()))
+    is_dns_label(name)
+        .then_some(())
+        .ok_or_else(|| ApiError::bad_request(IdError::Name(name.to_owned()).message()))
 }
 
 /// An app to create or redeploy.
@@ -134,12 +159,17 @@ impl Apps {
         let (bramble, name) = (&self.bramble, deployment.name);
         // A controller on trial may still roll back to a version that cannot read apps.
         if !bramble.state().apps().have_existed() && !bramble.all_controllers_have(Release::V0_7) {
-            return Err(ApiError::unavailable(message!("apps.update-first", "apps need version 0.7 on every controller; finish updating the bramble first")));
+            return Err(ApiError::unavailable(message!(
+                "apps.update-first",
+                "apps need version 0.7 on every controller; finish updating the bramble first"
+            )));
         }
         let mut outline = Outline::of(&deployment.definition.model);
         ports::assign(&bramble.state(), name, &mut outline);
         ports::check(&bramble.state(), name, &outline).map_err(ApiError::conflict)?;
-        let images = self.find_images(&outline, deployment.restored_bytes.is_none()).await?;
+        let images = self
+            .find_images(&outline, deployment.restored_bytes.is_none())
+            .await?;
         let definition = self.seal(name, &deployment.definition)?;
         let action = {
             let state = bramble.state();
@@ -152,7 +182,10 @@ impl Apps {
                 bytes: deployment.restored_bytes.unwrap_or_default(),
                 reserved: old.and_then(|old| nodes.needs(old).reserved),
             };
-            let kept = state.apps().kept_for(name).filter(|_| deployment.restored_bytes.is_none());
+            let kept = state
+                .apps()
+                .kept_for(name)
+                .filter(|_| deployment.restored_bytes.is_none());
             let place = match old.map(|old| &old.home).or(kept) {
                 Some(home) => stay(nodes, needs, home.place(), &deployment.place)?,
                 None => choose(nodes, needs, &deployment.place, None)?,
@@ -160,7 +193,10 @@ impl Apps {
             AppAction::PutApp {
                 name: name.to_owned(),
                 replaces: old.map(|old| old.version),
-                namespaces: deployment.namespaces.or_else(|| old.map(|old| old.namespaces.clone())).unwrap_or_default(),
+                namespaces: deployment
+                    .namespaces
+                    .or_else(|| old.map(|old| old.namespaces.clone()))
+                    .unwrap_or_default(),
                 restoring: deployment.restored_bytes.is_some(),
                 stopped: deployment.stopped,
                 definition,
@@ -193,26 +229,58 @@ impl Apps {
 /// Checks that the app can run where its volumes are, and that the user did not ask for another place.
 fn stay(nodes: Nodes<'_>, needs: Needs<'_>, home: Place, wanted: &v1::AppPlace) -> Result<Place, ApiError> {
     let node = nodes.state.node_name(home.node);
-    if wanted.node.as_ref().is_some_and(|wanted| *wanted != node) || (wanted.disk.is_some() && wanted.disk != home.disk) {
-        return Err(ApiError::conflict(message!("apps.volumes-elsewhere", "the app's volumes are on {node}; deploy it without a place, then move it", node)));
+    if wanted.node.as_ref().is_some_and(|wanted| *wanted != node)
+        || (wanted.disk.is_some() && wanted.disk != home.disk)
+    {
+        return Err(ApiError::conflict(message!(
+            "apps.volumes-elsewhere",
+            "the app's volumes are on {node}; deploy it without a place, then move it",
+            node
+        )));
     }
     let checked = nodes.check_home(needs, home.node);
-    checked.map_err(|reason| ApiError::conflict(message!("apps.cannot-run-at-home", "the app cannot run where its volumes are ({reason}); move it, or delete its volumes", reason)))?;
+    checked.map_err(|reason| {
+        ApiError::conflict(message!(
+            "apps.cannot-run-at-home",
+            "the app cannot run where its volumes are ({reason}); move it, or delete its volumes",
+            reason
+        ))
+    })?;
     Ok(home)
 }
 
 /// Returns the place that the user asked for, or else the best one other than the node `except`.
-pub(super) fn choose(nodes: Nodes<'_>, needs: Needs<'_>, wanted: &v1::AppPlace, except: Option<api::NodeId>) -> Result<Place, ApiError> {
-    let has_disk = |id: &&api::NodeId| nodes.apps.disks(**id).iter().any(|disk| Some(&disk.id) == wanted.disk.as_ref());
+pub(super) fn choose(
+    nodes: Nodes<'_>,
+    needs: Needs<'_>,
+    wanted: &v1::AppPlace,
+    except: Option<api::NodeId>,
+) -> Result<Place, ApiError> {
+    let has_disk = |id: &&api::NodeId| {
+        nodes
+            .apps
+            .disks(**id)
+            .iter()
+            .any(|disk| Some(&disk.id) == wanted.disk.as_ref())
+    };
     let node = match (&wanted.node, &wanted.disk) {
         (Some(name), _) => crate::nodes::node_by_name(nodes.state, name)?,
         (None, Some(id)) => {
-            let unknown = || ApiError::not_found(message!("apps.disk-unusable", "the USB disk {id} is not connected or not formatted", id));
+            let unknown = || {
+                ApiError::not_found(message!(
+                    "apps.disk-unusable",
+                    "the USB disk {id} is not connected or not formatted",
+                    id
+                ))
+            };
             *nodes.state.nodes().keys().find(has_disk).ok_or_else(unknown)?
         }
         (None, None) => return nodes.choose(needs, except).map_err(ApiError::conflict),
     };
-    let place = Place { node, disk: wanted.disk.clone() };
+    let place = Place {
+        node,
+        disk: wanted.disk.clone(),
+    };
     nodes.check(needs, &place).map_err(ApiError::conflict)?;
     Ok(place)
 }

@@ -39,22 +39,35 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
         get("/api/v1/apps", ChangeNodes, list).doc(Tag::Apps, "List apps, unused volumes and USB disks"),
         get("/api/v1/apps/{name}", ChangeNodes, show).doc(Tag::Apps, "Get an app"),
         delete("/api/v1/apps/{name}", ChangeNodes, remove).doc(Tag::Apps, "Remove an app"),
-        get("/api/v1/apps/{name}/project", ChangeNodes, project).doc(Tag::Apps, "Get an app's Compose file, variables and files"),
+        get("/api/v1/apps/{name}/project", ChangeNodes, project)
+            .doc(Tag::Apps, "Get an app's Compose file, variables and files"),
         post("/api/v1/apps/{name}/stop", ChangeNodes, stop).doc(Tag::Apps, "Stop an app"),
         post("/api/v1/apps/{name}/start", ChangeNodes, start).doc(Tag::Apps, "Start an app"),
         put("/api/v1/apps/{name}/access", ChangeNodes, allow)
-            .doc(Tag::Apps, "Set the namespaces whose functions can connect to an app")
+            .doc(
+                Tag::Apps,
+                "Set the namespaces whose functions can connect to an app",
+            )
             .describe(|op| op.json_body::<v1::AppAccess>()),
         post("/api/v1/apps/{name}/move", ChangeNodes, begin_move)
             .doc(Tag::Apps, "Move an app and its volumes")
-            .describe(|op| op.json_body::<v1::AppPlace>().optional_body().status(StatusCode::ACCEPTED)),
+            .describe(|op| {
+                op.json_body::<v1::AppPlace>()
+                    .optional_body()
+                    .status(StatusCode::ACCEPTED)
+            }),
         delete("/api/v1/apps/{name}/move", ChangeNodes, cancel_move).doc(Tag::Apps, "Cancel a move"),
         put("/api/v1/apps/{name}/standby", ChangeNodes, set_standby)
             .doc(Tag::Apps, "Keep a standby copy on another node")
             .describe(|op| op.json_body::<v1::NewStandby>()),
-        delete("/api/v1/apps/{name}/standby", ChangeNodes, end_standby).doc(Tag::Apps, "Delete the standby copy"),
-        post("/api/v1/apps/{name}/recover", ChangeNodes, recover).doc(Tag::Apps, "Continue from the standby copy after an app's node is lost"),
-        delete("/api/v1/app-volumes/{id}", ChangeNodes, delete_volumes).doc(Tag::Apps, "Delete unused volumes"),
+        delete("/api/v1/apps/{name}/standby", ChangeNodes, end_standby)
+            .doc(Tag::Apps, "Delete the standby copy"),
+        post("/api/v1/apps/{name}/recover", ChangeNodes, recover).doc(
+            Tag::Apps,
+            "Continue from the standby copy after an app's node is lost",
+        ),
+        delete("/api/v1/app-volumes/{id}", ChangeNodes, delete_volumes)
+            .doc(Tag::Apps, "Delete unused volumes"),
         post("/api/v1/nodes/{name}/disks/{disk}/format", ChangeNodes, format)
             .doc(Tag::Apps, "Erase a USB disk, and prepare it for volumes")
             .describe(|op| op.json_body::<v1::FormatDisk>()),
@@ -63,17 +76,25 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
 
 impl Apps {
     /// Calls `with` on the app `name` and the leader's knowledge of the nodes.
-    fn inspect<T>(&self, name: &str, with: impl FnOnce(Nodes<'_>, &App) -> Result<T, ApiError>) -> Result<T, ApiError> {
+    fn inspect<T>(
+        &self,
+        name: &str,
+        with: impl FnOnce(Nodes<'_>, &App) -> Result<T, ApiError>,
+    ) -> Result<T, ApiError> {
         let state = self.bramble.seen_state();
         with(self.bramble.memory().nodes(&state), find(&state, name)?)
     }
 
     pub(super) fn view(&self, name: &str) -> Result<v1::App, ApiError> {
-        self.inspect(name, |nodes, app| Ok(view::app(nodes, name, app, self.bramble.clock.wall())))
+        self.inspect(name, |nodes, app| {
+            Ok(view::app(nodes, name, app, self.bramble.clock.wall()))
+        })
     }
 
     async fn change(&self, Extension(SignedIn { user }): User, name: &str, change: AppChange) -> Done {
-        self.bramble.change(&user, AppAction::change(name, change)).await?;
+        self.bramble
+            .change(&user, AppAction::change(name, change))
+            .await?;
         Ok(StatusCode::NO_CONTENT)
     }
 }
@@ -100,7 +121,12 @@ struct Removal {
     volumes: bool,
 }
 
-async fn remove(State(apps): State<Apps>, user: User, Path(name): Path<String>, Query(Removal { volumes }): Query<Removal>) -> Done {
+async fn remove(
+    State(apps): State<Apps>,
+    user: User,
+    Path(name): Path<String>,
+    Query(Removal { volumes }): Query<Removal>,
+) -> Done {
     apps.change(user, &name, AppChange::Remove { volumes }).await
 }
 
@@ -110,7 +136,11 @@ async fn stop(State(apps): State<Apps>, user: User, Path(name): Path<String>) ->
 
 async fn start(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> Done {
     // Functions may have taken its memory while it was stopped.
-    apps.inspect(&name, |nodes, app| nodes.check_home(nodes.needs(app), app.home.node).map_err(ApiError::conflict))?;
+    apps.inspect(&name, |nodes, app| {
+        nodes
+            .check_home(nodes.needs(app), app.home.node)
+            .map_err(ApiError::conflict)
+    })?;
     apps.change(user, &name, AppChange::Start).await
 }
 
@@ -120,35 +150,58 @@ async fn allow(State(apps): State<Apps>, user: User, Path(name): Path<String>, b
 }
 
 async fn begin_move(State(apps): State<Apps>, user: User, Path(name): Path<String>, body: Bytes) -> Done {
-    let wanted = if body.is_empty() { v1::AppPlace::default() } else { read_json(&body)? };
+    let wanted = if body.is_empty() {
+        v1::AppPlace::default()
+    } else {
+        read_json(&body)?
+    };
     let place = apps.inspect(&name, |nodes, app| {
         plan::check_source(nodes, app).map_err(ApiError::conflict)?;
         let place = choose(nodes, nodes.needs(app), &wanted, Some(app.home.node))?;
         match place == app.home.place() {
-            true => Err(ApiError::conflict(message!("apps.already-there", "the app is already there; choose another Pi or disk"))),
+            true => Err(ApiError::conflict(message!(
+                "apps.already-there",
+                "the app is already there; choose another Pi or disk"
+            ))),
             false => Ok(place),
         }
     })?;
-    apps.change(user, &name, AppChange::Move(place)).await.map(|_| StatusCode::ACCEPTED)
+    apps.change(user, &name, AppChange::Move(place))
+        .await
+        .map(|_| StatusCode::ACCEPTED)
 }
 
 async fn cancel_move(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> Done {
-    let to = find(&apps.bramble.state(), &name)?.moving().map(|transfer| transfer.to.generation);
-    let to = to.ok_or_else(|| ApiError::conflict(message!("apps.not-moving", "app {name} is not moving", name)))?;
-    apps.change(user, &name, AppChange::Cancel { to, failure: None }).await
+    let to = find(&apps.bramble.state(), &name)?
+        .moving()
+        .map(|transfer| transfer.to.generation);
+    let to =
+        to.ok_or_else(|| ApiError::conflict(message!("apps.not-moving", "app {name} is not moving", name)))?;
+    apps.change(user, &name, AppChange::Cancel { to, failure: None })
+        .await
 }
 
 async fn set_standby(State(apps): State<Apps>, user: User, Path(name): Path<String>, body: Bytes) -> Done {
     let v1::NewStandby { place, every_minutes } = read_json(&body)?;
     if !STANDBY_MINUTES.contains(&every_minutes) {
-        let reason = message!("apps.invalid-interval", "the time between copies must be from 1 to {max} minutes", max = STANDBY_MINUTES.end());
+        let reason = message!(
+            "apps.invalid-interval",
+            "the time between copies must be from 1 to {max} minutes",
+            max = STANDBY_MINUTES.end()
+        );
         return Err(ApiError::bad_request(reason).into());
     }
-    let place = apps.inspect(&name, |nodes, app| match choose(nodes, nodes.needs(app), &place, Some(app.home.node))? {
-        place if place.node == app.home.node => Err(ApiError::conflict(message!("apps.standby-at-home", "the standby copy must be on another Pi than the app"))),
-        place => Ok(place),
+    let place = apps.inspect(&name, |nodes, app| {
+        match choose(nodes, nodes.needs(app), &place, Some(app.home.node))? {
+            place if place.node == app.home.node => Err(ApiError::conflict(message!(
+                "apps.standby-at-home",
+                "the standby copy must be on another Pi than the app"
+            ))),
+            place => Ok(place),
+        }
     })?;
-    apps.change(user, &name, AppChange::Standby { place, every_minutes }).await
+    apps.change(user, &name, AppChange::Standby { place, every_minutes })
+        .await
 }
 
 async fn end_standby(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> Done {
@@ -157,26 +210,50 @@ async fn end_standby(State(apps): State<Apps>, user: User, Path(name): Path<Stri
 
 async fn recover(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> Done {
     let now = apps.bramble.clock.now();
-    let change = apps.inspect(&name, |nodes, app| plan::recover(nodes, app, now).map_err(ApiError::conflict))?;
+    let change = apps.inspect(&name, |nodes, app| {
+        plan::recover(nodes, app, now).map_err(ApiError::conflict)
+    })?;
     apps.change(user, &name, change).await
 }
 
-async fn delete_volumes(State(apps): State<Apps>, Extension(SignedIn { user }): User, Path(id): Path<String>) -> Done {
-    let generation: Generation = id.parse().map_err(|error: IdError| ApiError::not_found(error.message()))?;
-    apps.bramble.change(&user, AppAction::DeleteVolumes { generation }).await?;
+async fn delete_volumes(
+    State(apps): State<Apps>,
+    Extension(SignedIn { user }): User,
+    Path(id): Path<String>,
+) -> Done {
+    let generation: Generation = id
+        .parse()
+        .map_err(|error: IdError| ApiError::not_found(error.message()))?;
+    apps.bramble
+        .change(&user, AppAction::DeleteVolumes { generation })
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 async fn format(State(apps): State<Apps>, Path((name, disk)): Path<(String, String)>, body: Bytes) -> Done {
     let v1::FormatDisk { confirm } = read_json(&body)?;
     if confirm != "erase" {
-        return Err(ApiError::bad_request(message!("apps.format-unconfirmed", "formatting erases everything on the disk; set `confirm` to `erase` to continue")).into());
+        return Err(ApiError::bad_request(message!(
+            "apps.format-unconfirmed",
+            "formatting erases everything on the disk; set `confirm` to `erase` to continue"
+        ))
+        .into());
     }
     let node = node_by_name(&apps.bramble.state(), &name)?;
     let mut copies = orders(&apps.bramble.state(), node).copies.into_values();
     if let Some(order) = copies.find(|order| order.disk.as_ref() == Some(&disk)) {
-        return Err(ApiError::conflict(message!("apps.disk-in-use", "the disk holds volumes of {app}; move or delete them first", app = order.app)).into());
+        return Err(ApiError::conflict(message!(
+            "apps.disk-in-use",
+            "the disk holds volumes of {app}; move or delete them first",
+            app = order.app
+        ))
+        .into());
     }
-    apps.ask(node, Request::post(format!("{FORMAT_PREFIX}{disk}")), Body::empty()).await?;
+    apps.ask(
+        node,
+        Request::post(format!("{FORMAT_PREFIX}{disk}")),
+        Body::empty(),
+    )
+    .await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -57,8 +57,17 @@ async fn logs(
     let node = {
         let state = apps.bramble.state();
         let app = find(&state, &name)?;
-        if let Some(service) = service.as_ref().filter(|service| !app.outline.services.contains_key(*service)) {
-            return Err(ApiError::not_found(message!("apps.no-such-service", "app {name} has no service named {service}", name, service)).into());
+        if let Some(service) = service
+            .as_ref()
+            .filter(|service| !app.outline.services.contains_key(*service))
+        {
+            return Err(ApiError::not_found(message!(
+                "apps.no-such-service",
+                "app {name} has no service named {service}",
+                name,
+                service
+            ))
+            .into());
         }
         app.home.node
     };
@@ -77,7 +86,9 @@ async fn logs(
         tail: selection.tail.unwrap_or(200),
         follow: selection.follow,
     };
-    let lines = apps.ask(node, Request::post(LOGS_PATH), encode(&request).into()).await?;
+    let lines = apps
+        .ask(node, Request::post(LOGS_PATH), encode(&request).into())
+        .await?;
     let ended = async move {
         let _permit = permit;
         tokio::select! {

@@ -58,7 +58,10 @@ impl Apps {
 
     /// Returns the feature's management API routes.
     pub(crate) fn routes(&self) -> Vec<Route> {
-        bind(self, [http::routes(), deploy::routes(), logs::routes(), store::routes()])
+        bind(
+            self,
+            [http::routes(), deploy::routes(), logs::routes(), store::routes()],
+        )
     }
 
     /// Returns the feature's routes on the node-to-node port.
@@ -70,11 +73,13 @@ impl Apps {
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         let planner = run_while_leading(&self.bramble, stop, Planner(self));
         let finder = run_while_leading(&self.bramble, stop, ImageFinder(self));
-        stop.run_until_cancelled(async { tokio::join!(planner, Box::pin(finder)) }).await;
+        stop.run_until_cancelled(async { tokio::join!(planner, Box::pin(finder)) })
+            .await;
     }
 
     fn seal(&self, name: &str, definition: &Definition) -> Result<Sealed, VaultError> {
-        self.vault.seal_for(&self.bramble.state(), &purpose(name), &encode(definition))
+        self.vault
+            .seal_for(&self.bramble.state(), &purpose(name), &encode(definition))
     }
 
     fn open(&self, state: &State, name: &str, app: &App) -> Result<Definition, VaultError> {
@@ -84,11 +89,23 @@ impl Apps {
     /// Sends a request to a node, and returns the body of a successful response.
     async fn ask(&self, id: NodeId, request: ::http::request::Builder, body: Body) -> Result<Body, ApiError> {
         let name = self.bramble.state().node_name(id);
-        let offline = || ApiError::unavailable(api::message!("apps.node-unreachable", "{name} is not responding; check its power and network", name));
+        let offline = || {
+            ApiError::unavailable(api::message!(
+                "apps.node-unreachable",
+                "{name} is not responding; check its power and network",
+                name
+            ))
+        };
         let address = self.bramble.address(id).ok_or_else(offline)?;
         let body = transport::Body::other(http_body_util::BodyExt::map_err(body, Into::into));
-        let request = request.body(body).map_err(|error| ApiError::bad_request(error.to_string()))?;
-        let response = self.bulk.request(Peer { id, address }, request).await.map_err(|_| offline())?;
+        let request = request
+            .body(body)
+            .map_err(|error| ApiError::bad_request(error.to_string()))?;
+        let response = self
+            .bulk
+            .request(Peer { id, address }, request)
+            .await
+            .map_err(|_| offline())?;
         let is_success = response.status().is_success();
         let body = Body::new(response.into_body());
         if is_success {
@@ -96,7 +113,10 @@ impl Apps {
         }
         let error = to_bytes(body, MAX_ERROR_BYTES).await.unwrap_or_default();
         let reason = serde_json::from_slice::<api::apps::sync::Reason>(&error).map_err(|_| offline())?;
-        Err(ApiError::conflict(api::Message::join(": ", [name.as_str().into(), reason.message()])))
+        Err(ApiError::conflict(api::Message::join(
+            ": ",
+            [name.as_str().into(), reason.message()],
+        )))
     }
 }
 
@@ -106,7 +126,10 @@ fn purpose(name: &str) -> String {
 }
 
 fn find<'a>(state: &'a State, name: &str) -> Result<&'a App, ApiError> {
-    state.apps().get(name).ok_or_else(|| Refusal::NoSuchApp(name.to_owned()).into())
+    state
+        .apps()
+        .get(name)
+        .ok_or_else(|| Refusal::NoSuchApp(name.to_owned()).into())
 }
 
 struct Planner<'a>(&'a Apps);
@@ -119,7 +142,10 @@ impl LeaderTask for Planner<'_> {
         let (actions, is_busy) = {
             let state = bramble.state();
             let actions = plan(bramble.memory().nodes(&state), bramble.clock.wall());
-            (actions, state.apps().iter().any(|(_, app)| app.transfer.is_some()))
+            (
+                actions,
+                state.apps().iter().any(|(_, app)| app.transfer.is_some()),
+            )
         };
         for action in actions {
             bramble.propose_and_log(action.into()).await;
@@ -140,7 +166,9 @@ impl LeaderTask for ImageFinder<'_> {
         let missing: Vec<_> = {
             let state = bramble.state();
             let of = |(name, app): (&str, &App)| {
-                let images = app.missing_images().map(|image| (name.to_owned(), app.version, image.to_owned()));
+                let images = app
+                    .missing_images()
+                    .map(|image| (name.to_owned(), app.version, image.to_owned()));
                 images.collect::<Vec<_>>()
             };
             state.apps().iter().flat_map(of).collect()

@@ -22,7 +22,8 @@ use crate::{http::NodeRequest, leader::VaultError};
 /// Stores a node's report, and responds when it has new orders or after [`MAX_WAIT`].
 pub(super) async fn sync(apps: Apps, request: NodeRequest) -> Result<Vec<u8>, StatusCode> {
     let (bramble, from) = (&apps.bramble, request.from);
-    let report: Report = decode(&request.bytes(MAX_REQUEST_BYTES).await?).map_err(|_| StatusCode::BAD_REQUEST)?;
+    let report: Report =
+        decode(&request.bytes(MAX_REQUEST_BYTES).await?).map_err(|_| StatusCode::BAD_REQUEST)?;
     let unavailable = StatusCode::SERVICE_UNAVAILABLE;
     if !bramble.is_leader() {
         return Err(unavailable);
@@ -50,7 +51,9 @@ pub(super) async fn sync(apps: Apps, request: NodeRequest) -> Result<Vec<u8>, St
         return Err(unavailable);
     }
     bramble.memory().apps.note_lease(from, bramble.clock.now());
-    apps.answer(&state, from, &known).map(|answer| encode(&answer)).map_err(|_| unavailable)
+    apps.answer(&state, from, &known)
+        .map(|answer| encode(&answer))
+        .map_err(|_| unavailable)
 }
 
 impl Apps {
@@ -60,11 +63,18 @@ impl Apps {
         if digest == known {
             return Ok(Answer { digest, orders: None });
         }
-        for order in orders.copies.values_mut().filter(|order| order.task.needs_model()) {
+        for order in orders
+            .copies
+            .values_mut()
+            .filter(|order| order.task.needs_model())
+        {
             if let Some(app) = state.apps().get(&order.app) {
                 order.model = Some(Arc::new(self.open(state, &order.app, app)?.model));
             }
         }
-        Ok(Answer { digest, orders: Some(orders) })
+        Ok(Answer {
+            digest,
+            orders: Some(orders),
+        })
     }
 }

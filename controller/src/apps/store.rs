@@ -30,27 +30,55 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
 async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::StoreApp>> {
     let (entries, state) = (entries(), bramble.seen_state());
     let memory = bramble.memory();
-    Json(entries.into_iter().map(|entry| describe(memory.nodes(&state), entry)).collect())
+    Json(
+        entries
+            .into_iter()
+            .map(|entry| describe(memory.nodes(&state), entry))
+            .collect(),
+    )
 }
 
 fn describe(nodes: Nodes<'_>, entry: Entry) -> v1::StoreApp {
     let at = api::Timestamp::default();
-    let is_remote = |image: &String| built_in(image).is_none() && matches!(meaning(nodes.state, nodes.reports, image, at), Meaning::Ask { otherwise: None, .. });
+    let is_remote = |image: &String| {
+        built_in(image).is_none()
+            && matches!(
+                meaning(nodes.state, nodes.reports, image, at),
+                Meaning::Ask { otherwise: None, .. }
+            )
+    };
     // Stands in for the images, so that the check needs no registry.
     let facts = Arc::new(ImageFacts {
         source: ImageSource::Registry,
-        variants: entry.platforms.iter().map(|platform| (platform.clone(), ImageVariant::default())).collect(),
+        variants: entry
+            .platforms
+            .iter()
+            .map(|platform| (platform.clone(), ImageVariant::default()))
+            .collect(),
         ..ImageFacts::nowhere("", at)
     });
     let limited = entry.images.iter().filter(|_| !entry.platforms.is_empty());
     let images: Images = limited.map(|image| (image.clone(), facts.clone())).collect();
-    let service = |image: &String| (image.clone(), ServiceOutline { image: image.clone(), ..ServiceOutline::default() });
+    let service = |image: &String| {
+        (
+            image.clone(),
+            ServiceOutline {
+                image: image.clone(),
+                ..ServiceOutline::default()
+            },
+        )
+    };
     let outline = Outline {
         services: entry.images.iter().map(service).collect(),
         memory: entry.memory,
         ..Outline::default()
     };
-    let needs = Needs { outline: &outline, images: &images, bytes: 0, reserved: None };
+    let needs = Needs {
+        outline: &outline,
+        images: &images,
+        bytes: 0,
+        reserved: None,
+    };
     v1::StoreApp {
         name: entry.name.to_owned(),
         title: entry.title.to_owned(),

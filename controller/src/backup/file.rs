@@ -9,7 +9,10 @@
 //! Each piece is encrypted with ChaCha20-Poly1305 under a key that is unique to the file. The piece's number, its last-piece flag
 //! and the header are authenticated with it. This distinguishes a wrong passphrase from a truncated or modified file.
 
-use std::io::{self, BufRead, Read};
+use std::{
+    collections::VecDeque,
+    io::{self, BufRead, Read},
+};
 
 use api::{
     Message, ToMessage,
@@ -18,11 +21,13 @@ use api::{
     text::{hex, unhex},
     versioned::{decode, encode},
 };
+use bytes::Bytes;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use ring::aead::{Aad, LessSafeKey, NONCE_LEN, Nonce};
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
+use super::upload::Upload;
 use crate::leader::{VaultError, cipher_key};
 
 /// The maximum content size of one piece, in bytes. Only one piece and one line are in memory at a time.
@@ -34,6 +39,9 @@ const TAG: usize = 16;
 /// The flag in the length that marks the last piece.
 const LAST: u32 = 1 << 31;
 
+/// Starts [`Header::content`] if the content is an [archive](super::archive) instead of lines.
+pub(super) const ARCHIVE_MARK: &str = "apps-";
+
 /// A key derived from a passphrase.
 #[derive(Clone)]
 pub(super) struct PassphraseKey {
@@ -43,7 +51,7 @@ pub(super) struct PassphraseKey {
 
 impl PassphraseKey {
     /// A key for one purpose in the file `id`.
-    fn derive(&self, purpose: &str, id: &str) -> Zeroizing<[u8; 32]> {
+    pub(super) fn derive(&self, purpose: &str, id: &str) -> Zeroizing<[u8; 32]> {
         let mut mac = Hmac::<Sha256>::new_from_slice(&*self.key).expect("HMAC takes keys of any length");
         mac.update(purpose.as_bytes());
         mac.update(id.as_bytes());
@@ -148,6 +156,8 @@ pub(crate) enum BadBackup {
     CutOff,
     Damaged,
     Newer,
+    Costly,
+    Interrupted,
     NoRoom { needed_mb: u64, free_mb: u64 },
     Io(io::Error),
 }
@@ -174,6 +184,14 @@ impl ToMessage for BadBackup {
             Self::Newer => message!(
                 "backup.newer-version",
                 "this backup was created by a newer version of Bramble; update this bramble first"
+            ),
+            Self::Costly => message!(
+                "backup.too-costly",
+                "this file needs too much memory to decrypt on a Pi; use the backup as Bramble wrote it"
+            ),
+            Self::Interrupted => message!(
+                "backup.upload-interrupted",
+                "the upload was interrupted; send the file again"
             ),
             Self::NoRoom { needed_mb, free_mb } => message!(
                 "backup.no-space",
@@ -230,6 +248,11 @@ impl Head {
             false => BadBackup::Damaged,
         })?;
         Ok(Self { line, header })
+    }
+
+    /// Whether the content is an archive with apps.
+    pub(super) fn has_archive(&self) -> bool {
+        self.header.content.starts_with(ARCHIVE_MARK)
     }
 
     /// Returns the salt for deriving the key from the passphrase.
@@ -289,6 +312,18 @@ impl<R: Read> Content<R> {
             true => Err(BadBackup::Damaged),
             false => Ok(()),
         }
+    }
+}
+
+impl Content<VecDeque<u8>> {
+    /// Returns the verified content of the next piece of an upload, and whether it is the last.
+    pub(super) async fn next_from(&mut self, upload: &mut Upload) -> Result<(Bytes, bool), BadBackup> {
+        let length = upload.peek(4).await?.first_chunk().ok_or(BadBackup::CutOff)?;
+        let length = usize::try_from(u32::from_be_bytes(*length) & !LAST).unwrap_or(usize::MAX);
+        self.file
+            .extend(&upload.take(4 + length.min(PIECE + TAG)).await?[..]);
+        self.next_piece()?;
+        Ok((Bytes::copy_from_slice(&self.piece), self.is_last))
     }
 }
 

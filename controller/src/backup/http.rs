@@ -1,33 +1,44 @@
 //! The routes for creating and restoring backups, and for the backup settings.
 
-use std::io::BufReader;
+use std::{collections::VecDeque, io::BufReader};
 
-use api::{ToMessage, backup::ENDING, message, text::hex, v1};
+use api::{
+    ToMessage,
+    backup::{AGE_MAGIC, ENDING, MAX_HEAD_BYTES},
+    message,
+    text::hex,
+    v1,
+};
 use axum::{
     Extension, Json,
     body::{Body, Bytes},
-    extract::{Query, State},
+    extract::{Path, Query, State},
     response::{IntoResponse, Response},
 };
 use cluster::{
     BackupAction, SettingsAction,
     access::permissions::Permission::ChangeNodes,
-    backup,
+    backup::{self, Changes},
     settings::sticks::{SavedBackup, StickBackups},
 };
 use http::{HeaderMap, StatusCode, header};
 use percent_encoding::percent_decode_str;
 use schemars::JsonSchema;
 use serde::Deserialize;
+use zeroize::Zeroizing;
 
 use super::{
-    Backups,
+    Backups, age,
+    archive::{Opener, Reader},
+    download::Order,
     file::{BadBackup, Head, PassphraseKey},
+    make::Key,
     stick,
+    upload::Upload,
 };
 use crate::{
     access::auth::Auth,
-    http::{ApiError, Route, SignedIn, Tag, V1Error, get, post, put, read_json},
+    http::{Allow, ApiError, Route, SignedIn, Tag, V1Error, get, post, put, read_json},
     leader::{Bramble, Vault, VaultError},
 };
 
@@ -43,6 +54,16 @@ pub(super) fn routes() -> Vec<Route<Backups>> {
                 op.json_body::<v1::NewBackup>()
                     .returns_file("application/octet-stream")
             }),
+        post("/api/v1/backup/downloads", ChangeNodes, issue_ticket)
+            .works_without_leader()
+            .doc(
+                Tag::Backups,
+                "Get a ticket with which a browser can download a backup",
+            )
+            .describe(|op| op.json_body::<v1::NewBackup>()),
+        get("/api/v1/backup/downloads/{ticket}", Allow::Public, download)
+            .doc(Tag::Backups, "Create the backup that a ticket stands for")
+            .describe(|op| op.returns_file("application/octet-stream")),
         post("/api/v1/restore", ChangeNodes, restore)
             .doc(
                 Tag::Backups,
@@ -59,8 +80,8 @@ pub(super) fn routes() -> Vec<Route<Backups>> {
     ]
 }
 
-/// Derives the key for a new passphrase.
-async fn new_key(auth: &Auth, headers: &HeaderMap, passphrase: &str) -> Result<PassphraseKey, ApiError> {
+/// Checks a new passphrase, and returns a salt for it.
+fn new_salt(passphrase: &str) -> Result<[u8; 16], ApiError> {
     let letters = passphrase.trim().chars().count();
     if letters < SHORTEST {
         return Err(ApiError::bad_request(message!(
@@ -85,34 +106,91 @@ async fn new_key(auth: &Auth, headers: &HeaderMap, passphrase: &str) -> Result<P
     }
     let mut salt = [0; 16];
     getrandom::fill(&mut salt).map_err(|_| VaultError::Random)?;
-    key(auth, headers, passphrase, salt).await
+    Ok(salt)
 }
 
+/// Derives a key for our own format, or for age if there is a cost.
 async fn key(
     auth: &Auth,
     headers: &HeaderMap,
     passphrase: &str,
     salt: [u8; 16],
+    age_cost: Option<u8>,
 ) -> Result<PassphraseKey, ApiError> {
-    let key = auth.key(passphrase, salt).await;
-    let key = key.map_err(|error| error.for_request(headers))?;
+    let key = auth.key(passphrase, move |passphrase| match age_cost {
+        Some(cost) => password::age_key(passphrase, &salt, cost),
+        None => password::key(passphrase, &salt),
+    });
+    let key = key.await.map_err(|error| error.for_request(headers))?;
     Ok(PassphraseKey { salt, key })
 }
 
+/// Checks a request for a backup. Without apps, it has the format that earlier versions can restore.
+async fn order(
+    backups: &Backups,
+    user: String,
+    headers: &HeaderMap,
+    body: &Bytes,
+) -> Result<Order, ApiError> {
+    let request: v1::NewBackup = read_json(body)?;
+    let salt = new_salt(&request.passphrase)?;
+    let apps = backups.select_apps(request.skip_unavailable_apps)?;
+    let key = |cost| key(&backups.auth, headers, &request.passphrase, salt, cost);
+    let key = match apps.is_empty() {
+        true => Key::Own(key(None).await?),
+        false => Key::Age(key(Some(age::COST)).await?),
+    };
+    Ok(Order { user, key, apps })
+}
+
 async fn create(
-    State(bramble): State<Bramble>,
-    State(auth): State<Auth>,
     State(backups): State<Backups>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, V1Error> {
-    let v1::NewBackup { passphrase, .. } = read_json(&body)?;
-    let key = new_key(&auth, &headers, &passphrase).await?;
-    let (name, file) = backups.back_up(&key).await?;
-    let note = BackupAction::note(message!("backup.created", "A backup was created."), None, false);
+    let order = order(&backups, user, &headers, &body).await?;
+    Ok(deliver(backups, order).await?)
+}
+
+async fn issue_ticket(
+    State(backups): State<Backups>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Json<v1::BackupDownload>, V1Error> {
+    let order = order(&backups, user, &headers, &body).await?;
+    Ok(Json(v1::BackupDownload {
+        file: format!("{}{ENDING}", backups.name()),
+        skipped_apps: order.apps.skipped.clone(),
+        ticket: backups.tickets.issue(order)?,
+    }))
+}
+
+async fn download(State(backups): State<Backups>, Path(ticket): Path<String>) -> Result<Response, V1Error> {
+    let order = backups.tickets.redeem(&ticket).ok_or_else(|| {
+        ApiError::not_found(message!(
+            "backup.ticket-expired",
+            "this download has expired or was already used; start the backup again"
+        ))
+    })?;
+    Ok(deliver(backups, order).await?)
+}
+
+async fn deliver(backups: Backups, Order { user, key, apps }: Order) -> Result<Response, ApiError> {
+    let skipped = (!apps.skipped.is_empty()).then(|| apps.skipped.join(", "));
+    let (name, file) = backups.back_up(&key, apps).await?;
+    let text = match &skipped {
+        None => message!("backup.created", "A backup was created."),
+        Some(apps) => message!(
+            "backup.created-without",
+            "A backup was created without the volumes of these apps: {apps}.",
+            apps
+        ),
+    };
+    let note = BackupAction::note(text, None, false);
     // Without a leader the backup cannot be recorded, but that is when it is needed most.
-    tokio::spawn(async move { _ = bramble.change(&user, note).await });
+    tokio::spawn(async move { _ = backups.bramble.change(&user, note).await });
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
         (
@@ -121,7 +199,8 @@ async fn create(
         ),
         (header::CACHE_CONTROL, "no-store".to_owned()),
     ];
-    Ok((headers, file).into_response())
+    let skipped = skipped.map(|apps| [(v1::SKIPPED_APPS_HEADER, apps)]);
+    Ok((headers, skipped, file).into_response())
 }
 
 /// The query of `/api/v1/restore`.
@@ -134,7 +213,6 @@ struct Confirmation {
 
 /// Adds everything in the backup that this bramble does not have yet.
 async fn restore(
-    State(auth): State<Auth>,
     State(backups): State<Backups>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Query(Confirmation { confirmed }): Query<Confirmation>,
@@ -151,17 +229,55 @@ async fn restore(
             "the passphrase is missing; send it, percent-encoded, in the X-Bramble-Passphrase header"
         ))
     })?;
-    let length = headers.get(header::CONTENT_LENGTH);
-    let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-    let file = backups.receive_backup(length, body).await?;
-    let head = Head::read(&mut BufReader::new(&file))?;
-    let key = key(&auth, &headers, &passphrase, head.salt()?).await?;
+    let passphrase = Zeroizing::new(passphrase.into_owned());
     // Keeps running if the client disconnects, because queued calls are only restored together with their functions.
-    let restored = tokio::spawn(async move { backups.restore(&user, file, key, confirmed).await });
+    let restored = tokio::spawn(async move {
+        let mut upload = Upload::new(body);
+        let restored = match open_archive(&backups.auth, &headers, &passphrase, &mut upload).await {
+            Ok(Some(reader)) => backups.restore_archive(&user, reader, confirmed).await,
+            Ok(None) => {
+                let length = headers.get(header::CONTENT_LENGTH);
+                let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
+                let file = backups.receive_backup(length, upload.into_body()).await?;
+                let head = Head::read(&mut BufReader::new(&file))?;
+                let key = key(&backups.auth, &headers, &passphrase, head.salt()?, None).await?;
+                return backups
+                    .restore(&user, file, key, confirmed, Changes::default())
+                    .await;
+            }
+            Err(error) => Err(error),
+        };
+        upload.discard().await;
+        restored
+    });
     let restored = restored
         .await
         .unwrap_or_else(|error| Err(ApiError::unavailable(error.to_string())));
     Ok(Json(restored?))
+}
+
+/// Opens a backup with apps. For any other file, returns `None` and consumes nothing.
+async fn open_archive<'a>(
+    auth: &Auth,
+    headers: &HeaderMap,
+    passphrase: &str,
+    upload: &'a mut Upload,
+) -> Result<Option<Reader<'a>>, ApiError> {
+    let start = upload.peek(MAX_HEAD_BYTES).await?;
+    let mut rest = start;
+    let opener = if start.starts_with(AGE_MAGIC.as_bytes()) {
+        let head = age::Head::read(&mut rest)?;
+        let key = key(auth, headers, passphrase, head.salt, Some(head.cost)).await?;
+        Opener::Age(head.open(&key)?)
+    } else if let Some(head) = Head::read(&mut rest).ok().filter(Head::has_archive) {
+        let key = key(auth, headers, passphrase, head.salt()?, None).await?;
+        Opener::Own(head.open(&key, VecDeque::new())?)
+    } else {
+        return Ok(None);
+    };
+    let length = start.len() - rest.len();
+    upload.take(length).await?;
+    Ok(Some(Reader::new(upload, opener)))
 }
 
 async fn settings(State(bramble): State<Bramble>) -> Json<v1::BackupSettings> {
@@ -181,6 +297,7 @@ async fn change_settings(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
     State(vault): State<Vault>,
+    State(backups): State<Backups>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
     body: Bytes,
@@ -197,10 +314,16 @@ async fn change_settings(
             .into());
         }
         (true, Some(passphrase)) => {
-            let key = new_key(&auth, &headers, &passphrase).await?;
-            let sealed = vault.seal_for(&bramble.state(), stick::KEY_PURPOSE, &*key.key);
+            let salt = new_salt(&passphrase)?;
+            let key = |cost| key(&auth, &headers, &passphrase, salt, cost);
+            let mut keys = Zeroizing::new(Vec::with_capacity(2 * stick::KEY_BYTES));
+            keys.extend_from_slice(&*key(None).await?.key);
+            if !backups.apps.saved()?.is_empty() {
+                keys.extend_from_slice(&*key(Some(age::COST)).await?.key);
+            }
+            let sealed = vault.seal_for(&bramble.state(), stick::KEY_PURPOSE, &keys);
             Some(StickBackups {
-                salt: hex(&key.salt),
+                salt: hex(&salt),
                 key: sealed?,
                 last: None,
             })

@@ -17,8 +17,10 @@ use tokio::{sync::mpsc, task::yield_now};
 use zeroize::Zeroizing;
 
 use super::{
-    About, Backups, Record,
-    file::{PassphraseKey, Sealer},
+    About, Backups, Record, age,
+    apps::{RECORDS, Selection},
+    archive::Parts,
+    file::{ARCHIVE_MARK, PassphraseKey, Sealer},
     stick,
     wheels::Pieces,
 };
@@ -30,18 +32,85 @@ use crate::{
 };
 
 /// The number of pieces buffered for the receiver.
-const WAITING: usize = 4;
+pub(super) const WAITING: usize = 4;
+
+/// The key for a new backup, which also selects its encryption.
+pub(super) enum Key {
+    /// A key for [our own format](super::file).
+    Own(PassphraseKey),
+    /// A key for [`age`].
+    Age(PassphraseKey),
+}
+
+enum AnySealer {
+    Own(Sealer),
+    Age(age::Sealer),
+}
+
+/// Encrypts a backup's content and sends it to the receiver.
+pub(super) struct Output {
+    sealer: AnySealer,
+    give: mpsc::Sender<Bytes>,
+    /// The records, while they are being written to an archive.
+    records: Option<Parts>,
+}
+
+impl Output {
+    /// Adds content. Returns `None` if the receiver has disconnected.
+    pub(super) async fn write(&mut self, content: &[u8]) -> Option<()> {
+        let sealed = match &mut self.sealer {
+            AnySealer::Own(sealer) => sealer.add(content),
+            AnySealer::Age(sealer) => sealer.add(content),
+        };
+        send(&self.give, sealed).await
+    }
+
+    async fn record(&mut self, record: &Record) -> Option<()> {
+        let bytes = match &mut self.records {
+            Some(parts) => parts.add(&line(record)),
+            None => line(record),
+        };
+        self.write(&bytes).await
+    }
+
+    async fn end(self) -> Option<()> {
+        let sealed = match self.sealer {
+            AnySealer::Own(sealer) => sealer.end(),
+            AnySealer::Age(sealer) => sealer.end(),
+        };
+        send(&self.give, sealed).await?;
+        // Marks the end of the backup.
+        self.give.send(Bytes::new()).await.ok()
+    }
+}
 
 impl Backups {
+    /// Returns the file name of a backup that is created now, without the extension.
+    pub(super) fn name(&self) -> String {
+        let state = self.bramble.state();
+        format!("{}-{}", state.name(), self.bramble.clock.local(&state).date())
+    }
+
     /// Creates a backup encrypted with `key`. Returns its file name without the extension, and its content.
-    pub(super) async fn back_up(&self, key: &PassphraseKey) -> Result<(String, Body), VaultError> {
+    pub(super) async fn back_up(&self, key: &Key, apps: Selection) -> Result<(String, Body), VaultError> {
         let state = self.bramble.state();
         let items = backup::items(&state);
-        let name = format!("{}-{}", state.name(), self.bramble.clock.local(&state).date());
-        let (mut sealer, head) = Sealer::begin(key, name.clone(), fingerprint(&items).await)?;
+        let (name, at, has_apps) = (self.name(), self.bramble.clock.wall(), !apps.is_empty());
+        let (sealer, head) = match key {
+            Key::Age(key) => age::Sealer::begin(key).map(|(sealer, head)| (AnySealer::Age(sealer), head))?,
+            Key::Own(key) => {
+                let content = match has_apps {
+                    // Volumes can change at any time.
+                    true => format!("{ARCHIVE_MARK}{:016x}", fastrand::u64(..)),
+                    false => fingerprint(&items).await,
+                };
+                let (sealer, head) = Sealer::begin(key, name.clone(), content)?;
+                (AnySealer::Own(sealer), head)
+            }
+        };
         let about = Record::About(About {
             bramble: state.name().to_owned(),
-            at: self.bramble.clock.wall(),
+            at,
             revision: state.revision(),
             images: backup::images(&state),
         });
@@ -50,35 +119,46 @@ impl Backups {
             _ => None,
         });
         let wheels: Vec<String> = wheels.collect();
-        let items = items.into_iter().map(|item| self.record(&state, item));
+        let items = items.into_iter().map(|item| self.record(&state, item, has_apps));
         let records = items.collect::<Result<Vec<Record>, _>>()?;
         let calls = places(&state);
         // An `Arc` that is held while a command is applied costs a copy of the state.
         drop(state);
 
         let (give, take) = mpsc::channel(WAITING);
-        let (queue, packages) = (self.queue.clone(), self.packages.clone());
+        let records_in_parts = has_apps.then(|| Parts::new(RECORDS.to_owned(), at));
+        let mut out = Output {
+            sealer,
+            give,
+            records: records_in_parts,
+        };
+        let backups = self.clone();
         let write = async move {
-            give.send(Bytes::from(head)).await.ok()?;
+            send(&out.give, head).await?;
+            if has_apps {
+                out.write(&apps.manifest(at)).await?;
+            }
             for record in [about].into_iter().chain(records) {
-                send(&give, sealer.add(&line(&record))).await?;
+                out.record(&record).await?;
             }
             for sha256 in wheels {
-                let mut pieces = Pieces::of(&packages, &sha256).await;
+                let mut pieces = Pieces::of(&backups.packages, &sha256).await;
                 while let Some(record) = pieces.next().await {
-                    send(&give, sealer.add(&line(&record))).await?;
+                    out.record(&record).await?;
                 }
             }
             for (call, file, place) in calls {
-                let Some(request) = queue.stored_request(&file, place).await else {
+                let Some(request) = backups.queue.stored_request(&file, place).await else {
                     continue;
                 };
                 let request = Value::from(&request[..]);
-                send(&give, sealer.add(&line(&Record::Call { call, request }))).await?;
+                out.record(&Record::Call { call, request }).await?;
             }
-            send(&give, sealer.end()).await?;
-            // Marks the end of the backup.
-            give.send(Bytes::new()).await.ok()
+            if let Some(mut parts) = out.records.take() {
+                out.write(&parts.flush()).await?;
+                backups.write_apps(apps, &mut out, at).await?;
+            }
+            out.end().await
         };
         // Stops early if the receiver disconnects.
         tokio::spawn(write);
@@ -86,7 +166,7 @@ impl Backups {
     }
 
     /// Converts an item to its form in the file.
-    fn record(&self, state: &State, item: Item) -> Result<Record, VaultError> {
+    fn record(&self, state: &State, item: Item, has_apps: bool) -> Result<Record, VaultError> {
         Ok(match item {
             Item::Secret { name, .. } => {
                 let value = self.vault.open(state, &name)?.unwrap_or_default();
@@ -95,9 +175,14 @@ impl Backups {
             }
             Item::Setting(SavedSetting::Sticks(sticks)) => {
                 let key = self.vault.open_for(state, stick::KEY_PURPOSE, &sticks.key)?;
+                let mut key = SecretBytes(key.to_vec());
+                if !has_apps {
+                    // Earlier versions can restore this backup, and do not expect a key for age.
+                    key.0.truncate(stick::KEY_BYTES);
+                }
                 Record::Sticks {
                     salt: sticks.salt,
-                    key: SecretBytes(key.to_vec()),
+                    key,
                 }
             }
             Item::Setting(SavedSetting::Certificate(given)) => {
@@ -139,7 +224,7 @@ async fn send(give: &mpsc::Sender<Bytes>, piece: Vec<u8>) -> Option<()> {
 
 /// Streams the pieces until an empty one arrives. If none does, the response is aborted, so that a partial backup
 /// cannot be mistaken for a complete one.
-fn pieces(take: mpsc::Receiver<Bytes>) -> impl Stream<Item = io::Result<Bytes>> + Send {
+pub(super) fn pieces(take: mpsc::Receiver<Bytes>) -> impl Stream<Item = io::Result<Bytes>> + Send {
     stream::unfold(Some(take), |take| async move {
         let mut take: mpsc::Receiver<Bytes> = take?;
         match take.recv().await {

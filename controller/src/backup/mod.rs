@@ -7,14 +7,19 @@
 //! ```
 //!
 //! [`mod@file`] defines the format, [`make`] creates a backup, [`restore`] restores one, and [`stick`] serves nodes that have a USB
-//! stick.
+//! stick. If the bramble has apps, the lines and the [`apps`] form a tar [`archive`], which is encrypted with [`age`].
 
+mod age;
+mod apps;
+mod archive;
+mod download;
 mod file;
 pub(crate) mod fuzz;
 mod http;
 mod make;
 mod restore;
 mod stick;
+mod upload;
 mod wheels;
 
 use std::{collections::BTreeSet, path::Path, sync::Arc};
@@ -27,6 +32,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     access::auth::Auth,
+    apps::Apps,
     http::{NodeRoute, Route, bind, provides},
     leader::{Bramble, Vault},
     packages::Packages,
@@ -41,6 +47,8 @@ pub(crate) struct Backups {
     vault: Vault,
     queue: Queue,
     packages: Packages,
+    apps: Apps,
+    tickets: download::Tickets,
     /// The directory for the temporary copy of a backup that is being restored.
     dir: Arc<Path>,
 }
@@ -58,6 +66,7 @@ impl Backups {
         vault: &Vault,
         queue: &Queue,
         packages: &Packages,
+        apps: &Apps,
         dir: &Path,
     ) -> Self {
         Self {
@@ -66,6 +75,8 @@ impl Backups {
             vault: vault.clone(),
             queue: queue.clone(),
             packages: packages.clone(),
+            apps: apps.clone(),
+            tickets: download::Tickets::default(),
             dir: dir.into(),
         }
     }

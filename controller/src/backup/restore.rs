@@ -22,12 +22,14 @@ use cluster::{
 use futures_util::{StreamExt as _, stream};
 use http::StatusCode;
 use http_body_util::BodyExt as _;
-use tokio::{sync::mpsc, task::spawn_blocking};
+use tokio::{io::AsyncWriteExt as _, sync::mpsc, task::spawn_blocking};
 use zeroize::Zeroizing;
 
 use super::{
     About, Backups, Record,
-    file::{BadBackup, Content, Head, PassphraseKey},
+    apps::RECORDS,
+    archive::Reader,
+    file::{BadBackup, Content, Head, PassphraseKey, Sealer},
     stick,
 };
 use crate::{
@@ -210,7 +212,47 @@ fn unlinked_file(folder: &Path) -> io::Result<File> {
     Ok(file)
 }
 
+fn too_large() -> ApiError {
+    let reason = message!(
+        "backup.too-large",
+        "the backup is larger than {max} MB",
+        max = MAX_BYTES >> 20
+    );
+    ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, reason)
+}
+
 impl Backups {
+    /// Stores the records of an archive on the card, as a backup without apps that has a temporary key.
+    pub(super) async fn receive_records(
+        &self,
+        reader: &mut Reader<'_>,
+    ) -> Result<(File, PassphraseKey), ApiError> {
+        let mut key = PassphraseKey {
+            salt: [0; 16],
+            key: Zeroizing::default(),
+        };
+        getrandom::fill(&mut *key.key).map_err(|_| VaultError::Random)?;
+        let (mut sealer, head) = Sealer::begin(&key, String::new(), String::new())?;
+        let folder = self.dir.clone();
+        let created = spawn_blocking(move || Ok((unlinked_file(&folder)?, free(&folder)?))).await;
+        let created = created.unwrap_or_else(|error| Err(io::Error::other(error)));
+        let (file, free) = created.map_err(BadBackup::Io)?;
+        let (mut file, mut length) = (tokio::fs::File::from_std(file), 0);
+        file.write_all(&head).await.map_err(BadBackup::Io)?;
+        reader.start(RECORDS).await?;
+        while let Some(lines) = reader.next(RECORDS).await? {
+            length += lines.len() as u64;
+            if length > MAX_BYTES {
+                return Err(too_large());
+            }
+            check_room(Some(length), free)?;
+            file.write_all(&sealer.add(&lines)).await.map_err(BadBackup::Io)?;
+        }
+        file.write_all(&sealer.end()).await.map_err(BadBackup::Io)?;
+        file.flush().await.map_err(BadBackup::Io)?;
+        Ok((file.into_std().await, key))
+    }
+
     /// Stores a backup on the card while it is restored. It may be larger than a small Pi's spare memory, and it is
     /// encrypted.
     pub(super) async fn receive_backup(&self, length: Option<u64>, mut body: Body) -> Result<File, ApiError> {
@@ -227,12 +269,7 @@ impl Backups {
         });
         let mut length = 0;
         while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|_| {
-                ApiError::bad_request(message!(
-                    "backup.upload-interrupted",
-                    "the upload was interrupted; send the file again"
-                ))
-            })?;
+            let frame = frame.map_err(|_| BadBackup::Interrupted)?;
             let piece = frame.into_data().unwrap_or_default();
             let begin = &piece[..piece.len().min(MAGIC.len())];
             if length == 0 && !MAGIC.as_bytes().starts_with(begin) {
@@ -241,12 +278,7 @@ impl Backups {
             }
             length += piece.len() as u64;
             if length > MAX_BYTES {
-                let reason = message!(
-                    "backup.too-large",
-                    "the backup is larger than {max} MB",
-                    max = MAX_BYTES >> 20
-                );
-                return Err(ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, reason));
+                return Err(too_large());
             }
             // The writer has failed, and reports its error below.
             if give.send(piece).await.is_err() {
@@ -261,12 +293,14 @@ impl Backups {
     }
 
     /// Restores the backup in `file` for `user`. A bramble that is in use is changed only if that is `confirmed`.
+    /// `apps` describes what the caller restores afterwards.
     pub(super) async fn restore(
         &self,
         user: &str,
         file: File,
         key: PassphraseKey,
         confirmed: bool,
+        apps: Changes,
     ) -> Result<v1::Restored, ApiError> {
         let read = spawn_blocking(move || read_whole(&file, &key).map(|backup| (backup, file, key)));
         let read = read
@@ -280,7 +314,8 @@ impl Backups {
         }
         let mut changes = backup::changes(&state, items.iter().map(|(_, item)| item));
         // If only calls are missing, they are left over from an interrupted restore that was already confirmed.
-        let needs_confirmation = !changes.added.is_empty() && !backup::is_fresh(&state);
+        let is_fresh = backup::is_fresh(&state) && self.apps.saved()?.is_empty();
+        let needs_confirmation = changes.added.len() + apps.added.len() > 0 && !is_fresh;
         let revision = backup.about.revision;
         let functions = backup::with_calls(&state, revision, items.iter().map(|(_, item)| item));
         let adds_functions = !functions.is_empty();
@@ -293,6 +328,10 @@ impl Backups {
                 count = calls
             ));
         }
+        // The activity list must not claim that apps were restored before they are.
+        let added_first = changes.added.clone();
+        changes.added.extend(apps.added);
+        changes.kept.extend(apps.kept);
         if needs_confirmation && !confirmed {
             return Err(ApiError::with_status(
                 StatusCode::PRECONDITION_REQUIRED,
@@ -320,11 +359,8 @@ impl Backups {
             self.bramble.change(user, action).await?;
         }
         let made = backup.about.at.to_rfc3339();
-        if !changes.added.is_empty() {
-            let (bramble, added) = (
-                &backup.about.bramble,
-                Message::join(", ", changes.added.iter().cloned()),
-            );
+        if !added_first.is_empty() {
+            let (bramble, added) = (&backup.about.bramble, Message::join(", ", added_first));
             let text = message!(
                 "backup.restored",
                 "A backup of {bramble} from {time} was restored: {added}.",

@@ -2,37 +2,41 @@
 
 use api::{
     Message,
-    backup::{ENDING, StickReport},
+    apps::sync::Reason,
+    backup::{AGE_TYPE, ENDING, StickReport},
     message,
     text::unhex,
 };
-use axum::response::{IntoResponse, Response};
+use axum::{
+    Json,
+    response::{IntoResponse, Response},
+};
 use cluster::{Action, BackupAction, State, state::versions::controllers_without};
-use http::{Method, StatusCode};
+use http::{HeaderMap, Method, StatusCode, header};
 use zeroize::Zeroizing;
 
-use super::{Backups, file::PassphraseKey};
+use super::{Backups, file::PassphraseKey, make::Key};
 use crate::{
-    http::NodeRequest,
+    http::{ApiError, NodeRequest},
     leader::{Vault, VaultError},
 };
 
 /// The purpose that the encrypted key for these backups is bound to.
 pub(super) const KEY_PURPOSE: &str = "the key of backups to USB sticks";
 
+/// The length of the stored key. A key for age follows it if the bramble had apps when the passphrase was set. Earlier
+/// versions would reject that, but they cannot control a bramble with apps.
+pub(super) const KEY_BYTES: usize = 32;
+
 /// Returns the current backup for GET. For any other method, records the node's report about its USB stick.
 pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
     let from = request.from;
     if request.http.method() == Method::GET {
-        let key = match key(&backups.vault, &backups.bramble.state()) {
-            Ok(Some(key)) => key,
-            Ok(None) => return StatusCode::NOT_FOUND.into_response(),
-            Err(error) => return unavailable(error),
-        };
-        return match backups.back_up(&key).await {
-            Ok((_, file)) => Response::new(file),
-            Err(error) => unavailable(error),
-        };
+        let headers = request.http.headers().clone();
+        return offer(&backups, headers).await.unwrap_or_else(|error| {
+            let (status, reason) = error.into_parts();
+            (status, Json(Reason::from(reason))).into_response()
+        });
     }
     let Ok(report) = request.decode::<StickReport>().await else {
         return StatusCode::BAD_REQUEST.into_response();
@@ -48,22 +52,39 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
     StatusCode::NO_CONTENT.into_response()
 }
 
-fn unavailable(error: VaultError) -> Response {
-    (StatusCode::SERVICE_UNAVAILABLE, error.to_string()).into_response()
+/// Returns the current backup. It never skips an app, because it would displace the last backups of that app.
+async fn offer(backups: &Backups, headers: HeaderMap) -> Result<Response, ApiError> {
+    let Some((own, age)) = keys(&backups.vault, &backups.bramble.state())? else {
+        return Ok(StatusCode::NOT_FOUND.into_response());
+    };
+    let sent = |name, value: &str| headers.get(name).is_some_and(|sent| sent == value);
+    // Apps are not paused for a stick that has today's backup.
+    if sent(header::IF_NONE_MATCH, &backups.name()) {
+        return Ok(StatusCode::NOT_MODIFIED.into_response());
+    }
+    let apps = backups.select_apps(false)?;
+    let has_apps = !apps.is_empty();
+    let key = match age {
+        Some(age) if has_apps && sent(header::ACCEPT, AGE_TYPE) => Key::Age(age),
+        _ => Key::Own(own),
+    };
+    let (name, file) = backups.back_up(&key, apps).await?;
+    Ok((has_apps.then_some([(header::ETAG, name)]), file).into_response())
 }
 
-/// The key of these backups; `None` while they are switched off.
-fn key(vault: &Vault, state: &State) -> Result<Option<PassphraseKey>, VaultError> {
+/// The keys of these backups, for our own format and for age; `None` while they are switched off.
+fn keys(vault: &Vault, state: &State) -> Result<Option<(PassphraseKey, Option<PassphraseKey>)>, VaultError> {
     let Some(sticks) = state.sticks() else {
         return Ok(None);
     };
-    let key = vault.open_for(state, KEY_PURPOSE, &sticks.key)?;
-    let key = <[u8; 32]>::try_from(&key[..]).map(Zeroizing::new);
+    let keys = vault.open_for(state, KEY_PURPOSE, &sticks.key)?;
     let salt = unhex(&sticks.salt).and_then(|salt| salt.try_into().ok());
-    match (salt, key) {
-        (Some(salt), Ok(key)) => Ok(Some(PassphraseKey { salt, key })),
-        _ => Err(VaultError::Sealed),
-    }
+    let salt = salt.ok_or(VaultError::Sealed)?;
+    let mut keys = keys.as_chunks::<KEY_BYTES>().0.iter().map(|key| PassphraseKey {
+        salt,
+        key: Zeroizing::new(*key),
+    });
+    Ok(Some((keys.next().ok_or(VaultError::Sealed)?, keys.next())))
 }
 
 fn sentence(node: &str, report: &StickReport) -> Message {

@@ -3,8 +3,8 @@
 use std::{convert::Infallible, sync::Arc};
 
 use agent::{
-    Agent, MachineClock, Members, apps::Apps, backup::Sticks, doctor::Doctor, images::ImagePort, replicas::logs::Logs,
-    updates::Updates,
+    Agent, MachineClock, Members, apps::Apps, backup::Sticks, doctor::Doctor, images::ImagePort,
+    replicas::logs::Logs, updates::Updates,
 };
 use anyhow::Result;
 use api::{

@@ -43,7 +43,10 @@ impl Firewall {
 
     /// Returns the node's chain for redirecting connections.
     pub(super) fn nat_of(node: NodeId) -> Self {
-        Self { table: "nat", ..Self::of(node) }
+        Self {
+            table: "nat",
+            ..Self::of(node)
+        }
     }
 
     /// Ensures that the chain contains exactly these rules and is in use. Idempotent.

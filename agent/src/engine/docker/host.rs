@@ -76,7 +76,11 @@ impl DockerHost {
         for filter in label_filters(node) {
             let options = ListNetworksOptionsBuilder::new().filters(&filter).build();
             let networks = self.0.list_networks(Some(options)).await;
-            for id in networks.map_err(failed("list networks"))?.into_iter().filter_map(|network| network.id) {
+            for id in networks
+                .map_err(failed("list networks"))?
+                .into_iter()
+                .filter_map(|network| network.id)
+            {
                 self.0
                     .remove_network(&id)
                     .await
@@ -91,9 +95,16 @@ impl DockerHost {
     async fn containers(&self, node: NodeId, all: bool) -> Result<Vec<String>, EngineError> {
         let mut ids = Vec::new();
         for filter in label_filters(node) {
-            let options = ListContainersOptionsBuilder::new().all(all).filters(&filter).build();
+            let options = ListContainersOptionsBuilder::new()
+                .all(all)
+                .filters(&filter)
+                .build();
             let list = self.0.list_containers(Some(options)).await;
-            ids.extend(list.map_err(failed("list containers"))?.into_iter().filter_map(|container| container.id));
+            ids.extend(
+                list.map_err(failed("list containers"))?
+                    .into_iter()
+                    .filter_map(|container| container.id),
+            );
         }
         Ok(ids)
     }

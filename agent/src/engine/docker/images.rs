@@ -110,7 +110,13 @@ impl Images {
     }
 
     /// Ensures that `image`, the image of the built-in function `name`, is current, and returns it.
-    pub(super) async fn ensure_built_in(&self, docker: &Docker, image: &str, name: &str, progress: &Progress) -> Result<String, EngineError> {
+    pub(super) async fn ensure_built_in(
+        &self,
+        docker: &Docker,
+        image: &str,
+        name: &str,
+        progress: &Progress,
+    ) -> Result<String, EngineError> {
         // Makes `ensure_runtime` wait, without ever waiting itself.
         let _lock = File::open(&self.builtin.builtin_dir).inspect(|lock| _ = lock.try_lock_shared());
         self.builtin.make(docker, image, name, progress).await?;

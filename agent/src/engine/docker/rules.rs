@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, net::IpAddr};
 
-use api::{apps::LINK_PORT, namespaces::{Egress, LOCAL_NETWORKS, Network}};
+use api::{
+    apps::LINK_PORT,
+    namespaces::{Egress, LOCAL_NETWORKS, Network},
+};
 
 /// The port on which functions reach the gateway.
 const GATEWAY_PORT: u16 = 8080;
@@ -84,14 +87,25 @@ pub(super) fn own<'a>(chain: &'a str, listed: &'a str) -> impl Iterator<Item = &
 
 /// Returns the line that names the listed table. An empty table may not be listed, but Docker always has rules in `nat`.
 fn table(listed: &str) -> &str {
-    listed.lines().find(|line| line.starts_with('*')).unwrap_or("*filter")
+    listed
+        .lines()
+        .find(|line| line.starts_with('*'))
+        .unwrap_or("*filter")
 }
 
 /// Returns the rule that lets closed networks reach the port for apps, and the rules that redirect functions' connections
 /// from `interfaces` to it.
-pub(super) fn app_links<'a>(gateway: IpAddr, interfaces: impl Iterator<Item = &'a String>) -> (String, Vec<String>) {
-    let redirect = |interface| format!("-i {interface} -d 198.18.0.0/16 -p tcp -j DNAT --to-destination {gateway}:{LINK_PORT}");
-    (format!("-d {gateway} -p tcp --dport {LINK_PORT} -j RETURN"), interfaces.map(redirect).collect())
+pub(super) fn app_links<'a>(
+    gateway: IpAddr,
+    interfaces: impl Iterator<Item = &'a String>,
+) -> (String, Vec<String>) {
+    let redirect = |interface| {
+        format!("-i {interface} -d 198.18.0.0/16 -p tcp -j DNAT --to-destination {gateway}:{LINK_PORT}")
+    };
+    (
+        format!("-d {gateway} -p tcp --dport {LINK_PORT} -j RETURN"),
+        interfaces.map(redirect).collect(),
+    )
 }
 
 /// Returns the chains that must jump to ours. In the table `filter`, the first handles packets for the node itself, and the second handles all

@@ -239,14 +239,14 @@ impl Auth {
         hash.await.map_err(|_| AuthError::Busy)
     }
 
-    /// Derives a key from a passphrase and this salt. Passphrases that look identical give the same key.
+    /// Derives a key from a passphrase with `derive`. Passphrases that look identical give the same key.
     pub(crate) async fn key(
         &self,
         passphrase: &str,
-        salt: [u8; 16],
+        derive: impl FnOnce(&str) -> Result<[u8; 32], password::HashError> + Send + 'static,
     ) -> Result<Zeroizing<[u8; 32]>, AuthError> {
         let passphrase = Zeroizing::new(as_it_looks(passphrase.trim()));
-        let key = self.passwords.hash(move || password::key(&passphrase, &salt));
+        let key = self.passwords.hash(move || derive(&passphrase));
         key.await.map(Zeroizing::new).map_err(|_| AuthError::Busy)
     }
 

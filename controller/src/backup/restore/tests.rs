@@ -2,7 +2,7 @@ use api::{light::LightSettings, versioned::encode};
 use serde_json::Value;
 
 use super::*;
-use crate::backup::file::{Sealer, tests::key};
+use crate::backup::file::tests::key;
 
 /// A backup in the format of version 0.5, created by an independent program from the description in `file`.
 const SEALED: &[u8] = include_bytes!("../../../tests/golden/backup-1.bramble");

@@ -245,7 +245,8 @@ impl Resolver<'_> {
             attempt.next = Some(Instant::now() + pause(attempt.times - 1, result.as_ref().err()));
         }
         let at = self.bramble.clock.wall();
-        let facts = conclude(&reference, result, otherwise).unwrap_or_else(|problem| ImageFacts::nowhere(problem, at));
+        let facts = conclude(&reference, result, otherwise)
+            .unwrap_or_else(|problem| ImageFacts::nowhere(problem, at));
         let state = self.bramble.state();
         if let Some(action) = pin(&state, &wanted, facts) {
             self.bramble.propose_and_log(action).await;
@@ -262,15 +263,25 @@ pub(crate) async fn find_image(bramble: &Bramble, image: &str) -> Result<Arc<Ima
     let facts = match found {
         Meaning::Found(facts) => facts,
         Meaning::Nothing(problem) => return Err(problem),
-        Meaning::Ask { reference, otherwise, .. } => conclude(&reference, look_up(&reference, &known, None, at).await, otherwise)?,
+        Meaning::Ask {
+            reference, otherwise, ..
+        } => conclude(&reference, look_up(&reference, &known, None, at).await, otherwise)?,
     };
     Ok(Arc::new(facts))
 }
 
 /// Returns the registry's `result`, or `otherwise` if the registry failed.
-fn conclude(reference: &Reference, result: Result<ImageFacts, RegistryError>, otherwise: Option<ImageFacts>) -> Result<ImageFacts, Message> {
+fn conclude(
+    reference: &Reference,
+    result: Result<ImageFacts, RegistryError>,
+    otherwise: Option<ImageFacts>,
+) -> Result<ImageFacts, Message> {
     match (result, otherwise) {
-        (Ok(facts), _) if facts.variants.is_empty() => Err(message!("images.no-platform", "{reference} does not specify a platform", reference)),
+        (Ok(facts), _) if facts.variants.is_empty() => Err(message!(
+            "images.no-platform",
+            "{reference} does not specify a platform",
+            reference
+        )),
         (Ok(facts), _) => Ok(facts),
         (Err(error), Some(known)) => {
             info!(image = %reference, %error, "using the image that a node has already pulled");

@@ -65,7 +65,12 @@ pub(crate) struct Bind {
 
 impl Bind {
     pub(crate) fn new(source: impl Into<PathBuf>, target: &str, read_only: bool) -> Self {
-        Self { source: source.into(), target: target.to_owned(), read_only, copies_image: false }
+        Self {
+            source: source.into(),
+            target: target.to_owned(),
+            read_only,
+            copies_image: false,
+        }
     }
 
     /// Both kinds of mount fail if the source is missing, whereas `HostConfig::binds` would create an empty folder.
@@ -77,23 +82,40 @@ impl Bind {
             ..Mount::default()
         };
         if !self.copies_image {
-            return Mount { typ: Some(MountType::BIND), source: Some(source), ..mount };
+            return Mount {
+                typ: Some(MountType::BIND),
+                source: Some(source),
+                ..mount
+            };
         }
         let options = [("type", "none"), ("o", "bind"), ("device", &source)];
         let driver = MountVolumeOptionsDriverConfig {
             name: Some("local".to_owned()),
-            options: Some(options.map(|(key, value)| (key.to_owned(), value.to_owned())).into()),
+            options: Some(
+                options
+                    .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                    .into(),
+            ),
         };
         Mount {
             typ: Some(MountType::VOLUME),
-            volume_options: Some(MountVolumeOptions { driver_config: Some(driver), ..MountVolumeOptions::default() }),
+            volume_options: Some(MountVolumeOptions {
+                driver_config: Some(driver),
+                ..MountVolumeOptions::default()
+            }),
             ..mount
         }
     }
 }
 
 /// Returns the request that creates `new` on `network`, where the node has the address `gateway`.
-pub(super) fn body(new: &NewContainer<'_>, network: &str, gateway: Option<IpAddr>, given: &[DeviceFile], can: &Capabilities) -> Result<ContainerCreateBody, EngineError> {
+pub(super) fn body(
+    new: &NewContainer<'_>,
+    network: &str,
+    gateway: Option<IpAddr>,
+    given: &[DeviceFile],
+    can: &Capabilities,
+) -> Result<ContainerCreateBody, EngineError> {
     let service = new.service;
     let has_network = new.network_of.is_none() && !service.no_network;
     let mode = match new.network_of {
@@ -105,26 +127,52 @@ pub(super) fn body(new: &NewContainer<'_>, network: &str, gateway: Option<IpAddr
         (labels::APP, new.order.app.clone()),
         (labels::SERVICE, new.name.to_owned()),
         (labels::FINGERPRINT, new.fingerprint.to_owned()),
-        (labels::DEPENDS_ON, Vec::from_iter(service.depends_on.keys().cloned()).join(",")),
+        (
+            labels::DEPENDS_ON,
+            Vec::from_iter(service.depends_on.keys().cloned()).join(","),
+        ),
         (labels::VOLUMES, new.volumes.join(",")),
     ];
-    let endpoint = EndpointSettings { aliases: Some(new.aliases.clone()), ..EndpointSettings::default() };
-    let nanos = |ms: Option<u64>| ms.map(|ms| i64::try_from(ms).unwrap_or(i64::MAX).saturating_mul(1_000_000));
+    let endpoint = EndpointSettings {
+        aliases: Some(new.aliases.clone()),
+        ..EndpointSettings::default()
+    };
+    let nanos =
+        |ms: Option<u64>| ms.map(|ms| i64::try_from(ms).unwrap_or(i64::MAX).saturating_mul(1_000_000));
     let mut body = ContainerCreateBody {
         image: Some(new.image.to_owned()),
         cmd: service.command.clone(),
         // Docker takes an empty list to mean the image's entry point.
-        entrypoint: service.entrypoint.clone().map(|words| if words.is_empty() { vec![String::new()] } else { words }),
-        env: Some(service.environment.iter().map(|(name, value)| format!("{name}={value}")).collect()),
+        entrypoint: service.entrypoint.clone().map(|words| {
+            if words.is_empty() {
+                vec![String::new()]
+            } else {
+                words
+            }
+        }),
+        env: Some(
+            service
+                .environment
+                .iter()
+                .map(|(name, value)| format!("{name}={value}"))
+                .collect(),
+        ),
         user: service.user.clone(),
         working_dir: service.working_dir.clone(),
         // Some servers name their data after the host, so the name must survive a move.
-        hostname: new.network_of.is_none().then(|| service.hostname.clone().unwrap_or_else(|| new.name.replace('_', "-"))),
+        hostname: new.network_of.is_none().then(|| {
+            service
+                .hostname
+                .clone()
+                .unwrap_or_else(|| new.name.replace('_', "-"))
+        }),
         domainname: service.domainname.clone(),
         tty: Some(service.tty),
         open_stdin: Some(service.stdin_open),
         stop_signal: service.stop_signal.clone(),
-        stop_timeout: service.stop_grace_ms.and_then(|ms| i64::try_from(ms.div_ceil(1000)).ok()),
+        stop_timeout: service
+            .stop_grace_ms
+            .and_then(|ms| i64::try_from(ms.div_ceil(1000)).ok()),
         healthcheck: service.healthcheck.as_ref().map(|check| HealthConfig {
             test: check.test.clone(),
             interval: nanos(check.interval_ms),
@@ -134,17 +182,30 @@ pub(super) fn body(new: &NewContainer<'_>, network: &str, gateway: Option<IpAddr
             ..HealthConfig::default()
         }),
         labels: Some(labels.map(|(key, value)| (key.to_owned(), value)).into()),
-        networking_config: has_network.then(|| NetworkingConfig { endpoints_config: Some([(network.to_owned(), endpoint)].into()) }),
+        networking_config: has_network.then(|| NetworkingConfig {
+            endpoints_config: Some([(network.to_owned(), endpoint)].into()),
+        }),
         host_config: Some(host(new, &mode, gateway.filter(|_| has_network), can)),
         ..ContainerCreateBody::default()
     };
     devices::give(&mut body, given);
     let host = body.host_config.get_or_insert_default();
-    host.group_add.get_or_insert_default().extend(service.group_add.iter().cloned());
+    host.group_add
+        .get_or_insert_default()
+        .extend(service.group_add.iter().cloned());
     for (inside, outside) in &service.device_paths {
         let device = given.iter().find(|device| device.is_at(Path::new(outside)));
-        let missing = || EngineError::Refused(message!("apps.device-missing", "the device {path} is not connected to this Pi", path = outside));
-        let mapping = DeviceMapping { path_in_container: Some(inside.clone()), ..device.ok_or_else(missing)?.mapping() };
+        let missing = || {
+            EngineError::Refused(message!(
+                "apps.device-missing",
+                "the device {path} is not connected to this Pi",
+                path = outside
+            ))
+        };
+        let mapping = DeviceMapping {
+            path_in_container: Some(inside.clone()),
+            ..device.ok_or_else(missing)?.mapping()
+        };
         let mappings = host.devices.get_or_insert_default();
         mappings.retain(|other| other.path_in_container != mapping.path_in_container);
         mappings.push(mapping);
@@ -155,26 +216,56 @@ pub(super) fn body(new: &NewContainer<'_>, network: &str, gateway: Option<IpAddr
 fn host(new: &NewContainer<'_>, mode: &str, gateway: Option<IpAddr>, can: &Capabilities) -> HostConfig {
     let service = new.service;
     let base = host_config(mode, gateway, service.memory_limit, service.cpus, can);
-    let own_hosts = service.extra_hosts.iter().map(|entry| match (entry.strip_suffix(":host-gateway"), gateway) {
-        (Some(name), Some(gateway)) => format!("{name}:{gateway}"),
-        _ => entry.clone(),
-    });
+    let own_hosts =
+        service
+            .extra_hosts
+            .iter()
+            .map(|entry| match (entry.strip_suffix(":host-gateway"), gateway) {
+                (Some(name), Some(gateway)) => format!("{name}:{gateway}"),
+                _ => entry.clone(),
+            });
     // A service of the app that is named `gateway` takes precedence.
-    let is_free = |entry: &String| new.order.model.iter().flat_map(|model| model.services.keys()).all(|name| !entry.starts_with(&format!("{name}:")));
+    let is_free = |entry: &String| {
+        new.order
+            .model
+            .iter()
+            .flat_map(|model| model.services.keys())
+            .all(|name| !entry.starts_with(&format!("{name}:")))
+    };
     let gateway_hosts = base.extra_hosts.clone().into_iter().flatten().filter(is_free);
     let uses_system = built_in(&service.image) == built_in(MOSQUITTO_IMAGE);
     let system = uses_system.then(system_mounts).into_iter().flatten();
-    let ulimit = |(name, (soft, hard)): (&String, &(i64, i64))| ResourcesUlimits { name: Some(name.clone()), soft: Some(*soft), hard: Some(*hard) };
+    let ulimit = |(name, (soft, hard)): (&String, &(i64, i64))| ResourcesUlimits {
+        name: Some(name.clone()),
+        soft: Some(*soft),
+        hard: Some(*hard),
+    };
     HostConfig {
         mounts: Some(system.chain(new.binds.iter().map(Bind::mount)).collect()),
         tmpfs: Some(HashMap::from_iter(service.tmpfs.clone())),
-        extra_hosts: new.network_of.is_none().then(|| own_hosts.chain(gateway_hosts).collect()),
+        extra_hosts: new
+            .network_of
+            .is_none()
+            .then(|| own_hosts.chain(gateway_hosts).collect()),
         dns: Some(service.dns.clone()),
         dns_search: Some(service.dns_search.clone()),
         init: service.init.then_some(true),
         readonly_rootfs: Some(service.read_only),
-        cap_add: Some(service.cap_add.iter().filter(|name| !NEVER.contains(&name.as_str())).cloned().collect()),
-        cap_drop: Some(NEVER.map(str::to_owned).into_iter().chain(service.cap_drop.iter().cloned()).collect()),
+        cap_add: Some(
+            service
+                .cap_add
+                .iter()
+                .filter(|name| !NEVER.contains(&name.as_str()))
+                .cloned()
+                .collect(),
+        ),
+        cap_drop: Some(
+            NEVER
+                .map(str::to_owned)
+                .into_iter()
+                .chain(service.cap_drop.iter().cloned())
+                .collect(),
+        ),
         security_opt: base.security_opt.clone().filter(|_| service.no_new_privileges),
         sysctls: Some(HashMap::from_iter(service.sysctls.clone())),
         ulimits: Some(service.ulimits.iter().map(ulimit).collect()),

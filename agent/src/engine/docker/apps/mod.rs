@@ -93,7 +93,10 @@ pub(crate) enum Health {
 
 impl DockerEngine {
     fn app_failed(&self, error: Error) -> EngineError {
-        self.failed(message!("apps.docker-failed", "a request to Docker failed"), error)
+        self.failed(
+            message!("apps.docker-failed", "a request to Docker failed"),
+            error,
+        )
     }
 
     /// Returns the labels of everything that belongs to a copy.
@@ -112,16 +115,35 @@ impl DockerEngine {
             Some(copy) => self.copy_labels(copy),
             None => [(labels::APP_NODE.to_owned(), self.config.node.to_string())].into(),
         };
-        [("label", labels.iter().map(|(key, value)| format!("{key}={value}")).collect())].into()
+        [(
+            "label",
+            labels
+                .iter()
+                .map(|(key, value)| format!("{key}={value}"))
+                .collect(),
+        )]
+        .into()
     }
 
     /// Lists the services' containers of one copy, or of all.
-    pub(crate) async fn app_containers(&self, copy: Option<Generation>) -> Result<Vec<AppContainer>, EngineError> {
+    pub(crate) async fn app_containers(
+        &self,
+        copy: Option<Generation>,
+    ) -> Result<Vec<AppContainer>, EngineError> {
         let docker = self.opened()?.docker;
         let mut filter = self.app_filter(copy);
-        filter.entry("label").or_default().push(labels::SERVICE.to_owned());
-        let options = ListContainersOptionsBuilder::new().all(true).filters(&filter).build();
-        let listed = docker.list_containers(Some(options)).await.map_err(|error| self.app_failed(error))?;
+        filter
+            .entry("label")
+            .or_default()
+            .push(labels::SERVICE.to_owned());
+        let options = ListContainersOptionsBuilder::new()
+            .all(true)
+            .filters(&filter)
+            .build();
+        let listed = docker
+            .list_containers(Some(options))
+            .await
+            .map_err(|error| self.app_failed(error))?;
         let mut containers = Vec::new();
         for id in listed.into_iter().filter_map(|container| container.id) {
             match docker.inspect_container(&id, None).await {
@@ -136,25 +158,48 @@ impl DockerEngine {
     /// Yields whenever a container of an app exits or changes its health. Ends if the connection to Docker is lost.
     pub(crate) fn app_events(&self) -> Result<BoxStream<'static, ()>, EngineError> {
         let mut filter = self.app_filter(None);
-        filter.entry("label").or_default().push(labels::SERVICE.to_owned());
-        filter.insert("event", ["die", "destroy", "health_status"].map(str::to_owned).into());
-        let events = self.opened()?.docker.events(Some(EventsOptionsBuilder::new().filters(&filter).build()));
+        filter
+            .entry("label")
+            .or_default()
+            .push(labels::SERVICE.to_owned());
+        filter.insert(
+            "event",
+            ["die", "destroy", "health_status"].map(str::to_owned).into(),
+        );
+        let events = self
+            .opened()?
+            .docker
+            .events(Some(EventsOptionsBuilder::new().filters(&filter).build()));
         Ok(events.take_while(|event| ready(event.is_ok())).map(drop).boxed())
     }
 
     /// Ensures that an image of an app is on this node, and returns its id and the paths that it declares as volumes.
-    pub(crate) async fn app_image(&self, order: &Order, image: &str, progress: &Progress) -> Result<(String, Vec<String>), EngineError> {
+    pub(crate) async fn app_image(
+        &self,
+        order: &Order,
+        image: &str,
+        progress: &Progress,
+    ) -> Result<(String, Vec<String>), EngineError> {
         let open = self.opened()?;
         let name = match (order.images.get(image), built_in(image)) {
             (Some(facts), _) => {
-                let wanted = RequestedImage { image, function: None, facts, platforms: &open.platforms };
+                let wanted = RequestedImage {
+                    image,
+                    function: None,
+                    facts,
+                    platforms: &open.platforms,
+                };
                 self.images.ensure_pinned(&open.docker, &wanted, progress).await?
             }
             (None, name) if name == built_in(MOSQUITTO_IMAGE) => {
                 tool::require("/usr/sbin/mosquitto")?;
                 self.ensure_host_image(&open).await?
             }
-            (None, Some(name)) => self.images.ensure_built_in(&open.docker, image, name, progress).await?,
+            (None, Some(name)) => {
+                self.images
+                    .ensure_built_in(&open.docker, image, name, progress)
+                    .await?
+            }
             (None, None) => image.to_owned(),
         };
         let found = images::inspect(&open.docker, &name).await?.unwrap_or_default();
@@ -165,12 +210,21 @@ impl DockerEngine {
     /// Creates a service's container, and its app's network if necessary.
     pub(crate) async fn create_service(&self, new: &NewContainer<'_>) -> Result<String, EngineError> {
         let open = self.opened()?;
-        let prefix = format!("bramble-app-{}-{}-{}", new.order.app, new.copy, self.config.node.tail());
+        let prefix = format!(
+            "bramble-app-{}-{}-{}",
+            new.order.app,
+            new.copy,
+            self.config.node.tail()
+        );
         let gateway = self.ensure_app_network(&prefix, new.copy).await?;
         let devices = super::devices::find(&self.config.root, &new.service.devices, &new.order.devices)?;
         let mut body = create::body(new, &prefix, gateway, &devices, &open.can)?;
-        body.labels.get_or_insert_default().extend(self.copy_labels(new.copy));
-        let created = self.create_named(&open, &format!("{prefix}-{}", new.name), body).await;
+        body.labels
+            .get_or_insert_default()
+            .extend(self.copy_labels(new.copy));
+        let created = self
+            .create_named(&open, &format!("{prefix}-{}", new.name), body)
+            .await;
         created.map_err(|error| start_failed(&new.service.image, &open.platform, error))
     }
 
@@ -184,17 +238,29 @@ impl DockerEngine {
                 labels: Some(self.copy_labels(copy)),
                 ..NetworkCreateRequest::default()
             };
-            docker.create_network(request).await.map_err(|error| self.app_failed(error))?;
+            docker
+                .create_network(request)
+                .await
+                .map_err(|error| self.app_failed(error))?;
             found = docker.inspect_network(name, None).await;
         }
-        let configs = found.map_err(|error| self.app_failed(error))?.ipam.and_then(|ipam| ipam.config);
-        Ok(configs.into_iter().flatten().find_map(|config| config.gateway?.split('/').next()?.parse().ok()))
+        let configs = found
+            .map_err(|error| self.app_failed(error))?
+            .ipam
+            .and_then(|ipam| ipam.config);
+        Ok(configs
+            .into_iter()
+            .flatten()
+            .find_map(|config| config.gateway?.split('/').next()?.parse().ok()))
     }
 
     /// Starts a container that was created or has exited.
     pub(crate) async fn start_service(&self, id: &str, image: &str) -> Result<(), EngineError> {
         let open = self.opened()?;
-        open.docker.start_container(id, None).await.map_err(|error| start_failed(image, &open.platform, error))
+        open.docker
+            .start_container(id, None)
+            .await
+            .map_err(|error| start_failed(image, &open.platform, error))
     }
 
     /// Pauses or resumes a container.
@@ -210,8 +276,12 @@ impl DockerEngine {
 
     /// Stops a container, and kills it after `grace`.
     pub(crate) async fn stop_service(&self, id: &str, grace: Duration) -> Result<(), EngineError> {
-        let docker = self.opened()?.docker.with_timeout(grace.saturating_add(Duration::from_secs(120)));
-        let options = StopContainerOptionsBuilder::new().t(i32::try_from(grace.as_secs()).unwrap_or(i32::MAX));
+        let docker = self
+            .opened()?
+            .docker
+            .with_timeout(grace.saturating_add(Duration::from_secs(120)));
+        let options =
+            StopContainerOptionsBuilder::new().t(i32::try_from(grace.as_secs()).unwrap_or(i32::MAX));
         let stopped = docker.stop_container(id, Some(options.build())).await;
         ignore_statuses(stopped, &[304, 404]).map_err(|error| self.app_failed(error))
     }
@@ -225,8 +295,13 @@ impl DockerEngine {
     /// Removes the unused networks of one copy, or of all.
     pub(crate) async fn remove_app_networks(&self, copy: Option<Generation>) -> Result<(), EngineError> {
         let docker = self.opened()?.docker;
-        let options = ListNetworksOptionsBuilder::new().filters(&self.app_filter(copy)).build();
-        let networks = docker.list_networks(Some(options)).await.map_err(|error| self.app_failed(error))?;
+        let options = ListNetworksOptionsBuilder::new()
+            .filters(&self.app_filter(copy))
+            .build();
+        let networks = docker
+            .list_networks(Some(options))
+            .await
+            .map_err(|error| self.app_failed(error))?;
         for id in networks.into_iter().filter_map(|network| network.id) {
             // Docker refuses to remove a network that is in use.
             _ = docker.remove_network(&id).await;
@@ -237,16 +312,34 @@ impl DockerEngine {
     /// Returns the bytes that a container has written to disks since it was started.
     pub(crate) async fn written_bytes(&self, id: &str) -> Option<u64> {
         let options = StatsOptionsBuilder::new().stream(false).one_shot(true).build();
-        let stats = self.opened().ok()?.docker.stats(id, Some(options)).next().await?.ok()?;
+        let stats = self
+            .opened()
+            .ok()?
+            .docker
+            .stats(id, Some(options))
+            .next()
+            .await?
+            .ok()?;
         let entries = stats.blkio_stats?.io_service_bytes_recursive?.into_iter();
-        let writes = entries.filter(|entry| entry.op.as_ref().is_some_and(|op| op.eq_ignore_ascii_case("write")));
+        let writes = entries.filter(|entry| {
+            entry
+                .op
+                .as_ref()
+                .is_some_and(|op| op.eq_ignore_ascii_case("write"))
+        });
         // Stacked devices report the same bytes, and compressed swap is a device too.
-        let by_device: BTreeMap<_, _> = writes.map(|entry| ((entry.major, entry.minor), entry.value)).collect();
+        let by_device: BTreeMap<_, _> = writes
+            .map(|entry| ((entry.major, entry.minor), entry.value))
+            .collect();
         by_device.into_values().flatten().max()
     }
 
     /// Streams a container's output.
-    pub(crate) fn service_logs(&self, id: &str, wanted: LogsWanted) -> Result<BoxStream<'static, Written>, EngineError> {
+    pub(crate) fn service_logs(
+        &self,
+        id: &str,
+        wanted: LogsWanted,
+    ) -> Result<BoxStream<'static, Written>, EngineError> {
         Ok(logs::of(&self.opened()?.docker, id, wanted))
     }
 
@@ -266,7 +359,10 @@ fn read(id: String, found: ContainerInspectResponse, bramble: &str) -> AppContai
     let networks = found.network_settings.and_then(|settings| settings.networks);
     AppContainer {
         id,
-        copy: label(labels::APP_COPY).parse().ok().filter(|_| label(labels::BRAMBLE) == bramble),
+        copy: label(labels::APP_COPY)
+            .parse()
+            .ok()
+            .filter(|_| label(labels::BRAMBLE) == bramble),
         service: label(labels::SERVICE),
         fingerprint: label(labels::FINGERPRINT),
         state: match (state.paused, state.running) {
@@ -284,8 +380,14 @@ fn read(id: String, found: ContainerInspectResponse, bramble: &str) -> AppContai
             },
         },
         started_at,
-        address: networks.into_iter().flatten().find_map(|(_, network)| network.ip_address?.parse().ok()),
-        grace: config.stop_timeout.and_then(|seconds| u64::try_from(seconds).ok()).map_or(DEFAULT_GRACE, Duration::from_secs),
+        address: networks
+            .into_iter()
+            .flatten()
+            .find_map(|(_, network)| network.ip_address?.parse().ok()),
+        grace: config
+            .stop_timeout
+            .and_then(|seconds| u64::try_from(seconds).ok())
+            .map_or(DEFAULT_GRACE, Duration::from_secs),
         depends_on: list(labels::DEPENDS_ON),
         volumes: list(labels::VOLUMES),
     }

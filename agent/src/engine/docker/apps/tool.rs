@@ -10,7 +10,10 @@ use bollard::{
     Docker, body_full,
     errors::Error,
     models::{ContainerCreateBody, HostConfig, HostConfigLogConfig, Mount},
-    query_parameters::{CreateContainerOptionsBuilder, CreateImageOptionsBuilder, ListContainersOptionsBuilder, RemoveContainerOptionsBuilder},
+    query_parameters::{
+        CreateContainerOptionsBuilder, CreateImageOptionsBuilder, ListContainersOptionsBuilder,
+        RemoveContainerOptionsBuilder,
+    },
 };
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _};
@@ -43,12 +46,20 @@ pub(crate) struct Tool<'a> {
 /// Returns the read-only mounts that complete [`HOST_IMAGE`].
 pub(super) fn system_mounts() -> Vec<Mount> {
     let present = SYSTEM.into_iter().filter(|folder| Path::new(folder).exists());
-    present.map(|folder| Bind::new(folder, folder, true).mount()).collect()
+    present
+        .map(|folder| Bind::new(folder, folder, true).mount())
+        .collect()
 }
 
 /// Fails unless this node has the program.
 pub(super) fn require(path: &str) -> Result<(), EngineError> {
-    let missing = || EngineError::Refused(message!("apps.program-missing", "this Pi does not have {path}; update its system, or install that program", path));
+    let missing = || {
+        EngineError::Refused(message!(
+            "apps.program-missing",
+            "this Pi does not have {path}; update its system, or install that program",
+            path
+        ))
+    };
     Path::new(path).exists().then_some(()).ok_or_else(missing)
 }
 
@@ -61,16 +72,27 @@ pub(super) async fn remove(docker: &Docker, id: &str) -> Result<(), Error> {
 impl DockerEngine {
     pub(super) async fn ensure_host_image(&self, open: &Open) -> Result<String, EngineError> {
         if images::inspect(&open.docker, HOST_IMAGE).await?.is_none() {
-            let options = CreateImageOptionsBuilder::new().from_src("-").repo(HOST_IMAGE).build();
+            let options = CreateImageOptionsBuilder::new()
+                .from_src("-")
+                .repo(HOST_IMAGE)
+                .build();
             let empty_archive = body_full(Bytes::from_static(&[0; 1024]));
             let import = open.docker.create_image(Some(options), Some(empty_archive), None);
-            import.try_collect::<Vec<_>>().await.map_err(|error| self.app_failed(error))?;
+            import
+                .try_collect::<Vec<_>>()
+                .await
+                .map_err(|error| self.app_failed(error))?;
         }
         Ok(HOST_IMAGE.to_owned())
     }
 
     /// Creates a container, in place of any other with this name.
-    pub(super) async fn create_named(&self, open: &Open, name: &str, body: ContainerCreateBody) -> Result<String, Error> {
+    pub(super) async fn create_named(
+        &self,
+        open: &Open,
+        name: &str,
+        body: ContainerCreateBody,
+    ) -> Result<String, Error> {
         remove(&open.docker, name).await?;
         let options = CreateContainerOptionsBuilder::new().name(name).build();
         Ok(open.docker.create_container(Some(options), body).await?.id)
@@ -88,13 +110,21 @@ impl DockerEngine {
             labels: Some(labels),
             network_disabled: Some(true),
             host_config: Some(HostConfig {
-                mounts: Some(system_mounts().into_iter().chain(tool.binds.iter().map(Bind::mount)).collect()),
+                mounts: Some(
+                    system_mounts()
+                        .into_iter()
+                        .chain(tool.binds.iter().map(Bind::mount))
+                        .collect(),
+                ),
                 network_mode: Some("none".to_owned()),
                 readonly_rootfs: Some(true),
                 cap_drop: Some(vec!["ALL".to_owned()]),
                 cap_add: Some(CAPABILITIES.map(str::to_owned).into()),
                 security_opt: Some(vec!["no-new-privileges".to_owned()]),
-                log_config: Some(HostConfigLogConfig { typ: Some("none".to_owned()), config: None }),
+                log_config: Some(HostConfigLogConfig {
+                    typ: Some("none".to_owned()),
+                    config: None,
+                }),
                 ..HostConfig::default()
             }),
             ..ContainerCreateBody::default()
@@ -106,7 +136,12 @@ impl DockerEngine {
             // The client's time limit ends a wait, but not the tool.
             let state = loop {
                 open.docker.wait_container(&id, None).next().await;
-                let state = open.docker.inspect_container(&id, None).await?.state.unwrap_or_default();
+                let state = open
+                    .docker
+                    .inspect_container(&id, None)
+                    .await?
+                    .state
+                    .unwrap_or_default();
                 if state.running != Some(true) {
                     break state;
                 }
@@ -131,9 +166,17 @@ impl DockerEngine {
         let docker = self.opened()?.docker;
         let mut filter = self.app_filter(copy);
         filter.entry("label").or_default().push(labels::TOOL.to_owned());
-        let options = ListContainersOptionsBuilder::new().all(true).filters(&filter).build();
+        let options = ListContainersOptionsBuilder::new()
+            .all(true)
+            .filters(&filter)
+            .build();
         let remove_all = async {
-            for id in docker.list_containers(Some(options)).await?.into_iter().filter_map(|container| container.id) {
+            for id in docker
+                .list_containers(Some(options))
+                .await?
+                .into_iter()
+                .filter_map(|container| container.id)
+            {
                 remove(&docker, &id).await?;
             }
             Ok(())

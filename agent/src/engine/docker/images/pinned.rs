@@ -247,15 +247,16 @@ impl Images {
         if variant != best {
             options = options.platform(&text);
         }
-        let credentials = OptionFuture::from(wanted.function.map(|function| self.sources.credentials(function)))
-            .await
-            .flatten()
-            .map(|known| DockerCredentials {
-                username: Some(known.username),
-                password: Some(known.password),
-                serveraddress: Some(reference.registry().to_owned()),
-                ..DockerCredentials::default()
-            });
+        let credentials =
+            OptionFuture::from(wanted.function.map(|function| self.sources.credentials(function)))
+                .await
+                .flatten()
+                .map(|known| DockerCredentials {
+                    username: Some(known.username),
+                    password: Some(known.password),
+                    serveraddress: Some(reference.registry().to_owned()),
+                    ..DockerCredentials::default()
+                });
         let mut pulling = docker.create_image(Some(options.build()), None, credentials);
         let mut meter = Meter::default();
         while let Some(message) = pulling.next().await {

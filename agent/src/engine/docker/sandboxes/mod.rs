@@ -66,7 +66,9 @@ pub(super) fn key(container: &ContainerSummary) -> Option<&String> {
 
 fn kind_for(desired: &DesiredReplica) -> Option<SandboxKind> {
     // The names of apps are fixed when a container is created.
-    desired.source.filter(|_| !desired.spec.labels.contains_key(api::apps::HOSTS_LABEL))?;
+    desired
+        .source
+        .filter(|_| !desired.spec.labels.contains_key(api::apps::HOSTS_LABEL))?;
     SandboxKind::of(&desired.spec, desired.egress.clone())
 }
 

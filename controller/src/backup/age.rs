@@ -1,0 +1,197 @@
+//! The [age](https://age-encryption.org/v1) format with a passphrase, for backups with apps.
+//!
+//! ```text
+//! age-encryption.org/v1
+//! -> scrypt SALT COST
+//! WRAPPED FILE KEY
+//! --- MAC
+//! [nonce][sealed chunk] …
+//! ```
+//!
+//! The file key is derived from the passphrase's key instead of being random. USB backups reuse that key, and age wraps
+//! with a fixed nonce, so it must never wrap two different file keys. The random nonce gives each file its own payload key.
+
+use api::backup::AGE_MAGIC;
+use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD as BASE64};
+use bytes::Bytes;
+use ring::{
+    aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce},
+    hkdf::{HKDF_SHA256, Salt},
+    hmac::{self, HMAC_SHA256},
+};
+use zeroize::Zeroizing;
+
+use super::{
+    file::{BadBackup, PassphraseKey},
+    upload::Upload,
+};
+use crate::leader::{VaultError, cipher_key};
+
+/// The cost of scrypt for new files, which takes 64 MiB. Stored keys for USB backups depend on it.
+pub(super) const COST: u8 = 16;
+
+/// The highest cost that is accepted. It takes 256 MiB, and is what the `age` program uses.
+const MAX_COST: u8 = 18;
+
+/// The size of a chunk's content, and of its authentication tag.
+const CHUNK: usize = 64 << 10;
+const TAG: usize = 16;
+
+/// The keys that protect a file's header and payload.
+fn keys(file_key: &[u8], nonce: &[u8]) -> (hmac::Key, LessSafeKey) {
+    let header = Salt::new(HKDF_SHA256, &[]).extract(file_key);
+    let header = header.expand(&[b"header"], HMAC_SHA256);
+    let payload = Salt::new(HKDF_SHA256, nonce).extract(file_key);
+    let payload = payload.expand(&[b"payload"], &CHACHA20_POLY1305);
+    (
+        header.expect("a key is short").into(),
+        LessSafeKey::new(payload.expect("a key is short").into()),
+    )
+}
+
+fn nonce(number: u64, is_last: bool) -> Nonce {
+    let mut nonce = [0; NONCE_LEN];
+    nonce[3..11].copy_from_slice(&number.to_be_bytes());
+    nonce[11] = is_last.into();
+    Nonce::assume_unique_for_key(nonce)
+}
+
+fn seal(key: &LessSafeKey, nonce: Nonce, content: &[u8], file: &mut Vec<u8>) {
+    let start = file.len();
+    file.extend_from_slice(content);
+    let tag = key.seal_in_place_separate_tag(nonce, Aad::empty(), &mut file[start..]);
+    file.extend_from_slice(tag.expect("a chunk is short").as_ref());
+}
+
+/// Writes a file.
+pub(super) struct Sealer {
+    key: LessSafeKey,
+    number: u64,
+    /// The content of the next chunk.
+    chunk: Zeroizing<Vec<u8>>,
+}
+
+impl Sealer {
+    /// Starts a file, and also returns its first bytes. `key` must have been derived with [`COST`].
+    pub(super) fn begin(key: &PassphraseKey) -> Result<(Self, Vec<u8>), VaultError> {
+        let mut random = [0; 16];
+        getrandom::fill(&mut random).map_err(|_| VaultError::Random)?;
+        let file_key = &key.derive("age file key", "")[..16];
+        let mut wrapped = Vec::new();
+        seal(&cipher_key(&key.key), nonce(0, false), file_key, &mut wrapped);
+        let (salt, wrapped) = (BASE64.encode(key.salt), BASE64.encode(wrapped));
+        let header = format!("{AGE_MAGIC}{salt} {COST}\n{wrapped}\n---");
+        let (header_key, key) = keys(file_key, &random);
+        let mac = BASE64.encode(hmac::sign(&header_key, header.as_bytes()));
+        let sealer = Self {
+            key,
+            number: 0,
+            chunk: Zeroizing::new(Vec::with_capacity(CHUNK)),
+        };
+        Ok((sealer, [format!("{header} {mac}\n").as_bytes(), &random].concat()))
+    }
+
+    /// Adds content, and returns the bytes to append to the file.
+    pub(super) fn add(&mut self, mut content: &[u8]) -> Vec<u8> {
+        let mut sealed = Vec::with_capacity((self.chunk.len() + content.len()) / CHUNK * (CHUNK + TAG));
+        while !content.is_empty() {
+            // A full chunk waits for more content, because it may be the last.
+            if self.chunk.len() == CHUNK {
+                seal(&self.key, nonce(self.number, false), &self.chunk, &mut sealed);
+                self.number += 1;
+                self.chunk.clear();
+            }
+            let (now, later) = content.split_at(content.len().min(CHUNK - self.chunk.len()));
+            self.chunk.extend_from_slice(now);
+            content = later;
+        }
+        sealed
+    }
+
+    /// Returns the final bytes of the file.
+    pub(super) fn end(self) -> Vec<u8> {
+        let mut sealed = Vec::new();
+        seal(&self.key, nonce(self.number, true), &self.chunk, &mut sealed);
+        sealed
+    }
+}
+
+/// The header and the nonce of a file.
+pub(super) struct Head {
+    pub(super) salt: [u8; 16],
+    pub(super) cost: u8,
+    wrapped: [u8; 32],
+    /// The bytes that `mac` covers.
+    header: Vec<u8>,
+    mac: [u8; 32],
+    nonce: [u8; 16],
+}
+
+impl Head {
+    /// Reads the head from the first bytes of a file, and advances `file` to the first chunk.
+    pub(super) fn read(file: &mut &[u8]) -> Result<Self, BadBackup> {
+        fn field<const N: usize>(text: &[u8]) -> Result<[u8; N], BadBackup> {
+            let bytes = BASE64.decode(text).ok().and_then(|bytes| bytes.try_into().ok());
+            bytes.ok_or(BadBackup::Damaged)
+        }
+        let rest = file.strip_prefix(AGE_MAGIC.as_bytes()).ok_or(BadBackup::Other)?;
+        let lines: Vec<_> = rest.splitn(4, |byte| *byte == b'\n').collect();
+        let [stanza, wrapped, mac, payload] = lines[..] else {
+            return Err(BadBackup::CutOff);
+        };
+        let stanza = str::from_utf8(stanza)
+            .ok()
+            .and_then(|stanza| stanza.split_once(' '));
+        let (salt, cost) = stanza.ok_or(BadBackup::Damaged)?;
+        let cost = match cost.parse() {
+            Ok(cost @ 1..=MAX_COST) => cost,
+            Ok(1..) => return Err(BadBackup::Costly),
+            _ => return Err(BadBackup::Damaged),
+        };
+        let mac = mac.strip_prefix(b"--- ").ok_or(BadBackup::Damaged)?;
+        let (nonce, chunks) = payload.split_first_chunk().ok_or(BadBackup::CutOff)?;
+        let head = Self {
+            salt: field(salt.as_bytes())?,
+            cost,
+            wrapped: field(wrapped)?,
+            header: file[..file.len() - payload.len() - mac.len() - " \n".len()].to_vec(),
+            mac: field(mac)?,
+            nonce: *nonce,
+        };
+        *file = chunks;
+        Ok(head)
+    }
+
+    /// Unlocks the chunks with the key for this head's salt and cost.
+    pub(super) fn open(self, key: &PassphraseKey) -> Result<Chunks, BadBackup> {
+        let mut wrapped = Zeroizing::new(self.wrapped);
+        let file_key = cipher_key(&key.key).open_in_place(nonce(0, false), Aad::empty(), &mut *wrapped);
+        let (header_key, key) = keys(file_key.map_err(|_| BadBackup::Passphrase)?, &self.nonce);
+        hmac::verify(&header_key, &self.header, &self.mac).map_err(|_| BadBackup::Damaged)?;
+        Ok(Chunks { key, number: 0 })
+    }
+}
+
+/// Reads the chunks of a file.
+pub(super) struct Chunks {
+    key: LessSafeKey,
+    number: u64,
+}
+
+impl Chunks {
+    /// Returns the verified content of the next chunk, and whether it is the last.
+    pub(super) async fn next_from(&mut self, upload: &mut Upload) -> Result<(Bytes, bool), BadBackup> {
+        let is_last = upload.peek(CHUNK + TAG + 1).await?.len() <= CHUNK + TAG;
+        let mut chunk = upload.take(CHUNK + TAG).await?;
+        let nonce = nonce(self.number, is_last);
+        let length = match self.key.open_in_place(nonce, Aad::empty(), &mut chunk) {
+            Ok(content) => content.len(),
+            // age cannot tell a truncated file from a damaged last chunk.
+            Err(_) if is_last => return Err(BadBackup::CutOff),
+            Err(_) => return Err(BadBackup::Damaged),
+        };
+        self.number += 1;
+        chunk.truncate(length);
+        Ok((chunk.freeze(), is_last))
+    }
+}

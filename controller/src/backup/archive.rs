@@ -1,0 +1,214 @@
+//! The tar archive inside a backup with apps (docs/operating/backup.md lists its files).
+//!
+//! A tar header states a file's size, so a stream of unknown length is stored in numbered parts. A stream is complete
+//! once the next header or the end of the archive has been verified.
+
+use std::{collections::VecDeque, path::Path};
+
+use api::Timestamp;
+use bytes::Bytes;
+use tar::{Builder, Header};
+use zeroize::Zeroizing;
+
+use super::{
+    age,
+    file::{BadBackup, Content},
+    upload::Upload,
+};
+
+/// The size of a header, and the unit to which files are padded.
+const BLOCK: usize = 512;
+
+/// The size of a part.
+const PART: usize = 1 << 20;
+
+/// The maximum size of a file that is read into memory.
+const MAX_FILE: u64 = 16 << 20;
+
+/// The end of an archive.
+pub(super) const END: [u8; 2 * BLOCK] = [0; 2 * BLOCK];
+
+/// Returns the bytes that add a file to an archive, or nothing if tar does not allow its path.
+pub(super) fn file(path: &str, content: &[u8], mode: u32, at: Timestamp) -> Zeroizing<Vec<u8>> {
+    let mut header = Header::new_gnu();
+    header.set_size(content.len() as u64);
+    header.set_mode(mode);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_mtime(at.millis() / 1000);
+    let mut builder = Builder::new(Vec::with_capacity(content.len() + 4 * BLOCK));
+    let is_added = builder.append_data(&mut header, Path::new(path), content).is_ok();
+    let length = if is_added { builder.get_ref().len() } else { 0 };
+    let mut bytes = Zeroizing::new(builder.into_inner().unwrap_or_default());
+    bytes.truncate(length);
+    bytes
+}
+
+fn part_path(stream: &str, number: u64) -> String {
+    format!("{stream}.{number:06}")
+}
+
+/// Writes a stream as numbered files.
+pub(super) struct Parts {
+    stream: String,
+    at: Timestamp,
+    number: u64,
+    part: Zeroizing<Vec<u8>>,
+}
+
+impl Parts {
+    pub(super) fn new(stream: String, at: Timestamp) -> Self {
+        Self {
+            stream,
+            at,
+            number: 0,
+            part: Zeroizing::default(),
+        }
+    }
+
+    /// Adds content, and returns the bytes to append to the archive.
+    pub(super) fn add(&mut self, content: &[u8]) -> Zeroizing<Vec<u8>> {
+        self.part.extend_from_slice(content);
+        match self.part.len() >= PART {
+            true => self.flush(),
+            false => Zeroizing::default(),
+        }
+    }
+
+    /// Returns the buffered content as a part.
+    pub(super) fn flush(&mut self) -> Zeroizing<Vec<u8>> {
+        let part = file(&part_path(&self.stream, self.number), &self.part, 0o600, self.at);
+        self.number += 1;
+        self.part.clear();
+        part
+    }
+}
+
+/// Decrypts an archive.
+pub(super) enum Opener {
+    Age(age::Chunks),
+    Own(Content<VecDeque<u8>>),
+}
+
+/// Reads an archive once, from its start to its end.
+pub(super) struct Reader<'a> {
+    upload: &'a mut Upload,
+    opener: Opener,
+    /// Verified bytes that have not been read yet.
+    piece: Bytes,
+    is_last_piece: bool,
+    /// The path of the current file, or `None` at the end.
+    path: Option<String>,
+    /// The unread bytes of the current file, and the padding after them.
+    left: u64,
+    padding: u64,
+}
+
+impl<'a> Reader<'a> {
+    pub(super) fn new(upload: &'a mut Upload, opener: Opener) -> Self {
+        Self {
+            upload,
+            opener,
+            piece: Bytes::new(),
+            is_last_piece: false,
+            path: Some(String::new()),
+            left: 0,
+            padding: 0,
+        }
+    }
+
+    /// Skips to the file `path`, and returns its content.
+    pub(super) async fn file(&mut self, path: &str) -> Result<Zeroizing<Vec<u8>>, BadBackup> {
+        self.skip_to(Some(path)).await?;
+        match std::mem::take(&mut self.left) {
+            length @ ..=MAX_FILE => self.exactly(length).await,
+            _ => Err(BadBackup::Damaged),
+        }
+    }
+
+    /// Skips to the start of a stream.
+    pub(super) async fn start(&mut self, stream: &str) -> Result<(), BadBackup> {
+        self.skip_to(Some(&part_path(stream, 0))).await
+    }
+
+    /// Returns the next bytes of the stream that was started, or `None` if it is complete.
+    pub(super) async fn next(&mut self, stream: &str) -> Result<Option<Bytes>, BadBackup> {
+        while self.path.as_ref().is_some_and(|path| path.starts_with(stream)) {
+            if self.left > 0 {
+                let bytes = self.up_to(self.left).await?;
+                self.left -= bytes.len() as u64;
+                return Ok(Some(bytes));
+            }
+            self.next_file().await?;
+        }
+        Ok(None)
+    }
+
+    /// Verifies the rest of the archive.
+    pub(super) async fn end(&mut self) -> Result<(), BadBackup> {
+        self.skip_to(None).await
+    }
+
+    async fn skip_to(&mut self, path: Option<&str>) -> Result<(), BadBackup> {
+        while self.path.as_deref() != path {
+            if self.path.is_none() {
+                return Err(BadBackup::Damaged);
+            }
+            self.next_file().await?;
+        }
+        Ok(())
+    }
+
+    /// Moves to the next header. The extra entry for a long path counts as a file, because no such path is needed.
+    async fn next_file(&mut self) -> Result<(), BadBackup> {
+        let mut skip = self.left.saturating_add(self.padding);
+        while skip > 0 {
+            skip -= self.up_to(skip).await?.len() as u64;
+        }
+        let block = self.exactly(BLOCK as u64).await?;
+        if block[..] == END[..BLOCK] {
+            while !self.is_last_piece {
+                self.next_piece().await?;
+            }
+            self.path = None;
+            return Ok(());
+        }
+        let header = Header::from_byte_slice(&block);
+        self.left = header.entry_size().map_err(|_| BadBackup::Other)?;
+        self.padding = self.left.wrapping_neg() % BLOCK as u64;
+        self.path = Some(String::from_utf8_lossy(&header.path_bytes()).into_owned());
+        Ok(())
+    }
+
+    async fn exactly(&mut self, length: u64) -> Result<Zeroizing<Vec<u8>>, BadBackup> {
+        let mut bytes = Zeroizing::new(Vec::new());
+        while (bytes.len() as u64) < length {
+            let piece = self.up_to(length - bytes.len() as u64).await?;
+            bytes.extend_from_slice(&piece);
+        }
+        Ok(bytes)
+    }
+
+    /// Returns between one and `most` bytes.
+    async fn up_to(&mut self, most: u64) -> Result<Bytes, BadBackup> {
+        while self.piece.is_empty() {
+            if self.is_last_piece {
+                return Err(BadBackup::CutOff);
+            }
+            self.next_piece().await?;
+        }
+        let most = usize::try_from(most).unwrap_or(usize::MAX);
+        Ok(self.piece.split_to(most.min(self.piece.len())))
+    }
+
+    async fn next_piece(&mut self) -> Result<(), BadBackup> {
+        (self.piece, self.is_last_piece) = match &mut self.opener {
+            Opener::Age(chunks) => chunks.next_from(self.upload).await?,
+            Opener::Own(content) => content.next_from(self.upload).await?,
+        };
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,134 @@
+use std::{
+    fs,
+    io::Write as _,
+    process::{Command, Stdio},
+};
+
+use api::backup::{Header as Summary, MAX_HEAD_BYTES};
+use axum::body::Body;
+use futures_util::stream;
+
+use super::*;
+use crate::backup::file::{Head, PassphraseKey, Sealer};
+
+const PASSPHRASE: &str = "otter paper violet engine";
+const STREAM: &str = "apps/shop/volumes.tar";
+const AT: Timestamp = Timestamp::from_millis(1_800_000_000_000);
+
+fn key(salt: [u8; 16], cost: u8) -> PassphraseKey {
+    let key = password::age_key(PASSPHRASE, &salt, cost).unwrap().into();
+    PassphraseKey { salt, key }
+}
+
+fn volumes(length: usize) -> Vec<u8> {
+    (0..=250).cycle().take(length).collect()
+}
+
+fn archive(volumes: &[u8]) -> Vec<u8> {
+    let long = format!("apps/shop/files/{}", "long/".repeat(30) + "name");
+    let mut archive = file(&long, b"text", 0o600, AT).to_vec();
+    let mut parts = Parts::new(STREAM.to_owned(), AT);
+    for piece in volumes.chunks(100_003) {
+        archive.extend_from_slice(&parts.add(piece));
+    }
+    [&archive[..], &parts.flush(), &END].concat()
+}
+
+fn encrypted(key: &PassphraseKey, content: &[u8]) -> Vec<u8> {
+    let (mut sealer, head) = age::Sealer::begin(key).unwrap();
+    [head, sealer.add(content), sealer.end()].concat()
+}
+
+fn upload(file: &[u8]) -> Upload {
+    let pieces = file.chunks(9001).map(|piece| Ok::<_, BadBackup>(piece.to_vec()));
+    Upload::new(Body::from_stream(stream::iter(pieces.collect::<Vec<_>>())))
+}
+
+async fn read_stream(reader: &mut Reader<'_>, stream: &str) -> Result<Vec<u8>, BadBackup> {
+    reader.start(stream).await?;
+    let mut content = Vec::new();
+    while let Some(bytes) = reader.next(stream).await? {
+        content.extend_from_slice(&bytes);
+    }
+    Ok(content)
+}
+
+async fn read_volumes(key: &PassphraseKey, mut file: &[u8]) -> Result<Vec<u8>, BadBackup> {
+    let opener = match file.starts_with(b"bramble") {
+        true => Opener::Own(Head::read(&mut file)?.open(key, VecDeque::new())?),
+        false => Opener::Age(age::Head::read(&mut file)?.open(key)?),
+    };
+    read_stream(&mut Reader::new(&mut upload(file), opener), STREAM).await
+}
+
+#[test]
+fn age_and_tar_extract_the_volumes() {
+    let key = key([7; 16], age::COST);
+    // The second archive fills its last chunk exactly.
+    for length in [5 * PART / 2, (64 << 10) - archive(&[]).len()] {
+        let (folder, volumes) = (tempfile::tempdir().unwrap(), volumes(length));
+        fs::write(folder.path().join("backup"), encrypted(&key, &archive(&volumes))).unwrap();
+        // age reads a passphrase only from a terminal.
+        let line = format!("age -d -o all backup && tar -xOf all --wildcards '{STREAM}.*' >volumes");
+        let mut shell = Command::new("script");
+        shell.args(["-qec", &line, "/dev/null"]).current_dir(&folder);
+        let mut shell = shell
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        writeln!(shell.stdin.as_mut().unwrap(), "{PASSPHRASE}").unwrap();
+        let output = shell.wait_with_output().unwrap();
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stdout)
+        );
+        assert!(fs::read(folder.path().join("volumes")).unwrap() == volumes);
+    }
+}
+
+#[tokio::test]
+async fn volumes_are_never_complete_in_a_truncated_or_modified_backup() {
+    let key = key([7; 16], age::COST);
+    let volumes = volumes(PART + 200_000);
+    let content = archive(&volumes);
+    let (mut sealer, head) = Sealer::begin(&key, String::new(), String::new()).unwrap();
+    let own = [head, sealer.add(&content), sealer.end()].concat();
+    let age = encrypted(&key, &content);
+    let first_chunk = encrypted(&key, &[]).len() - 16;
+    for file in [own, age] {
+        assert!(read_volumes(&key, &file).await.unwrap() == volumes);
+        let chunk_ends = (first_chunk..file.len()).step_by((64 << 10) + 16);
+        for at in (0..first_chunk).chain(chunk_ends).chain([file.len() - 1]) {
+            assert!(read_volumes(&key, &file[..at]).await.is_err(), "cut at {at}");
+            let mut modified = file.clone();
+            modified[at] ^= 1;
+            assert!(read_volumes(&key, &modified).await.is_err(), "byte {at}");
+        }
+    }
+    let without_end = encrypted(&key, &content[..content.len() - END.len()]);
+    assert!(matches!(
+        read_volumes(&key, &without_end).await,
+        Err(BadBackup::CutOff)
+    ));
+}
+
+#[tokio::test]
+async fn a_wrong_passphrase_and_an_excessive_cost_are_reported() {
+    let mut file = encrypted(&key([7; 16], 1), &archive(b"x"));
+    let wrong = read_volumes(&key([7; 16], 2), &file).await;
+    assert!(matches!(wrong, Err(BadBackup::Passphrase)));
+    let cost = file.windows(4).position(|bytes| bytes == b" 16\n").unwrap();
+    file[cost + 2] = b'9';
+    assert!(matches!(age::Head::read(&mut &file[..]), Err(BadBackup::Costly)));
+}
+
+#[test]
+fn backups_with_one_key_share_their_salt_but_not_their_encryption() {
+    let key = key([7; 16], 1);
+    let [one, two] = [(); 2].map(|()| encrypted(&key, &[0; 2 * MAX_HEAD_BYTES]));
+    assert_ne!(one[MAX_HEAD_BYTES..], two[MAX_HEAD_BYTES..]);
+    let [one, two] = [one, two].map(|file| Summary::of_age("name", &file[..MAX_HEAD_BYTES]).unwrap());
+    assert!(one.salt == "07".repeat(16) && one.salt == two.salt && one.content != two.content);
+}

@@ -1,0 +1,59 @@
+//! Tickets with which a browser saves a backup straight to disk. A download cannot send a passphrase or credentials.
+
+use std::{
+    collections::HashMap,
+    fmt,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use api::text::hex;
+use tokio::time::sleep;
+
+use super::{apps::Selection, make::Key};
+use crate::leader::VaultError;
+
+/// How long a ticket is valid.
+const LIFETIME: Duration = Duration::from_secs(60);
+
+/// A backup that a user has asked for.
+pub(super) struct Order {
+    pub(super) user: String,
+    pub(super) key: Key,
+    pub(super) apps: Selection,
+}
+
+/// The unused tickets.
+#[derive(Clone, Default)]
+pub(super) struct Tickets(Arc<Mutex<HashMap<String, Order>>>);
+
+impl fmt::Debug for Tickets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Tickets(…)")
+    }
+}
+
+impl Tickets {
+    /// Returns a new ticket for `order`.
+    pub(super) fn issue(&self, order: Order) -> Result<String, VaultError> {
+        let mut ticket = [0; 16];
+        getrandom::fill(&mut ticket).map_err(|_| VaultError::Random)?;
+        let ticket = hex(&ticket);
+        self.orders().insert(ticket.clone(), order);
+        let (tickets, expired) = (self.clone(), ticket.clone());
+        tokio::spawn(async move {
+            sleep(LIFETIME).await;
+            tickets.redeem(&expired);
+        });
+        Ok(ticket)
+    }
+
+    /// Uses up a ticket.
+    pub(super) fn redeem(&self, ticket: &str) -> Option<Order> {
+        self.orders().remove(ticket)
+    }
+
+    fn orders(&self) -> MutexGuard<'_, HashMap<String, Order>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
