@@ -92,6 +92,8 @@ pub const MASKED: &[&str] = &[
     "sshd-keygen.service",
     "e2scrub_all.timer",
     "e2scrub_reap.service",
+    // The broker runs as an app, which needs its port.
+    "mosquitto.service",
     "systemd-networkd-wait-online.service",
     "wpa_supplicant.service",
 ];

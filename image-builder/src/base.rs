@@ -82,7 +82,9 @@ const PACKAGES: &[&str] = &[
     "python3-smbus2",
     "python3-serial",
     "python3-paho-mqtt",
-    // the card
+    // the store's broker, which must work offline
+    "mosquitto",
+    // the card, and USB disks for volumes
     "e2fsprogs",
     "dosfstools",
 ];

@@ -116,7 +116,8 @@ impl Apps {
             Request::put(format!("{COPY_PREFIX}{}", home.generation)),
             volumes,
         )
-        .await?;
+        .await
+        .map(drop)?;
         self.bramble
             .change(user, AppAction::change(&name, AppChange::Ready(home.generation)))
             .await

@@ -254,6 +254,7 @@ async fn format(State(apps): State<Apps>, Path((name, disk)): Path<(String, Stri
         Request::post(format!("{FORMAT_PREFIX}{disk}")),
         Body::empty(),
     )
-    .await?;
+    .await
+    .map(drop)?;
     Ok(StatusCode::NO_CONTENT)
 }

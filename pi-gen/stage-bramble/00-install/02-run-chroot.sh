@@ -10,7 +10,7 @@ LINKS
 # avahi-daemon would answer for the same names as we do. The first start switches on whatever is there, ssh.socket too.
 for unit in apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer e2scrub_reap.service \
 	systemd-networkd-wait-online.service ssh.socket sshd-keygen.service wpa_supplicant.service NetworkManager.service NetworkManager-wait-online.service \
-	avahi-daemon.service avahi-daemon.socket userconfig.service; do
+	avahi-daemon.service avahi-daemon.socket userconfig.service mosquitto.service; do
 	ln -sfn /dev/null "/etc/systemd/system/${unit}"
 done
 
