@@ -3,6 +3,7 @@
 //! - [`demo`], [`http_client`], [`following`]: a demo made of real processes, and clients for it
 //! - [`table`]: nodes as separate processes that a test powers on and off
 //! - [`hosts`]: nodes in separate network namespaces
+//! - [`apps`]: such nodes with their own Docker Engines, for apps
 //! - [`in_process`]: nodes inside the test process, on a simulated clock
 //! - [`sim`]: a simulated bramble
 //! - [`browser`], [`portal`]: Chromium, and the list of the portal's pages
@@ -18,6 +19,7 @@
 //! Each test may run in a separate process. Use `fixtures::lock` instead of a static `Mutex`, and [`reserved`] instead of a
 //! counter for ports.
 
+pub mod apps;
 pub mod browser;
 pub mod classroom;
 pub mod dashboard;

@@ -13,6 +13,7 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
+use transport::NodeKey;
 
 use super::{PASSWORD, laptop::Lease, machine::Machine};
 use crate::{
@@ -63,6 +64,11 @@ impl Host {
         &self.folder
     }
 
+    /// Returns the folder in which its node looks for USB devices, if it exists at power-on.
+    pub fn root(&self) -> PathBuf {
+        self.folder.join("root")
+    }
+
     /// Switches it on: the one program that a Pi starts, with nothing but its card.
     pub fn power_on(&mut self) {
         self.start(&[]);
@@ -89,6 +95,13 @@ impl Host {
             .arg(self.folder.join("bramble.toml"))
             .args(["--virtual-board", &board.to_string()])
             .args(more)
+            .args(
+                self.root()
+                    .exists()
+                    .then(|| ["--root".into(), self.root()])
+                    .into_iter()
+                    .flatten(),
+            )
             .env("BRAMBLE_ADMIN_PASSWORD", PASSWORD)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
@@ -115,6 +128,24 @@ impl Host {
             self.machine.end_everything();
             _ = node.wait();
         }
+    }
+
+    /// Kills its node, its containers and its Docker Engine, and discards the files that the node kept in memory.
+    pub fn cut_power(&mut self) {
+        self.pause(true);
+        let engine = self.docker.as_mut().expect("it has Docker");
+        let ids = engine.docker(&["ps", "-q"]).unwrap_or_default();
+        _ = engine.docker(&Vec::from_iter(["kill"].into_iter().chain(ids.lines())));
+        engine.stop(Signal::KILL);
+        self.unplug();
+        let key = NodeKey::load(&self.folder.join("state/identity")).expect("it has started");
+        _ = fs::remove_dir_all(format!("/run/bramble-{}", key.id()));
+    }
+
+    /// Starts its Docker Engine and its node after [`Self::cut_power`].
+    pub fn restore_power(&mut self) {
+        self.docker.as_mut().expect("it has Docker").start_again(&[]);
+        self.power_on();
     }
 
     /// Pauses its node with all connections open, or resumes it.
@@ -182,9 +213,14 @@ impl Host {
         Some(name.split_once('"')?.0.to_owned())
     }
 
+    /// Returns the URL at which the test program reaches its portal.
+    pub fn url(&self) -> String {
+        format!("http://{}", self.way)
+    }
+
     /// A client of this host, signed in.
     pub fn client(&self) -> Client {
-        Client::new(&format!("http://{}", self.way))
+        Client::new(&self.url())
             .signed_in("admin", PASSWORD)
             .patient(ANSWER)
     }

@@ -6,6 +6,7 @@
     reason = "tests print measurements and fail by panicking"
 )]
 
+mod apps;
 mod brambles;
 mod commands;
 mod engines;

@@ -8,7 +8,7 @@ mod failures;
 mod jobs;
 mod lights;
 mod nodes;
-mod operator;
+pub(crate) mod operator;
 mod pins;
 mod power;
 mod show;

@@ -2,7 +2,7 @@
 //! that can lose packets, split and change addresses.
 
 mod closed_networks;
-mod docker;
+pub(crate) mod docker;
 mod founding;
 mod idle;
 mod interfaces;

@@ -1,0 +1,190 @@
+//! A bramble for apps. Each host has its own network namespace and Docker Engine.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
+
+use serde_json::{Value, json};
+
+use crate::{
+    demo::Answer,
+    docker::DockerEngine,
+    hosts::{Host, Lan},
+    polling::Deadline,
+};
+
+/// The time limit for any wait. Several engines share a busy disk.
+const LIMIT: Duration = Duration::from_secs(240);
+
+/// Returns the folder with the images and the wheel from `scripts/test-images`.
+pub fn test_images() -> PathBuf {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/test-images");
+    let output = Command::new(script)
+        .output()
+        .expect("the script is in the repository");
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    String::from_utf8_lossy(&output.stdout).trim().into()
+}
+
+/// A bramble whose hosts are identified by their index.
+#[derive(Debug)]
+pub struct Bramble {
+    /// Its network and hosts.
+    pub lan: Lan,
+}
+
+impl Bramble {
+    /// Starts `count` hosts. Returns `None`, with a note in the output, if network namespaces are not available.
+    pub fn start(count: usize) -> Option<Self> {
+        Self::start_with(count, |_| {})
+    }
+
+    /// Calls `prepare` on each host before it is powered on.
+    pub fn start_with(count: usize, prepare: impl Fn(&Host)) -> Option<Self> {
+        let mut lan = Lan::lay()?;
+        lan.add(count, "");
+        lan.hosts.iter_mut().for_each(|host| host.start_docker(&[]));
+        for host in &lan.hosts {
+            let engine = host.docker.as_ref()?;
+            engine.wait();
+            host.set_card(&format!(
+                "engine = \"docker\"\ndocker = \"{}\"\njoin_key = \"otter paper violet engine\"\n",
+                engine.place()
+            ));
+            prepare(host);
+        }
+        lan.hosts[0].power_on_alone();
+        lan.wait_for_one_bramble(LIMIT);
+        lan.hosts[1..].iter_mut().for_each(Host::power_on);
+        lan.wait_for_controllers(if count < 3 { 1 } else { 3 }, LIMIT);
+        Some(Self { lan })
+    }
+
+    /// Returns a host's Docker Engine.
+    pub fn engine(&self, host: usize) -> &DockerEngine {
+        self.lan.hosts[host].docker.as_ref().expect("every host has one")
+    }
+
+    /// Returns a host's node name.
+    pub fn name(&self, host: usize) -> String {
+        self.lan.hosts[host].name().expect("it has started")
+    }
+
+    /// Sends a request to the hosts that are on until one of them can handle it.
+    pub fn send(&self, method: &str, path: &str, body: &Value) -> Answer {
+        let body = if body.is_null() {
+            String::new()
+        } else {
+            body.to_string()
+        };
+        self.wait(&format!("a response to {method} {path}"), || {
+            let on = self.lan.hosts.iter().filter(|host| host.is_on());
+            on.filter_map(|host| host.client().try_send(method, path, body.clone()))
+                .find(|answer| !answer.status.is_server_error())
+        })
+    }
+
+    /// Sends a request that must succeed.
+    pub fn change(&self, method: &str, path: &str, body: &Value) {
+        let answer = self.send(method, path, body);
+        assert!(answer.status.is_success(), "{method} {path}: {}", answer.text());
+    }
+
+    /// Pushes the image `debian-NAME:test` to the first host. The others must fetch it from there.
+    pub fn push(&self, name: &str) {
+        let archive = fs::read(test_images().join(format!("{name}.tar"))).expect("the script builds it");
+        let client = self.lan.hosts[0].client().patient(LIMIT);
+        let answer = client.post("/api/v1/images", archive);
+        assert!(answer.status.is_success(), "{}", answer.text());
+    }
+
+    /// Returns an app as the API shows it.
+    pub fn app(&self, name: &str) -> Value {
+        self.send("GET", &format!("/api/v1/apps/{name}"), &Value::Null)
+            .json()
+    }
+
+    /// Waits until an app has this status, and returns its host.
+    pub fn wait_for_status(&self, name: &str, status: &str) -> usize {
+        let app = self.wait(&format!("app {name} to be {status}"), || {
+            Some(self.app(name)).filter(|app| app["status"] == status)
+        });
+        let mut hosts = 0..self.lan.hosts.len();
+        hosts
+            .find(|host| app["node"] == self.name(*host))
+            .expect("it is on a host")
+    }
+
+    /// Asks for a move, as soon as the bramble accepts it.
+    pub fn begin_move(&self, name: &str, to: usize) {
+        let (path, place) = (
+            format!("/api/v1/apps/{name}/move"),
+            json!({"node": self.name(to)}),
+        );
+        self.wait(&format!("the move of {name} to begin"), || {
+            (self.send("POST", &path, &place).status == 202).then_some(())
+        });
+    }
+
+    /// Moves an app, and waits until it runs again.
+    pub fn move_to(&self, name: &str, to: usize) {
+        self.begin_move(name, to);
+        assert_eq!(self.wait_for_status(name, "running"), to, "{}", self.app(name));
+    }
+
+    /// Returns the hosts that run a container of an app, with that container's id.
+    pub fn containers(&self, name: &str) -> Vec<(usize, String)> {
+        let filter = format!("label=bramble.app={name}");
+        let of = |host| {
+            let ids = self.engine(host).docker(&["ps", "-q", "--filter", &filter]);
+            Vec::from_iter(ids.unwrap_or_default().lines().map(|id| (host, id.to_owned())))
+        };
+        (0..self.lan.hosts.len()).flat_map(of).collect()
+    }
+
+    /// Runs a shell command in the container of an app with one service, and returns its output.
+    pub fn exec(&self, name: &str, command: &str) -> String {
+        let containers = self.containers(name);
+        let [(host, id)] = &containers[..] else {
+            panic!("{name} should have one container: {containers:?}");
+        };
+        let output = self.engine(*host).docker(&["exec", id, "sh", "-ec", command]);
+        output.unwrap_or_else(|error| panic!("{command}: {error}"))
+    }
+
+    /// Returns the folders that hold volumes of an app, complete or not, with their hosts.
+    pub fn copies(&self, name: &str) -> Vec<(usize, PathBuf)> {
+        let children = |folder: PathBuf| fs::read_dir(folder).into_iter().flatten().flatten();
+        let prefix = format!("{name}-");
+        let of = |(index, host): (usize, &Host)| {
+            let copies =
+                children(host.folder().join("state/apps")).flat_map(|bramble| children(bramble.path()));
+            let copies = copies.filter(|copy| copy.file_name().to_string_lossy().starts_with(&prefix));
+            Vec::from_iter(copies.map(|copy| (index, copy.path())))
+        };
+        self.lan.hosts.iter().enumerate().flat_map(of).collect()
+    }
+
+    /// Waits until `look` finds something. A failure shows the state of the apps.
+    pub fn wait<T>(&self, what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+        let deadline = Deadline::after(LIMIT);
+        loop {
+            if let Some(found) = look() {
+                return found;
+            }
+            if deadline.has_passed() {
+                let mut hosts = self.lan.hosts.iter();
+                let apps = hosts.find_map(|host| host.client().try_send("GET", "/api/v1/apps", ""));
+                panic!("timed out waiting for {what}: {:?}", apps.map(|apps| apps.text()));
+            }
+            deadline.pause();
+        }
+    }
+}

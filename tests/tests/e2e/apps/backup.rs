@@ -1,0 +1,291 @@
+//! Backups with apps, and volumes on USB disks. The tests imitate the system's services that format and mount.
+
+use std::{
+    fs,
+    io::Write as _,
+    os::unix::fs::symlink,
+    path::Path,
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+use tests::{
+    apps::Bramble,
+    demo::{Answer, Client},
+};
+
+use super::{Operator, deploy, has_docker, sign_in, start};
+
+const PASSPHRASE: &str = "otter paper violet engine";
+
+/// A backup from version 0.7 of the app [`NOTES`], whose file `note` contains `hello`.
+const EXAMPLE: &str = "../controller/tests/golden/backup-3.bramble";
+
+/// The built-in image has the host's programs, and nothing needs to be pushed.
+const NOTES: &str = "services:
+  keeper:
+    image: bramble/mosquitto:latest
+    command: [/bin/sleep, infinity]
+    stop_signal: SIGKILL
+    volumes: [data:/data]
+volumes:
+  data:
+";
+
+const FILL: &str = "cd /data; echo hello >note; head -c 3000000 /dev/urandom >large; chown 999:998 large; chmod 600 large; ln -s note link";
+const DESCRIBE: &str = "cd /data; sha256sum *; stat -c '%N %u %g %a' *";
+
+const UUID: &str = "5e1f-77";
+
+fn client(bramble: &Bramble, host: usize) -> Client {
+    bramble.lan.hosts[host].client().patient(Duration::from_secs(240))
+}
+
+fn request_backup(bramble: &Bramble, path: &str, skip: bool) -> Answer {
+    let request = json!({"passphrase": PASSPHRASE, "skip_unavailable_apps": skip});
+    client(bramble, 0).post_json(path, &request)
+}
+
+fn restore(bramble: &Bramble, file: impl Into<Bytes>) -> Answer {
+    let client = client(bramble, 0).with("x-bramble-passphrase", &PASSPHRASE.replace(' ', "%20"));
+    client.post("/api/v1/restore?confirmed=true", file)
+}
+
+/// Restores a backup, and waits until its app runs.
+fn restore_app(bramble: &Bramble, file: impl Into<Bytes>) {
+    let restored = restore(bramble, file);
+    assert!(restored.text().contains("1 app"), "{}", restored.text());
+    bramble.wait_for_status("notes", "running");
+}
+
+fn remove_app(bramble: &Bramble) {
+    bramble.change("DELETE", "/api/v1/apps/notes?volumes=true", &Value::Null);
+    bramble.wait("the volumes to be deleted", || {
+        (bramble.copies("notes").is_empty() && bramble.containers("notes").is_empty()).then_some(())
+    });
+}
+
+/// Runs a shell command and types the passphrase twice, because `age` reads it only from a terminal.
+fn in_terminal(folder: &Path, line: &str) {
+    let mut shell = Command::new("script");
+    shell.args(["-qec", line, "/dev/null"]).current_dir(folder);
+    let mut shell = shell
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut keyboard = shell.stdin.take().unwrap();
+    writeln!(keyboard, "{PASSPHRASE}\n{PASSPHRASE}").unwrap();
+    let output = shell.wait_with_output().unwrap();
+    assert!(
+        output.status.success(),
+        "{line}: {}",
+        String::from_utf8_lossy(&output.stdout)
+    );
+}
+
+#[test]
+fn a_backup_from_version_0_7_is_restored() {
+    let Some(bramble) = start(1) else { return };
+    if std::env::var_os("UPDATE_GOLDEN").is_some() && !Path::new(EXAMPLE).exists() {
+        deploy(&bramble, "notes", NOTES, 0);
+        bramble.exec("notes", "echo hello >/data/note");
+        fs::write(EXAMPLE, request_backup(&bramble, "/api/v1/backup", false).body).unwrap();
+        remove_app(&bramble);
+    }
+    restore_app(&bramble, fs::read(EXAMPLE).unwrap());
+    assert_eq!(bramble.exec("notes", "cat /data/note").trim(), "hello");
+}
+
+#[test]
+fn age_and_tar_open_a_backup_and_only_a_complete_one_starts_its_app() {
+    let Some(bramble) = start(2) else { return };
+    deploy(&bramble, "notes", NOTES, 1);
+    bramble.exec("notes", FILL);
+    let before = bramble.exec("notes", DESCRIBE);
+    // The second host forwards to the leader.
+    let operator = Operator::new();
+    let folder = operator.home.path();
+    sign_in(&operator, &bramble, 1);
+    operator.file("passphrase", PASSPHRASE);
+    operator.succeeds("backup ours.bramble --passphrase-file passphrase");
+
+    let manual = include_str!("../../../../docs/operating/backup.md");
+    let (_, commands) = manual.split_once("\nage --decrypt").unwrap();
+    let (commands, _) = commands.split_once("```").unwrap();
+    let commands = commands
+        .replace("class-4b-2026-11-21", "ours")
+        .replace("guestbook", "notes");
+    in_terminal(folder, &format!("set -e; age --decrypt{commands}"));
+    let read = |path: &str| fs::read(folder.join(path)).unwrap();
+    assert_eq!(read("volumes/data/note"), b"hello\n");
+    assert_eq!(read("apps/notes/compose.yaml"), NOTES.as_bytes());
+
+    remove_app(&bramble);
+    let ours = read("ours.bramble");
+    let truncated = restore(&bramble, ours[..ours.len() - 1_000_000].to_vec());
+    assert!(
+        truncated.status == 400 && truncated.text().contains("incomplete"),
+        "{}",
+        truncated.text()
+    );
+    assert_eq!(bramble.app("notes")["status"], "restoring");
+    assert_eq!(bramble.containers("notes"), []);
+
+    in_terminal(
+        folder,
+        "tar --format=pax --sort=name -c manifest.json records.* apps | age --passphrase --output theirs.bramble",
+    );
+    operator.succeeds("restore theirs.bramble --passphrase-file passphrase --yes");
+    bramble.wait_for_status("notes", "running");
+    assert_eq!(bramble.exec("notes", DESCRIBE), before);
+
+    bramble.exec("notes", "echo newer >/data/note");
+    let again = restore(&bramble, ours).json();
+    assert_eq!(again["added"], json!([]), "{again}");
+    assert!(again["kept"].as_array().unwrap().contains(&json!("app notes")));
+    assert_eq!(bramble.exec("notes", "cat /data/note").trim(), "newer");
+}
+
+fn write(root: &Path, file: &str, text: &str) {
+    fs::create_dir_all(root.join(file).parent().unwrap()).unwrap();
+    fs::write(root.join(file), text).unwrap();
+}
+
+/// Starts a host with the blank USB disk `sda`.
+fn start_with_disk() -> Option<Bramble> {
+    has_docker().then_some(())?;
+    Bramble::start_with(1, |host| {
+        let root = host.root();
+        for (file, text) in [("size", "90000000"), ("diskseq", "12"), ("dev", "8:0")] {
+            write(&root, &format!("sys/devices/usb2/sda/{file}"), text);
+        }
+        for folder in [
+            "sys/block",
+            "run/bramble-disks/asked",
+            "run/bramble-stick/asked",
+            "stick",
+        ] {
+            fs::create_dir_all(root.join(folder)).unwrap();
+        }
+        symlink("../devices/usb2/sda", root.join("sys/block/sda")).unwrap();
+    })
+}
+
+fn set_mounted(root: &Path, is_mounted: bool) {
+    let mount = format!("4 2 8:0 / /run/bramble-disks/mounted/{UUID} rw - ext4 /dev/sda rw\n");
+    write(root, "proc/self/mountinfo", if is_mounted { &mount } else { "" });
+}
+
+fn disk(bramble: &Bramble) -> Value {
+    bramble.send("GET", "/api/v1/apps", &Value::Null).json()["disks"][bramble.name(0)][0].take()
+}
+
+fn format_disk(bramble: &Bramble) {
+    let root = bramble.lan.hosts[0].root();
+    let id = bramble.wait("the disk to be listed", || {
+        disk(bramble)["id"].as_str().map(str::to_owned)
+    });
+    let path = format!("/api/v1/nodes/{}/disks/{id}/format", bramble.name(0));
+    let (client, asked) = (client(bramble, 0), root.join("run/bramble-disks/asked/sda-12"));
+    assert_eq!(client.post_json(&path, &json!({"confirm": "yes"})).status, 400);
+    assert!(!asked.exists());
+    let request = std::thread::spawn(move || client.post_json(&path, &json!({"confirm": "erase"})));
+    bramble.wait("the request to format", || asked.exists().then_some(()));
+    let facts = format!("E:ID_FS_TYPE=ext4\nE:ID_FS_LABEL=bramble-apps\nE:ID_FS_UUID={UUID}\n");
+    write(&root, "run/udev/data/b8:0", &facts);
+    fs::create_dir_all(root.join("run/bramble-disks/mounted").join(UUID)).unwrap();
+    set_mounted(&root, true);
+    fs::remove_file(asked).unwrap();
+    assert_eq!(request.join().unwrap().status, 204);
+    bramble.wait("the disk's new id", || {
+        (disk(bramble)["id"] == UUID).then_some(())
+    });
+}
+
+#[test]
+fn an_app_on_a_usb_disk_is_restored_to_one_and_is_never_left_out_silently() {
+    let Some(bramble) = start_with_disk() else { return };
+    format_disk(&bramble);
+    bramble.change(
+        "PUT",
+        "/api/v1/apps/notes",
+        &json!({"compose": NOTES, "disk": UUID}),
+    );
+    bramble.wait_for_status("notes", "running");
+    bramble.exec("notes", FILL);
+    let before = bramble.exec("notes", DESCRIBE);
+
+    let downloads = "/api/v1/backup/downloads";
+    let stranger = Client::new(&bramble.lan.hosts[0].url()).patient(Duration::from_secs(240));
+    assert_eq!(
+        stranger
+            .post_json(downloads, &json!({"passphrase": PASSPHRASE}))
+            .status,
+        401
+    );
+    let ticket = request_backup(&bramble, downloads, false).json();
+    let link = format!("{downloads}/{}", ticket["ticket"].as_str().unwrap());
+    let file = stranger.get(&link).body;
+    assert_eq!(stranger.get(&link).status, 404, "a ticket works only once");
+
+    remove_app(&bramble);
+    restore_app(&bramble, file);
+    assert_eq!(bramble.app("notes")["disk"], UUID);
+    assert_eq!(bramble.exec("notes", DESCRIBE), before);
+
+    set_mounted(&bramble.lan.hosts[0].root(), false);
+    bramble.wait_for_status("notes", "failing");
+    let refused = request_backup(&bramble, "/api/v1/backup", false);
+    assert!(
+        refused.status == 409 && refused.text().contains("notes"),
+        "{}",
+        refused.text()
+    );
+    let partial = request_backup(&bramble, "/api/v1/backup", true);
+    assert_eq!(partial.header("x-bramble-skipped-apps"), "notes");
+    remove_app(&bramble);
+    assert_eq!(
+        restore(&bramble, partial.body).json()["skipped_apps"],
+        json!(["notes"])
+    );
+}
+
+/// Plugs in a new stick, and returns the backup that the node saves on it.
+fn back_up_to_stick(bramble: &Bramble, name: &str) -> Vec<u8> {
+    let root = bramble.lan.hosts[0].root();
+    let (lent, stick) = (root.join("run/bramble-stick/lent"), root.join("stick").join(name));
+    fs::create_dir(&stick).unwrap();
+    write(&root, &format!("sys/block/{name}/size"), "60000000");
+    write(&root, &format!("sys/block/{name}/removable"), "1");
+    let file = bramble.wait("the stick to have a backup", || {
+        if root.join("run/bramble-stick/asked").join(name).exists() {
+            _ = symlink(&stick, &lent);
+            return None;
+        }
+        _ = fs::remove_file(&lent);
+        fs::read_dir(&stick).unwrap().next()
+    });
+    fs::read(file.unwrap().path()).unwrap()
+}
+
+#[test]
+fn usb_sticks_get_the_volumes_whether_the_passphrase_was_set_before_or_after_the_first_app() {
+    let Some(bramble) = start_with_disk() else { return };
+    let settings = json!({"usb": true, "passphrase": PASSPHRASE});
+    bramble.change("PUT", "/api/v1/backup/settings", &settings);
+    deploy(&bramble, "notes", NOTES, 0);
+    bramble.exec("notes", FILL);
+    let before = bramble.exec("notes", DESCRIBE);
+    let own = back_up_to_stick(&bramble, "sdb");
+    bramble.change("PUT", "/api/v1/backup/settings", &settings);
+    let age = back_up_to_stick(&bramble, "sdc");
+    assert!(own.starts_with(b"bramble backup") && age.starts_with(b"age-encryption.org/v1"));
+    for file in [own, age] {
+        remove_app(&bramble);
+        restore_app(&bramble, file);
+        assert_eq!(bramble.exec("notes", DESCRIBE), before);
+    }
+}

@@ -1,0 +1,155 @@
+//! Faults that take minutes: power cuts during moves, a lost Pi, a full card, and draining.
+
+use std::{fs, process::Command};
+
+use serde_json::{Value, json};
+use tests::apps::Bramble;
+
+use super::{FILES, deploy, has_docker, post, start, wait_for_one_copy};
+
+/// Fills the volume with everything that a naive copy would lose.
+const FILL: &str =
+    "cd /data; head -c 200000000 /dev/urandom >noise; mkdir -m 700 private; echo x >'private/ä b'
+chown -R 999:998 private; ln noise hard; ln -s /etc/passwd link; mkfifo pipe; chmod 4755 noise; sync";
+
+const DESCRIBE: &str = "cd /data; find . -exec stat -c '%n %u %g %a %h %F' {} + | sort; md5sum noise";
+
+#[test]
+fn one_complete_copy_remains_after_a_power_cut_at_each_step_of_a_move() {
+    let Some(mut bramble) = start(3) else { return };
+    bramble.push("tools");
+    deploy(&bramble, "files", FILES, 0);
+    bramble.exec("files", FILL);
+    let content = bramble.exec("files", DESCRIBE);
+    let mut home = 0;
+    for step in ["preparing", "stopped", "copying", "copied"] {
+        for cuts_source in [true, false] {
+            let (from, to) = (home, (home + 1) % 3);
+            bramble.begin_move("files", to);
+            bramble.wait(step, || {
+                let mut copies = bramble.copies("files").into_iter();
+                let new = copies.find(|(host, _)| *host == to).map(|(_, path)| path);
+                let is_due = match step {
+                    "preparing" => true,
+                    "stopped" => bramble.containers("files").iter().all(|(host, _)| *host != from),
+                    "copying" => new.is_some_and(|path| path.join("volumes").exists()),
+                    _ => new.is_some_and(|path| path.extension().is_none()),
+                };
+                is_due.then_some(())
+            });
+            let victim = if cuts_source { from } else { to };
+            bramble.lan.hosts[victim].cut_power();
+            bramble.lan.hosts[victim].restore_power();
+            home = bramble.wait("the app to run again", || {
+                let (containers, app) = (bramble.containers("files"), bramble.app("files"));
+                let (host, _) = containers.first()?;
+                (app["status"] == "running" && app["node"] == bramble.name(*host)).then_some(*host)
+            });
+            wait_for_one_copy(&bramble, "files", home);
+            assert_eq!(
+                bramble.exec("files", DESCRIBE),
+                content,
+                "{step}, source: {cuts_source}"
+            );
+        }
+    }
+}
+
+#[test]
+fn an_app_continues_from_its_standby_copy_only_after_its_isolated_pi_has_stopped_it() {
+    let Some(bramble) = start(3) else { return };
+    bramble.push("tools");
+    deploy(&bramble, "files", FILES, 2);
+    bramble.exec("files", "echo copied >/data/note");
+    let standby = json!({"node": bramble.name(1), "every_minutes": 60});
+    bramble.change("PUT", "/api/v1/apps/files/standby", &standby);
+    bramble.wait("the standby copy", || {
+        bramble.app("files")["standby"]["age_seconds"].as_u64()
+    });
+    bramble.wait_for_status("files", "running");
+    bramble.exec("files", "echo later >/data/note");
+
+    bramble.lan.cut_off(2, true);
+    bramble.wait_for_status("files", "offline");
+    bramble.wait("the bramble to accept the recovery", || {
+        let answer = bramble.send("POST", "/api/v1/apps/files/recover", &Value::Null);
+        answer.status.is_success().then_some(())
+    });
+    assert!(bramble.containers("files").iter().all(|(host, _)| *host == 1));
+    assert_eq!(bramble.wait_for_status("files", "running"), 1);
+
+    bramble.lan.cut_off(2, false);
+    bramble.wait("the old volumes to be listed", || {
+        bramble.send("GET", "/api/v1/apps", &Value::Null).json()["kept"][0]["bytes"].as_u64()
+    });
+    assert_eq!(bramble.exec("files", "cat /data/note"), "copied");
+    let (_, old) = bramble.copies("files").pop().unwrap();
+    assert_eq!(
+        fs::read_to_string(old.join("volumes/data/note")).unwrap(),
+        "later\n"
+    );
+}
+
+#[test]
+fn draining_moves_an_app() {
+    let Some(bramble) = start(2) else { return };
+    bramble.push("tools");
+    deploy(&bramble, "files", FILES, 1);
+    bramble.exec("files", "echo kept >/data/note");
+    post(&bramble, &format!("/api/v1/nodes/{}/drain", bramble.name(1)));
+    wait_for_one_copy(&bramble, "files", 0);
+    assert_eq!(bramble.wait_for_status("files", "running"), 0);
+    assert_eq!(bramble.exec("files", "cat /data/note"), "kept");
+}
+
+/// Unmounts a folder when the test ends.
+struct Mounted(String);
+
+impl Drop for Mounted {
+    fn drop(&mut self) {
+        _ = Command::new("umount").args(["--lazy", &self.0]).status();
+    }
+}
+
+#[test]
+fn an_app_that_fills_the_card_is_stopped_while_the_controller_keeps_working() {
+    if !has_docker() {
+        return;
+    }
+    // Docker and the node see different mounts, so both mount the small card.
+    let small_card = |host: &tests::hosts::Host| {
+        let folder = host.folder().display();
+        let mount = format!("mountpoint -q {folder}/state || mount -o loop {folder}/card {folder}/state");
+        let format = format!("mkdir {folder}/state && mkfs.ext4 -q {folder}/card 1G && {mount}");
+        assert!(
+            Command::new("sh")
+                .args(["-c", &format])
+                .status()
+                .unwrap()
+                .success()
+        );
+        host.run(&mount);
+    };
+    let Some(bramble) = Bramble::start_with(1, small_card) else {
+        return;
+    };
+    let _card = Mounted(format!("{}/state", bramble.lan.hosts[0].folder().display()));
+    bramble.push("tools");
+    let hog = FILES.replace(
+        "[sleep, infinity]",
+        "[sh, -c, 'cat /dev/zero >>/data/zeros; sleep infinity']",
+    );
+    bramble.change("PUT", "/api/v1/apps/hog", &json!({"compose": hog}));
+    bramble.wait("the app to be stopped", || {
+        bramble.app("hog")["sentence"]["text"]
+            .as_str()?
+            .contains("almost full")
+            .then_some(())
+    });
+    assert_eq!(bramble.containers("hog"), []);
+    bramble.change("POST", "/system/secrets", &json!({"name": "after", "value": "x"}));
+    bramble.change("DELETE", "/api/v1/apps/hog?volumes=true", &Value::Null);
+    bramble.wait("the space to be freed", || {
+        bramble.copies("hog").is_empty().then_some(())
+    });
+}

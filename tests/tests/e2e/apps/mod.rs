@@ -1,0 +1,48 @@
+//! Apps with real servers, on separate Docker Engines in network namespaces.
+
+mod backup;
+mod guestbook;
+mod long;
+mod servers;
+
+use serde_json::{Value, json};
+use tests::{apps::Bramble, hosts::PASSWORD};
+
+use crate::{commands::operator::Operator, hosts::docker::has_docker};
+
+/// An app that keeps files in one volume, and stops quickly.
+const FILES: &str = "services:
+  keeper:
+    image: debian-tools:test
+    command: [sleep, infinity]
+    stop_signal: SIGKILL
+    volumes: [data:/data]
+volumes:
+  data:
+";
+
+fn start(hosts: usize) -> Option<Bramble> {
+    has_docker().then(|| Bramble::start(hosts))?
+}
+
+fn sign_in(operator: &Operator, bramble: &Bramble, host: usize) {
+    operator.logs_in_at(&bramble.lan.hosts[host].url(), PASSWORD);
+}
+
+/// Deploys a Compose file on a host, and waits until it runs.
+fn deploy(bramble: &Bramble, name: &str, compose: &str, host: usize) {
+    let request = json!({"compose": compose, "node": bramble.name(host)});
+    bramble.change("PUT", &format!("/api/v1/apps/{name}"), &request);
+    assert_eq!(bramble.wait_for_status(name, "running"), host);
+}
+
+fn post(bramble: &Bramble, path: &str) {
+    bramble.change("POST", path, &Value::Null);
+}
+
+/// Waits until the app's only copy is on `host`.
+fn wait_for_one_copy(bramble: &Bramble, name: &str, host: usize) {
+    bramble.wait("the other copies to be deleted", || {
+        matches!(bramble.copies(name)[..], [(only, _)] if only == host).then_some(())
+    });
+}
