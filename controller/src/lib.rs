@@ -51,7 +51,7 @@ mod views;
 pub use crate::{
     access::{
         CARD_PASSWORD_PATH, Visitor,
-        auth::{Auth, AuthError, PasswordError, SessionToken, cookies, is_browser},
+        auth::{Auth, AuthError, PasswordError, SessionToken, add_session_key, cookies, is_browser},
     },
     config::ControllerConfig,
     controller::Controller,

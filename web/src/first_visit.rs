@@ -6,7 +6,7 @@ use axum::{
     Extension, Form,
     response::{IntoResponse, Redirect, Response},
 };
-use controller::Visitor;
+use controller::{Visitor, add_session_key};
 use http::StatusCode;
 use serde::Deserialize;
 
@@ -35,6 +35,8 @@ pub(crate) struct FirstVisitForm {
     code: String,
     password: String,
     again: String,
+    #[serde(default)]
+    session_key: String,
 }
 
 /// Returns a sample in the same format as `code`. It is empty for a custom code, whose format must not be revealed.
@@ -68,7 +70,7 @@ pub(crate) async fn page(visit: Visit) -> Response {
 
 /// Sets the admin password and signs the user in.
 pub(crate) async fn choose(
-    visit: Visit,
+    mut visit: Visit,
     visitor: Option<Extension<Visitor>>,
     Form(form): Form<FirstVisitForm>,
 ) -> Response {
@@ -79,6 +81,7 @@ pub(crate) async fn choose(
         let problem = visit.frame().t("welcome.differ").into();
         return ask(StatusCode::BAD_REQUEST, &visit, form.code, Some(problem));
     }
+    add_session_key(&mut visit.headers, &form.session_key);
     let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
     let (status, problem) = match visit
         .controller

@@ -9,7 +9,7 @@ use axum::{
     response::{Html, IntoResponse, Redirect, Response},
 };
 use controller::{AuthError, Controller};
-use http::{HeaderMap, HeaderValue, Method, StatusCode, header, request::Parts};
+use http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts};
 
 use crate::{assets, first_visit, help, policy::Nonce, rights::Rights, session, texts::Language};
 
@@ -169,7 +169,7 @@ impl Visit {
 
     /// Returns the frame for a page that does not require signing in.
     pub(crate) async fn public_frame(&self) -> Frame {
-        match self.controller.auth().identify(&Method::GET, &self.headers).await {
+        match self.controller.auth().identify_for_page(&self.headers).await {
             Ok(signed_in) => self.frame_for(signed_in.user),
             Err(_) => self.frame(),
         }
@@ -189,7 +189,7 @@ impl Visit {
         module: &'static str,
         make: impl FnOnce(Frame) -> T,
     ) -> Response {
-        match self.controller.auth().identify(&Method::GET, &self.headers).await {
+        match self.controller.auth().identify_for_page(&self.headers).await {
             Ok(signed_in) => {
                 let frame = Frame {
                     here,

@@ -4,10 +4,10 @@ use api::{Message, ToMessage};
 use askama::Template;
 use axum::{
     Form,
-    extract::Query,
+    extract::{Query, rejection::FormRejection},
     response::{IntoResponse, Redirect, Response},
 };
-use controller::{AuthError, SESSION_COOKIE};
+use controller::{AuthError, SESSION_COOKIE, add_session_key};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use serde::Deserialize;
 
@@ -40,6 +40,14 @@ pub(crate) struct SignInForm {
     password: String,
     #[serde(default)]
     to: String,
+    #[serde(default)]
+    session_key: String,
+}
+
+/// The fields of the sign-out form.
+#[derive(Deserialize)]
+pub(crate) struct SignOutForm {
+    session_key: String,
 }
 
 /// The query string of the sign-in page.
@@ -82,10 +90,11 @@ pub(crate) async fn sign_in_page(visit: Visit, Query(wanted): Query<Wanted>) -> 
 }
 
 /// Opens a session.
-pub(crate) async fn sign_in(visit: Visit, Form(form): Form<SignInForm>) -> Response {
+pub(crate) async fn sign_in(mut visit: Visit, Form(form): Form<SignInForm>) -> Response {
     if is_cross_origin(&visit.headers) {
         return refuse_cross_origin();
     }
+    add_session_key(&mut visit.headers, &form.session_key);
     open(&visit, form.user, form.password, &form.to).await
 }
 
@@ -94,7 +103,7 @@ pub(crate) async fn open(visit: &Visit, user: String, password: String, to: &str
     let auth = visit.controller.auth();
     let frame = visit.frame();
     let (status, problem) = match auth.sign_in(user.clone(), password, &visit.headers).await {
-        Ok(token) => return with_cookie(&token.cookie(), page_within(to)),
+        Ok(token) => return with_cookie(&token.cookie(), Redirect::to(page_within(to))),
         Err(AuthError::Busy) => (StatusCode::TOO_MANY_REQUESTS, frame.t("door.busy")),
         Err(AuthError::NoLeader) => (StatusCode::SERVICE_UNAVAILABLE, frame.t("door.no_leader")),
         Err(_) => (StatusCode::UNAUTHORIZED, frame.t("door.wrong")),
@@ -109,21 +118,28 @@ pub(crate) async fn open(visit: &Visit, user: String, password: String, to: &str
 }
 
 /// Ends the session.
-pub(crate) async fn sign_out(visit: Visit) -> Response {
+pub(crate) async fn sign_out(mut visit: Visit, form: Result<Form<SignOutForm>, FormRejection>) -> Response {
     if is_cross_origin(&visit.headers) {
         return refuse_cross_origin();
     }
-    if let Err(error) = visit.controller.auth().sign_out(&visit.headers).await {
-        let mut frame = visit.frame();
-        let problem = frame.standstill.take();
-        let problem = problem.unwrap_or_else(|| error.message().sentence());
-        let page = StillSignedInPage { frame, problem };
-        return render(StatusCode::SERVICE_UNAVAILABLE, &page);
+    if let Ok(Form(form)) = form {
+        add_session_key(&mut visit.headers, &form.session_key);
     }
-    with_cookie(
-        &format!("{SESSION_COOKIE}=; Path=/; HttpOnly; SameSite=Strict; Max-Age=0"),
-        START,
-    )
+    let expired = format!("{SESSION_COOKIE}=; Path=/; HttpOnly; SameSite=Strict; Max-Age=0");
+    match visit.controller.auth().sign_out(&visit.headers).await {
+        Ok(()) => with_cookie(&expired, Redirect::to(START)),
+        // A browser that has lost its key must still be able to discard its cookie.
+        Err(AuthError::NoSessionKey) => {
+            with_cookie(&expired, ask(StatusCode::UNAUTHORIZED, &visit, START, None))
+        }
+        Err(error) => {
+            let mut frame = visit.frame();
+            let problem = frame.standstill.take();
+            let problem = problem.unwrap_or_else(|| error.message().sentence());
+            let page = StillSignedInPage { frame, problem };
+            render(StatusCode::SERVICE_UNAVAILABLE, &page)
+        }
+    }
 }
 
 /// Whether the browser reports a cross-origin request. Other clients send neither header, and a web page cannot make them send
@@ -147,8 +163,8 @@ pub(crate) fn refuse_cross_origin() -> Response {
     (StatusCode::FORBIDDEN, words).into_response()
 }
 
-fn with_cookie(cookie: &str, to: &str) -> Response {
-    let mut response = Redirect::to(to).into_response();
+fn with_cookie(cookie: &str, response: impl IntoResponse) -> Response {
+    let mut response = response.into_response();
     if let Ok(value) = HeaderValue::from_str(cookie) {
         response.headers_mut().insert(header::SET_COOKIE, value);
     }

@@ -25,9 +25,12 @@ export async function messageOf(answer) {
   return { text: await translate(english, id), id };
 }
 
+/** Returns `headers` with the session key, which the management API needs. Functions must never receive it. */
+export const withKey = (headers = {}) => ({ ...headers, "x-bramble-session-key": window.sessionKey() });
+
 /** Sends a request, with a Blob as it is and all else as JSON; answers what came back, or throws a Refusal. */
 export async function send(method, path, body, accept = "application/json", headers = {}) {
-  const request = { method, headers: { accept, ...headers } };
+  const request = { method, headers: withKey({ accept, ...headers }) };
   if (body instanceof Blob) {
     request.body = body;
   } else if (body !== undefined) {

@@ -2,6 +2,7 @@
 
 import { json, send } from "./api.js";
 import { h, say } from "./dom.js";
+import { download } from "./download.js";
 import { t } from "./texts.js";
 
 /** @typedef {{ part: string, verdict: string, measured: string, fix?: string }} Check */
@@ -61,8 +62,8 @@ export async function check(name, place) {
       ...(unconfirmed ? [question] : []),
       h("ul", { class: "rows" }, checks.map(row)),
       h("p", { class: "line" },
-        h("a", { class: "button", href: `${path}/text`, download: `${file}.txt` }, t("doctor.download")),
-        h("a", { href: path, download: `${file}.json` }, t("doctor.download_json"))),
+        h("a", { class: "button", href: `${path}/text`, download: `${file}.txt`, onclick: download }, t("doctor.download")),
+        h("a", { href: path, download: `${file}.json`, onclick: download }, t("doctor.download_json"))),
       h("p", { class: "faint" }, t("doctor.shareable")));
   }
 

@@ -4,7 +4,7 @@
 // one whose Pi lost its power: it is opened anew, and meanwhile the body has `data-stale`. Nobody looks: nothing is asked.
 
 import { $, h, say } from "./dom.js";
-import { may, messageOf } from "./api.js";
+import { may, messageOf, withKey } from "./api.js";
 import { translate, translateFields } from "./messages.js";
 import { LANGUAGE, parts, t } from "./texts.js";
 
@@ -94,7 +94,7 @@ function receive(event, deliver) {
 function open() {
   close();
   if (!shared && !may("view_nodes")) return;
-  source = new EventSource(shared ?? "/api/v1/events");
+  source = new EventSource(shared ?? `/api/v1/events?session_key=${window.sessionKey()}`);
   for (const kind of KINDS) source.addEventListener(kind, (event) => receive(event, (data) => heard(kind, data)));
   source.addEventListener("standstill", (event) => receive(event, stand));
   source.addEventListener("ping", alive);
@@ -123,23 +123,27 @@ function lost(since, words = t("frame.connection_lost")) {
 async function askAndOpen() {
   let answer;
   let words;
+  let id;
   try {
-    answer = await fetch(shared ?? "/api/v1/session", { headers: { accept: "application/json" }, signal: AbortSignal.timeout(ANSWER_MS) });
-    if (answer.status === 503) words = (await messageOf(answer)).text;
+    answer = await fetch(shared ?? "/api/v1/session", { headers: withKey({ accept: "application/json" }), signal: AbortSignal.timeout(ANSWER_MS) });
+    if ([401, 503].includes(answer.status)) ({ text: words, id } = await messageOf(answer));
     else await answer.body?.cancel();
   } catch {
     // Nobody answers.
   }
-  if ([401, 403].includes(answer?.status)) ended();
+  if ([401, 403].includes(answer?.status)) ended(id?.id);
   else if (answer?.ok) open();
   else lost(0, words);
 }
 
 /** The session has ended: to the sign-in page and back, unless something typed would be lost. */
-function ended() {
+function ended(reason) {
   if (window.hasTyped()) {
     tell(...parts("frame.session_ended", { link: h("a", { href: "/ui/sign-in", target: "_blank" }, t("frame.sign_in_again")) }));
     retry = setTimeout(askAndOpen, RETRY_MS);
+  } else if (reason === "access.no-session-key") {
+    // The cookie is still valid, so a reload would show this page again.
+    location.replace(`/ui/sign-in?to=${encodeURIComponent(location.pathname.replace(/^.*?(?=\/ui\/)/, ""))}`);
   } else {
     location.reload();
   }

@@ -4,6 +4,10 @@ const attempt = (what) => { try { return what(); } catch {} };
 const theme = attempt(() => localStorage.getItem("bramble-theme"));
 if (theme === "dark" || theme === "light") document.documentElement.dataset.theme = theme;
 
+{#- Proves that a request comes from the portal, and not from an app that received its cookie (controller/src/access/auth/key.rs). #}
+window.sessionKey = () => attempt(() => localStorage["bramble-key"] ??= crypto.getRandomValues(new Uint32Array(8)).join("-")) ?? "";
+addEventListener("formdata", ({ target, formData }) => target.method === "post" && formData.set("session_key", sessionKey()));
+
 {#- Whether a reload would lose something. #}
 addEventListener("input", ({ target }) => target.matches("textarea, input:not([type=search], [type=checkbox], [type=radio], [type=range])") && target.toggleAttribute("data-edited", true), true);
 window.hasTyped = () => [...document.querySelectorAll("[data-typed], [data-edited]")].some((it) => "typed" in it.dataset || it.value);

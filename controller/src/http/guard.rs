@@ -11,6 +11,7 @@ use cluster::access::permissions::{Denied, Permission, Role};
 use http::{HeaderMap, Method};
 
 use super::ApiError;
+use crate::access::auth::{add_session_key, session_key_in};
 
 /// The name of the portal's session cookie. Gateways never pass it on to functions.
 pub const SESSION_COOKIE: &str = "bramble_session";
@@ -76,6 +77,9 @@ pub(super) async fn guard<A: Authenticator>(
 ) -> Response {
     if matches!(allow, Allow::OrSigned(_, signature) if request.headers().contains_key(signature)) {
         return next.run(request).await;
+    }
+    if let Some(key) = session_key_in(request.uri()).map(str::to_owned) {
+        add_session_key(request.headers_mut(), &key);
     }
     let signed_in = match auth.authenticate(request.method(), request.headers()).await {
         Ok(signed_in) => signed_in,

@@ -4,7 +4,7 @@ import "../shell.js";
 import "../live.js";
 import { $, h, say, set } from "../dom.js";
 import { collect, showAnswer } from "../answer.js";
-import { get, may } from "../api.js";
+import { get, may, withKey } from "../api.js";
 import { reader, words } from "../schema.js";
 import { search } from "../search.js";
 import { t } from "../texts.js";
@@ -71,12 +71,13 @@ function trial({ path, method, parameters = [], requestBody, security, permissio
     say(problem, "");
     set(send, "aria-busy", true);
     const began = performance.now();
+    const headers = body ? { "content-type": body.type } : {};
     try {
       const answer = await fetch(address(), {
         method,
-        headers: body ? { "content-type": body.type } : {},
         body: body?.read(),
         // A function gets what is written here, and no session.
+        headers: security?.length === 0 ? headers : withKey(headers),
         credentials: security?.length === 0 ? "omit" : "same-origin",
         signal: AbortSignal.timeout(LONGEST),
       });

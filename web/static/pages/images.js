@@ -3,7 +3,7 @@
 import "../shell.js";
 import { $, h, list, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { Refusal, accepted, get, send } from "../api.js";
+import { Refusal, accepted, get, send, withKey } from "../api.js";
 import { buildForm } from "../build.js";
 import { bytes } from "../format.js";
 import { search } from "../search.js";
@@ -85,8 +85,7 @@ const upload = (file) => new Promise((resolve, reject) => {
   request.upload.onprogress = ({ loaded, total }) => say($("pushed"), t("images.progress", { percent: Math.round((loaded / total) * 100), size: bytes(total) }));
   request.onerror = () => reject(new Refusal(0, t("images.lost")));
   request.onload = () => resolve(new Response(request.response, { status: request.status, headers: ["content-type", "x-bramble-i18n"].map((name) => [name, request.getResponseHeader(name)]) }));
-  request.setRequestHeader("accept", "application/json");
-  request.setRequestHeader("content-type", "application/x-tar");
+  for (const header of Object.entries(withKey({ accept: "application/json", "content-type": "application/x-tar" }))) request.setRequestHeader(...header);
   request.send(file);
 });
 

@@ -1,12 +1,13 @@
 //! Authenticates users by password, token or portal session.
 //!
 //! [`Auth`] combines the parts: `credentials` parses the request, `remembered` verifies passwords, `sessions` manages the
-//! portal's sessions, and `client` names the browser.
+//! portal's sessions, `key` protects them from apps, and `client` names the browser.
 //!
 //! Each route declares the permission it needs, and `cluster::access::permissions` defines which roles have it.
 
 mod client;
 mod credentials;
+mod key;
 mod remembered;
 mod sessions;
 
@@ -36,6 +37,8 @@ use sessions::Sessions;
 
 pub(crate) use credentials::is_same_origin;
 pub use credentials::{cookies, is_browser};
+pub use key::add_session_key;
+pub(crate) use key::session_key_in;
 pub use remembered::PasswordError;
 pub use sessions::SessionToken;
 
@@ -63,6 +66,8 @@ pub enum AuthError {
     Token(#[from] Unusable),
     /// The session is valid, but the request was made by a page of another origin.
     CrossOrigin,
+    /// The session cookie came without its key, so an app may have sent it.
+    NoSessionKey,
     /// Too many password checks are in progress.
     Busy,
     /// There is currently no leader.
@@ -77,6 +82,10 @@ impl ToMessage for AuthError {
             Self::CrossOrigin => message!(
                 "access.cross-origin",
                 "this request was refused because it came from a page on another origin"
+            ),
+            Self::NoSessionKey => message!(
+                "access.no-session-key",
+                "a bramble with apps does not accept the session cookie alone; sign in again, or use a token"
             ),
             Self::Busy => message!(
                 "access.sign-in-busy",
@@ -100,7 +109,7 @@ impl AuthError {
     /// browsers would remember them.
     pub(crate) fn for_request(self, headers: &HeaderMap) -> ApiError {
         let status = match self {
-            Self::Invalid | Self::Token(_) => StatusCode::UNAUTHORIZED,
+            Self::Invalid | Self::Token(_) | Self::NoSessionKey => StatusCode::UNAUTHORIZED,
             Self::CrossOrigin => StatusCode::FORBIDDEN,
             Self::Busy => StatusCode::TOO_MANY_REQUESTS,
             Self::NoLeader => StatusCode::SERVICE_UNAVAILABLE,
@@ -141,7 +150,7 @@ impl Auth {
     }
 
     /// Returns the user who sent a request with these headers. If the request changes something, a session is accepted only from
-    /// the portal's own pages.
+    /// the portal's own pages. Once the bramble has had an app, a session also needs its key.
     ///
     /// # Errors
     /// [`AuthError`] if the credentials identify no user.
@@ -153,6 +162,7 @@ impl Auth {
             Some(Credentials::Basic { user, password }) => self.check_password(user, password).await,
             Some(Credentials::Bearer(token)) => self.check_token(&token, None),
             Some(Credentials::Session(token)) => {
+                self.check_key(&token, headers)?;
                 let user = self.sessions.user(&token)?;
                 if !method.is_safe() && !is_same_origin(headers) {
                     return Err(AuthError::CrossOrigin);
@@ -160,6 +170,28 @@ impl Auth {
                 Ok(SignedIn { user })
             }
             None => Err(AuthError::Invalid),
+        }
+    }
+
+    /// Returns the user to render a page for. Browsers cannot send the session key when they load a page, so the page must not
+    /// contain any of the bramble's data.
+    ///
+    /// # Errors
+    /// [`AuthError`] if the credentials identify no user.
+    pub async fn identify_for_page(&self, headers: &HeaderMap) -> Result<SignedIn, AuthError> {
+        match Credentials::read(headers) {
+            Some(Credentials::Session(token)) if key::is_bound(&token) && is_browser(headers) => {
+                self.sessions.user(&token).map(|user| SignedIn { user })
+            }
+            _ => self.identify(&Method::GET, headers).await,
+        }
+    }
+
+    /// Without apps, the key is optional, because programs written for earlier releases do not send one.
+    fn check_key(&self, token: &str, headers: &HeaderMap) -> Result<(), AuthError> {
+        match key::matches(token, headers) || !self.bramble.state().apps().have_existed() {
+            true => Ok(()),
+            false => Err(AuthError::NoSessionKey),
         }
     }
 
@@ -276,7 +308,10 @@ impl Auth {
         // The password may have changed in the meantime.
         let SignedIn { user } = self.check_password(user, password).await?;
         match self.open_session(&user, headers).await {
-            Err(AuthError::NoLeader) => self.sessions.open_provisional(user).ok_or(AuthError::NoLeader),
+            Err(AuthError::NoLeader) => self
+                .sessions
+                .open_provisional(user, headers)
+                .ok_or(AuthError::NoLeader),
             opened => opened,
         }
     }
@@ -303,16 +338,18 @@ impl Auth {
         headers: &HeaderMap,
         make: impl FnOnce(SessionId, Option<String>) -> Action,
     ) -> Result<Result<SessionToken, Refusal>, ProposeError> {
-        self.sessions.open(client::name(headers), make).await
+        self.sessions.open(headers, make).await
     }
 
     /// Ends the session in these headers, if any.
     ///
     /// # Errors
-    /// [`AuthError::NoLeader`] if the session stays open because there is no leader at the moment.
+    /// [`AuthError::NoLeader`] if the session stays open because there is no leader at the moment, and
+    /// [`AuthError::NoSessionKey`] if the request lacks its key.
     pub async fn sign_out(&self, headers: &HeaderMap) -> Result<(), AuthError> {
         match Credentials::read(headers) {
             Some(Credentials::Session(token)) => {
+                self.check_key(&token, headers)?;
                 let ended = self.sessions.end(&token).await;
                 ended.map_err(|_| AuthError::NoLeader)
             }

@@ -12,9 +12,10 @@ use cluster::{
     access::sessions,
     state::versions::{Release, controllers_before},
 };
+use http::HeaderMap;
 use raft::ProposeError;
 
-use super::AuthError;
+use super::{AuthError, client, key};
 use crate::{http::SESSION_COOKIE, leader::Bramble};
 
 /// The maximum number of sessions opened here during a standstill, which is enough for a class.
@@ -55,11 +56,11 @@ pub(super) struct Sessions {
 }
 
 impl Sessions {
-    /// Opens a session for the program `client` with an action that is built from the session's id, and closes some
-    /// long-idle sessions.
+    /// Opens a session for the program that sent `headers`, with an action that is built from the session's id, and closes
+    /// some long-idle sessions.
     pub(super) async fn open(
         &self,
-        client: String,
+        headers: &HeaderMap,
         make: impl FnOnce(SessionId, Option<String>) -> Action,
     ) -> Result<Result<SessionToken, Refusal>, ProposeError> {
         let state = self.bramble.state();
@@ -71,12 +72,12 @@ impl Sessions {
         // Earlier versions do not support client names.
         let client = controllers_before(&state, Release::V0_6)
             .is_empty()
-            .then_some(client);
+            .then(|| client::name(headers));
         drop(state);
         if !unused.is_empty() {
             self.close(unused).await?;
         }
-        let token = SessionToken(random());
+        let token = SessionToken(key::bind(random(), headers));
         let id = SessionId::from_token(&token.0);
         let outcome = self.propose(make(id, client)).await?;
         self.bramble
@@ -91,9 +92,9 @@ impl Sessions {
     }
 
     /// Opens a session that lasts until the current standstill ends. Returns `None` if there is no standstill.
-    pub(super) fn open_provisional(&self, user: String) -> Option<SessionToken> {
+    pub(super) fn open_provisional(&self, user: String, headers: &HeaderMap) -> Option<SessionToken> {
         let began = self.bramble.standstill.noticed()?.since;
-        let token = SessionToken(random());
+        let token = SessionToken(key::bind(random(), headers));
         let mut provisional = self.provisional();
         provisional.retain(|_, (its, _)| *its == began);
         if provisional.len() >= MAX_PROVISIONAL {

@@ -1,5 +1,8 @@
 //! The self-test on a Pi's details.
 
+use std::fs;
+
+use serde_json::json;
 use tests::demo::Demo;
 
 use super::visit::Visit;
@@ -22,9 +25,17 @@ fn a_pi_is_checked_from_its_details_and_the_report_can_be_downloaded() {
         "{card}"
     );
 
-    let link =
-        browser.value("document.querySelector('.self-test a[download$=\".txt\"]').getAttribute('href')");
-    let report = visit.demo.client().get(link.as_str().unwrap()).text();
+    let downloads = tempfile::tempdir().unwrap();
+    browser.cdp(
+        "Browser.setDownloadBehavior",
+        json!({"behavior": "allow", "downloadPath": downloads.path()}),
+    );
+    browser.click(".self-test a[download$='.txt']");
+    let report = visit.demo.wait("the download", || {
+        let file = downloads.path().read_dir().ok()?.next()?.ok()?.path();
+        let text = (file.extension()? == "txt").then(|| fs::read_to_string(file).ok())?;
+        text.filter(|text| !text.is_empty())
+    });
     assert!(report.starts_with("Bramble self-test of "), "{report}");
     assert_eq!(browser.barriers(), Vec::<String>::new());
     visit.no_complaints("the self-test", &[]);

@@ -1,0 +1,77 @@
+//! Binds a session to a key that only the portal's own pages know.
+//!
+//! Browsers send cookies to every port of a host, so an app receives the session cookie. Local storage belongs to one port, so the
+//! portal keeps a random key there and sends it with each request. A session's token ends with the hash of that key. The
+//! session's id is derived from the whole token, so the hash cannot be replaced.
+
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
+use http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use sha2::{Digest as _, Sha256};
+
+const HEADER: HeaderName = HeaderName::from_static("x-bramble-session-key");
+
+/// Adds a key that did not arrive as a header, such as one from a form.
+pub fn add_session_key(headers: &mut HeaderMap, key: &str) {
+    if let Ok(key) = HeaderValue::from_str(key) {
+        headers.entry(HEADER).or_insert(key);
+    }
+}
+
+/// Returns the key in the query string. An `EventSource` sends it there, because it cannot set headers.
+pub(crate) fn session_key_in(uri: &Uri) -> Option<&str> {
+    let mut pairs = uri.query()?.split('&');
+    pairs.find_map(|pair| pair.strip_prefix("session_key="))
+}
+
+fn hash(headers: &HeaderMap) -> Option<String> {
+    let key = headers.get(HEADER).filter(|key| !key.is_empty())?;
+    Some(URL_SAFE_NO_PAD.encode(Sha256::digest(key.as_bytes())))
+}
+
+/// Returns a session token that is bound to the key in `headers`, if there is one.
+pub(super) fn bind(random: String, headers: &HeaderMap) -> String {
+    match hash(headers) {
+        Some(hash) => format!("{random}.{hash}"),
+        None => random,
+    }
+}
+
+/// Whether the token is bound to any key.
+pub(super) fn is_bound(token: &str) -> bool {
+    token.contains('.')
+}
+
+/// Whether the token is bound to the key in `headers`.
+pub(super) fn matches(token: &str, headers: &HeaderMap) -> bool {
+    let both = token.split_once('.').zip(hash(headers));
+    both.is_some_and(|((_, expected), hash)| expected == hash)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_key(key: &str) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        add_session_key(&mut headers, key);
+        headers
+    }
+
+    #[test]
+    fn a_token_matches_only_the_key_that_it_was_bound_to() {
+        let token = bind("random".to_owned(), &with_key("key"));
+        assert!(is_bound(&token) && matches(&token, &with_key("key")));
+        let (_, hash) = token.split_once('.').unwrap();
+        for wrong in [HeaderMap::new(), with_key(""), with_key("other"), with_key(hash)] {
+            assert!(!matches(&token, &wrong), "{wrong:?}");
+        }
+    }
+
+    #[test]
+    fn a_token_without_a_key_matches_nothing() {
+        for headers in [HeaderMap::new(), with_key("")] {
+            let token = bind("random".to_owned(), &headers);
+            assert!(!is_bound(&token) && !matches(&token, &headers));
+        }
+    }
+}
