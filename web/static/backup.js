@@ -23,19 +23,18 @@ async function look() {
 }
 
 sends($("back-up"), async (fields) => {
-  const answer = await send("POST", "/api/v1/backup", { passphrase: chosen(fields) });
-  const [, name] = /filename="([^"]+)"/.exec(answer.headers.get("content-disposition")) ?? [null, "backup.bramble"];
-  let file;
-  try {
-    file = await answer.blob();
-  } catch {
-    throw new Refusal(0, t("backup.interrupted"));
-  }
-  const address = URL.createObjectURL(file);
-  h("a", { href: address, download: name }).click();
-  setTimeout(() => URL.revokeObjectURL(address), 60_000);
+  const request = { passphrase: chosen(fields), skip_unavailable_apps: fields.skip.checked || undefined };
+  const answer = await send("POST", "/api/v1/backup/downloads", request).catch((error) => {
+    if (error.id?.id === "backup.apps-unavailable") $("skip-apps").hidden = false;
+    throw error;
+  });
+  const { ticket, file: name, skipped_apps: skipped = [] } = await json(answer);
+  // The browser streams the file to disk, because volumes can be larger than its memory.
+  h("a", { href: `/api/v1/backup/downloads/${ticket}`, download: name }).click();
   $("back-up").reset();
-  notify(t("backup.downloaded", { name }));
+  $("skip-apps").hidden = true;
+  say($("skipped"), skipped.length ? t("backup.skipped", { apps: skipped.join(", ") }) : "");
+  notify(t("backup.downloading", { name }));
 });
 
 sends($("stick-backups"), async (fields) => {
@@ -71,11 +70,12 @@ sends($("restore"), async ({ file, passphrase }) => {
     tell(error.status === 428);
     throw error;
   }
-  const { bramble, added, kept, images } = done;
+  const { bramble, added, kept, images, skipped_apps: skipped = [] } = done;
   say($("restored"), [
     added.length ? t("backup.restored", { name: bramble, things: added.join(", ") }) : t("backup.nothing_new"),
     kept.length && t("backup.kept", { things: kept.join(", ") }),
     images.length && t("backup.images", { images: images.join(", ") }),
+    skipped.length && t("backup.skipped", { apps: skipped.join(", ") }),
   ].filter(Boolean).join(" "));
   $("restore").reset();
   await look();
