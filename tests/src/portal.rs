@@ -46,6 +46,8 @@ pub const PAGES: &[Page] = &[
     page("store", "/ui/store", "document.querySelectorAll('#cards > li').length >= 20"),
     page("deploy", "/ui/deploy", "!!document.querySelector('#spec .primary')"),
     page("deploy-from-store", "/ui/deploy?store=figlet", "document.querySelector('[name=image]')?.value === 'bramble/figlet:latest'"),
+    page("apps", "/ui/apps", "!document.querySelector('#none').hidden && document.querySelectorAll('#ready-made > li').length === 6"),
+    page("app-new", "/ui/new-app?store=mariadb", "!!document.querySelector('#variable-MARIADB_PASSWORD')"),
     page("images", "/ui/images", "document.querySelectorAll('#list > li').length > 0"),
     page("secrets", "/ui/secrets", "!document.querySelector('#none').textContent.endsWith('…')"),
     page("activity", "/ui/activity", "document.querySelectorAll('#events > li').length > 2"),

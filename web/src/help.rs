@@ -49,6 +49,7 @@ pub(crate) fn guide_for(module: &str) -> &'static str {
         "code" => "/ui/help/functions/writing",
         "store" => "/ui/help/functions",
         "deploy" => "/ui/help/getting-started/portal#deploy-your-own-function",
+        "apps" | "app" | "app_edit" => "/ui/help/apps",
         "images" => "/ui/help/functions/images",
         "secrets" => "/ui/help/getting-started/portal#store-a-secret",
         "activity" => "/ui/help/operating/troubleshooting",
@@ -154,7 +155,12 @@ mod tests {
     #[test]
     fn every_page_has_a_guide() {
         let module = Regex::new(r#"(?m)^    (\w+), \w+Page, "|\.show\("\w+", "(\w+)""#).unwrap();
-        let code = [include_str!("pages.rs"), include_str!("plans.rs")].concat();
+        let code = [
+            include_str!("pages.rs"),
+            include_str!("apps.rs"),
+            include_str!("plans.rs"),
+        ]
+        .concat();
         let modules: Vec<_> = module.captures_iter(&code).collect();
         assert!(modules.len() > 10);
         for found in modules {

@@ -2,13 +2,14 @@
 //!
 //! Pages (`pages`) are empty askama templates. Their scripts (`assets`) fill them from the public management API and keep them up
 //! to date through its event stream. The other modules cover permissions (`rights`), the content security policy (`policy`),
-//! signing in (`session`, `first_visit`), lessons (`join`, `qr`, `plans`), the projector (`show`, `race`), languages (`texts`), the
+//! signing in (`session`, `first_visit`), `apps`, lessons (`join`, `qr`, `plans`), the projector (`show`, `race`), languages (`texts`), the
 //! guides (`help`), templates for new functions (`examples`), the frame for HTML responses (`preview`) and the pages of a node without
 //! a controller (`meanwhile`).
 //!
 //! This crate changes state only through the [`Controller`]'s sign-in and first-visit methods. API responses belong in
 //! `controller::http`.
 
+mod apps;
 mod assets;
 mod examples;
 mod first_visit;
@@ -44,6 +45,10 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/new", get(pages::new_function))
         .route("/ui/store", get(pages::store))
         .route("/ui/deploy", get(pages::deploy))
+        .route("/ui/apps", get(apps::list))
+        .route("/ui/apps/{name}", get(apps::app))
+        .route("/ui/apps/{name}/edit", get(apps::edit))
+        .route("/ui/new-app", get(apps::new))
         .route("/ui/images", get(pages::images))
         .route("/ui/secrets", get(pages::secrets))
         .route("/ui/activity", get(pages::activity))

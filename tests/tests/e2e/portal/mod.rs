@@ -3,6 +3,7 @@
 //! Starting a browser and a demo costs more than most checks do, so the checks of one page run as steps of one test.
 
 mod about;
+mod apps;
 mod backup;
 mod before;
 mod beginner;

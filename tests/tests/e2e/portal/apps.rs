@@ -1,0 +1,259 @@
+//! The pages for apps, and the session cookie that apps receive. These tests always use Docker.
+
+use serde_json::json;
+use tests::{
+    browser::{Browser, Screen},
+    demo::{Client, Demo},
+    reserved::Reserved,
+};
+
+use super::visit::Visit;
+
+const ROUTES: &str = include_str!("../../../../controller/tests/golden/routes.txt");
+
+/// Counts its starts in a volume, and then runs a server so that it stays up.
+const COMPOSE: &str = r#"name: diary
+services:
+  writer:
+    image: bramble/mosquitto:latest
+    privileged: true
+    command:
+      - /bin/sh
+      - -c
+      - |
+        echo x >> /data/starts
+        while read line; do starts=$$((starts + 1)); done < /data/starts
+        echo "start $$starts with $$WORD and $${#PASSWORD} characters"
+        exec /usr/sbin/mosquitto -c /run/secrets/settings
+    environment:
+      WORD: ${WORD}
+      PASSWORD: ${PASSWORD}
+    secrets: [settings]
+    volumes: ["data:/data"]
+volumes:
+  data:
+secrets:
+  settings:
+    file: ./config/settings.conf
+"#;
+
+/// Requests fail while a container is being replaced or moved.
+const UNAVAILABLE: [&str; 1] = ["/logs?"];
+
+fn start(nodes: u16) -> Visit {
+    let visit = Visit::of(Demo::builder().nodes(nodes).engine("docker").start());
+    visit.open("/ui/apps");
+    visit.sign_in();
+    visit
+}
+
+fn says(browser: &Browser, selector: &str, words: &str) {
+    let text = format!("document.querySelector({})?.innerText", json!(selector));
+    browser.wait(words, &format!("{text}?.includes({})", json!(words)));
+}
+
+fn paste(browser: &Browser, compose: &str) {
+    browser.wait(
+        "the editor",
+        "document.querySelector('#compose')?.checkVisibility()",
+    );
+    browser.run(
+        "const text = document.querySelector('#compose'); text.value = arguments[0]; text.dispatchEvent(new Event('input'));",
+        vec![json!(compose)],
+    );
+}
+
+fn is_accessible(browser: &Browser) {
+    for screen in [Screen::phone(true), Screen::LAPTOP] {
+        browser.screen(screen);
+        assert_eq!(browser.barriers(), [""; 0], "{}", screen.name);
+        let fits = "document.documentElement.scrollWidth <= document.documentElement.clientWidth";
+        assert_eq!(browser.value(fits), true, "{}", screen.name);
+    }
+}
+
+#[test]
+fn a_pasted_compose_file_becomes_an_app_that_is_moved_and_cannot_use_the_portals_cookie() {
+    let visit = start(2);
+    let browser = &visit.browser;
+    let unbound = Client::new(&visit.origin).with_session("admin", &visit.demo.password);
+    assert_eq!(unbound.get("/api/v1/nodes").status, 200, "before the first app");
+
+    browser.click("#new");
+    paste(browser, COMPOSE);
+    says(browser, "#findings li", "Line 5");
+    says(browser, "#findings li", "Refused");
+    is_accessible(browser);
+    paste(browser, &COMPOSE.replace("    privileged: true\n", ""));
+    says(browser, "#findings li", "settings.conf");
+    browser.run(
+        "const dataTransfer = new DataTransfer();
+        for (const [name, text] of arguments[0]) dataTransfer.items.add(new File([text], name));
+        document.body.dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true }));",
+        vec![json!([
+            ["settings.conf", "user root\n"],
+            [".env", "WORD=blackberry\n"],
+            ["notes.txt", "private"],
+        ])],
+    );
+    says(browser, "#files", "config/settings.conf");
+    says(browser, "#left-out", "One other file");
+    browser.click("#variable-PASSWORD + button");
+    says(browser, "#verdict", "can run this file");
+    browser.click("#namespaces [value=openfaas-fn]");
+    browser.click("#deploy");
+
+    says(browser, "#status", "Running");
+    says(browser, "#services", "writer.diary");
+    says(browser, "#allowed", "openfaas-fn");
+    is_accessible(browser);
+    let admin = visit.demo.client();
+    let home = || admin.get("/api/v1/apps/diary").json()["node"].clone();
+    let first = home();
+    browser.click("#tab-logs");
+    says(browser, "#lines", "start 1 with blackberry and 32 characters");
+
+    browser.click("#tab-overview");
+    browser.click("#move .primary");
+    let second = visit
+        .demo
+        .wait("the move", || Some(home()).filter(|node| *node != first));
+    let second = second.as_str().unwrap();
+    says(browser, "#sentence", &format!("Running on {second}"));
+    browser.click("#tab-logs");
+    says(browser, "#lines", "start 2 with blackberry");
+
+    browser.click("#power");
+    says(browser, "#status", "Stopped");
+    browser.click("#tab-options");
+    is_accessible(browser);
+    browser.click("#remove");
+    browser.click("dialog .bad");
+    says(browser, "#kept", second);
+    visit.no_complaints("managing an app", &UNAVAILABLE);
+
+    // The cookie stays useless after the app has been removed.
+    assert_eq!(unbound.get("/api/v1/nodes").status, 401);
+    the_cookie_alone_is_refused(&visit);
+
+    browser.click("#kept button");
+    browser.click("dialog .bad");
+    browser.wait("the deletion", "document.querySelector('#kept').hidden");
+    a_browser_that_loses_its_key_signs_in_again(&visit);
+}
+
+fn cookie_of(visit: &Visit) -> Client {
+    let cookies = visit
+        .browser
+        .cdp("Network.getCookies", json!({"urls": [visit.origin]}));
+    let value = cookies["cookies"][0]["value"].as_str().unwrap();
+    Client::new(&visit.origin).with("cookie", &format!("bramble_session={value}"))
+}
+
+fn with_key(visit: &Visit, client: Client) -> Client {
+    let key = visit.browser.value("sessionKey()");
+    client.with("x-bramble-session-key", key.as_str().unwrap())
+}
+
+fn the_cookie_alone_is_refused(visit: &Visit) {
+    let cookie = cookie_of(visit);
+    let disguised = cookie
+        .clone()
+        .with("origin", &visit.origin)
+        .with("sec-fetch-site", "same-origin")
+        .with("sec-fetch-mode", "navigate")
+        .with("user-agent", "Mozilla/5.0");
+    let guessing = disguised.clone().with("x-bramble-session-key", "1-2-3");
+    let rows = ROUTES.lines().skip(1);
+    let rows = rows.map(|line| line.split(" | ").map(str::trim).collect::<Vec<_>>());
+    let guarded = rows.filter(|row| row.len() > 3 && row[3] != "anyone");
+    let mut routes: Vec<_> = guarded
+        .map(|row| (row[0], row[1].replace(['{', '}', '*'], "")))
+        .collect();
+    assert!(routes.len() > 100);
+    routes.extend([
+        ("POST", "/map/env".to_owned()),
+        ("POST", "/ui/sign-out".to_owned()),
+    ]);
+    for (method, path) in routes {
+        for client in [&cookie, &disguised, &guessing] {
+            assert_eq!(client.send(method, &path, "").status, 401, "{method} {path}");
+        }
+    }
+    assert_eq!(cookie.get("/ui/apps").status, 401);
+    assert!(!disguised.get("/ui/apps").text().contains("diary"));
+    assert_eq!(with_key(visit, cookie).get("/api/v1/apps").status, 200);
+}
+
+fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {
+    let browser = &visit.browser;
+    browser.run("localStorage.clear()", Vec::new());
+    visit.open("/ui/images");
+    browser.wait("the sign-in page", "location.pathname === '/ui/sign-in'");
+    visit.sign_in();
+    browser.wait("the images", "document.querySelectorAll('#list > li').length > 0");
+
+    let session = with_key(visit, cookie_of(visit));
+    assert_eq!(session.get("/api/v1/session").status, 200);
+    browser.click("header form button");
+    browser.wait("the sign-in page", "!!document.querySelector('.door')");
+    assert_eq!(session.get("/api/v1/session").status, 401);
+
+    // Pupils get their sessions by another route.
+    let lesson = visit
+        .demo
+        .client()
+        .post_json("/api/v1/lessons", &json!({"title": "7b"}));
+    visit.open(&format!(
+        "/ui/join?code={}",
+        lesson.json()["code"].as_str().unwrap()
+    ));
+    browser.fill("#join [name=name]", "Ada");
+    browser.click("#join [name=send]");
+    browser.wait(
+        "the editor",
+        "location.pathname === '/ui/new' && !!window.sessionKey",
+    );
+    let pupil = cookie_of(visit);
+    assert_eq!(pupil.get("/api/v1/session").status, 401);
+    assert_eq!(with_key(visit, pupil).get("/api/v1/session").status, 200);
+    visit.open("/ui/apps");
+    says(browser, "main", "Only admins");
+}
+
+#[test]
+fn mosquitto_from_the_store_becomes_the_brambles_broker() {
+    let visit = start(1);
+    let browser = &visit.browser;
+    let reserved = Reserved::new();
+    says(browser, "#ready-made li", "Works offline");
+    browser.click("#ready-made a[href$=mosquitto]");
+    says(browser, "#verdict", "still missing");
+    let port = format!("{}:1883", reserved.address.port());
+    paste(browser, &browser.typed("#compose").replace("1883:1883", &port));
+    browser.click("#variable-MQTT_PASSWORD + button");
+    browser.click("#deploy");
+    says(browser, "#status", "Running");
+
+    browser.click("#broker button");
+    says(browser, "#broker-state", "This app is the bramble's broker");
+    let function =
+        json!({"service": "log", "image": "bramble/env:latest", "annotations": {"topic": "garden/#"}});
+    visit.demo.deploy(function);
+    visit.demo.wait("the connection", || {
+        (visit.demo.client().get("/api/v1/mqtt").json()["is_connected"] == true).then_some(())
+    });
+
+    visit.open("/ui/new-app?store=grafana");
+    says(browser, "#variables", "BRAMBLE_LOGIN");
+    browser.click("#variable-BRAMBLE_LOGIN + button");
+    browser.wait(
+        "the user",
+        "!!document.querySelector('#variable-BRAMBLE_USER').value",
+    );
+    let [user, password] = ["USER", "LOGIN"].map(|name| browser.typed(&format!("#variable-BRAMBLE_{name}")));
+    let prometheus = Client::new(&visit.origin).signed_in(&user, &password);
+    assert_eq!(prometheus.get("/api/v1/metrics/targets").status, 200);
+    assert_eq!(prometheus.get("/api/v1/apps").status, 403);
+    visit.no_complaints("the store", &[]);
+}

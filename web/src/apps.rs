@@ -1,0 +1,57 @@
+//! The pages for apps: the list, one app, and the editor for a Compose file.
+
+use askama::Template;
+use axum::{extract::Path, response::Response};
+
+use crate::pages::{Frame, Visit};
+
+#[derive(Template)]
+#[template(path = "apps/list.html")]
+struct ListPage {
+    frame: Frame,
+}
+
+#[derive(Template)]
+#[template(path = "apps/app.html")]
+struct AppPage {
+    frame: Frame,
+    name: String,
+}
+
+/// The editor. `name` is empty for a new app.
+#[derive(Template)]
+#[template(path = "apps/edit.html")]
+struct EditPage {
+    frame: Frame,
+    name: String,
+}
+
+impl EditPage {
+    fn title(&self) -> String {
+        match self.name.is_empty() {
+            true => self.frame.t("apps.new").to_owned(),
+            false => self.frame.t_with("apps.edit_named", "name", &self.name),
+        }
+    }
+}
+
+/// All apps, kept volumes, USB disks and the ready-made apps.
+pub(crate) async fn list(visit: Visit) -> Response {
+    visit.show("apps", "apps", |frame| ListPage { frame }).await
+}
+
+/// An app's services, volumes, logs and settings.
+pub(crate) async fn app(Path(name): Path<String>, visit: Visit) -> Response {
+    visit.show("apps", "app", |frame| AppPage { frame, name }).await
+}
+
+/// The editor for an existing app.
+pub(crate) async fn edit(Path(name): Path<String>, visit: Visit) -> Response {
+    let page = |frame| EditPage { frame, name };
+    visit.show("apps", "app_edit", page).await
+}
+
+/// The editor for a new app.
+pub(crate) async fn new(visit: Visit) -> Response {
+    edit(Path(String::new()), visit).await
+}

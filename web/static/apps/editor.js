@@ -1,0 +1,116 @@
+// The form that creates or changes an app. The bramble checks the Compose file while it is being typed.
+
+import { Refusal, get, json, send } from "../api.js";
+import { say } from "../dom.js";
+import { attempt } from "../form.js";
+import { t } from "../texts.js";
+import { chosenNamespaces, chosenPlace, offerNamespaces, offerPlaces, placesOn } from "./choices.js";
+import { dropped, fileList, picked } from "./files.js";
+import { showFindings } from "./findings.js";
+import { pageOf, pathOf } from "./model.js";
+import { variableFields } from "./variables.js";
+import { byId, load, submits, tryTo } from "./view.js";
+
+/** The pause in typing after which the file is checked. */
+const PAUSE_MS = 300;
+
+/**
+ * Returns the name and project to start with: those of an existing app, of a store entry, or none.
+ * @param {string} existing
+ * @returns {Promise<{ name: string, project: import("./model.js").Project }>}
+ */
+async function startingPoint(existing) {
+  if (existing) return { name: existing, project: await get(`${pathOf(existing)}/project`) };
+  const wanted = new URLSearchParams(location.search).get("store");
+  /** @type {import("./model.js").StoreApp[]} */
+  const store = wanted ? await get("/api/v1/app-store") : [];
+  return store.find(({ name }) => name === wanted) ?? { name: "", project: { compose: "" } };
+}
+
+/**
+ * Passes on the files that are chosen, or dropped anywhere on the page.
+ * @param {(files: import("./files.js").Picked) => Promise<void>} add
+ */
+function receiveFiles(add) {
+  for (const input of ["add-files", "add-folder"].map(byId)) {
+    input.addEventListener("change", () => {
+      const files = picked(input.files);
+      input.value = "";
+      attempt(() => add(files));
+    });
+  }
+  for (const type of /** @type {const} */ (["dragover", "dragleave", "drop"])) {
+    document.addEventListener(type, (event) => {
+      const transfer = event.dataTransfer;
+      if (!transfer?.types.includes("Files")) return;
+      event.preventDefault();
+      byId("editor").classList.toggle("dropping", type === "dragover");
+      if (type === "drop") attempt(async () => add(await dropped(transfer)));
+    });
+  }
+}
+
+/**
+ * @param {import("./model.js").Project} project
+ * @param {import("./model.js").Kept[]} kept
+ */
+function edit({ compose, variables = {}, files = {} }, kept) {
+  const [form, text, name] = ["editor", "compose", "name"].map(byId);
+  const isNew = !form.dataset.name;
+  const nameHint = byId("name-hint").textContent;
+  const project = () => ({ compose: text.value, variables, files });
+  const list = fileList(files, changed);
+  const showVariables = variableFields(variables, changed);
+  let timer = 0;
+  let checks = 0;
+
+  /** Checks the project, and returns whether it can be deployed. @returns {Promise<boolean>} */
+  async function check() {
+    checks += 1;
+    const own = checks;
+    const path = `/api/v1/app-check?name=${encodeURIComponent(name.value.trim())}`;
+    const result = text.value.trim() ? await json(await send("POST", path, project())) : undefined;
+    if (own !== checks) return Boolean(result?.accepted);
+    if (await list.take(result?.paths ?? [])) return check();
+    if (!name.value && !("edited" in name.dataset) && result?.name) name.value = result.name;
+    const reused = kept.find((it) => it.reusable && it.app === name.value.trim());
+    say(byId("name-hint"), reused ? t("apps.name_reuses", { node: reused.node }) : nameHint);
+    showFindings(result);
+    showVariables(result?.variables ?? []);
+    return Boolean(result?.accepted);
+  }
+
+  function changed() {
+    clearTimeout(timer);
+    timer = setTimeout(tryTo, PAUSE_MS, check, form.querySelector(".problem"));
+  }
+
+  text.value = compose;
+  for (const field of [text, name]) field.addEventListener("input", changed);
+  receiveFiles(async (added) => {
+    text.value = await list.add(added, !text.value.trim()) ?? text.value;
+    form.dataset.typed = "";
+    changed();
+  });
+  submits(form, async () => {
+    clearTimeout(timer);
+    if (!await check()) throw new Refusal(0, byId("verdict").textContent || t("apps.compose_hint"));
+    const settings = { namespaces: chosenNamespaces(byId("namespaces")), ...chosenPlace(byId("place")), create_only: isNew };
+    await send("PUT", pathOf(name.value.trim()), { ...project(), ...settings });
+    location.assign(pageOf(name.value.trim()));
+  });
+  form.hidden = false;
+  changed();
+}
+
+export function start() {
+  const existing = byId("editor").dataset.name;
+  load(async () => {
+    /** @type {[import("./model.js").Apps, { name: string }[], Awaited<ReturnType<typeof startingPoint>>]} */
+    const [{ apps, kept, disks }, nodes, { name, project }] = await Promise.all([get("/api/v1/apps"), get("/api/v1/nodes"), startingPoint(existing)]);
+    await offerNamespaces(byId("namespaces"), apps.find((app) => app.name === existing)?.namespaces ?? []);
+    offerPlaces(byId("place"), placesOn(nodes.map((node) => node.name), disks));
+    byId("name").value = name;
+    edit(project, kept);
+  }, byId("load-problem"));
+}

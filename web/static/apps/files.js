@@ -1,0 +1,126 @@
+// The files next to a Compose file. Users may add a whole folder, but only the files that the Compose file refers to are sent.
+
+import { Refusal } from "../api.js";
+import { h, say } from "../dom.js";
+import { t } from "../texts.js";
+import { byId, draw } from "./view.js";
+
+/** The API's limit for a whole project. */
+const MAX_BYTES = 512 << 10;
+const COMPOSE_NAME = /^(docker-)?compose\.ya?ml$/;
+const SKIPPED_FOLDERS = [".git", "node_modules"];
+
+/** @typedef {[path: string, file: File][]} Picked */
+
+const withoutTop = (/** @type {string} */ path) => path.slice(path.indexOf("/") + 1);
+
+/** Returns the files in a file input, with paths relative to the chosen folder. @returns {Picked} */
+export const picked = (/** @type {FileList} */ files) => [...files].map((file) => [withoutTop(file.webkitRelativePath) || file.name, file]);
+
+/**
+ * @param {FileSystemEntry} entry
+ * @returns {Promise<Picked>}
+ */
+async function walk(entry) {
+  if (entry.isFile) return [[entry.fullPath.slice(1), await new Promise((resolve, reject) => { /** @type {FileSystemFileEntry} */ (entry).file(resolve, reject); })]];
+  if (SKIPPED_FOLDERS.includes(entry.name)) return [];
+  const reader = /** @type {FileSystemDirectoryEntry} */ (entry).createReader();
+  const found = [];
+  for (;;) {
+    /** @type {FileSystemEntry[]} */
+    const batch = await new Promise((resolve, reject) => { reader.readEntries(resolve, reject); });
+    if (!batch.length) return found.flat();
+    found.push(...await Promise.all(batch.map(walk)));
+  }
+}
+
+/**
+ * Returns the files that were dropped. A single folder that holds a Compose file is treated as the project's folder.
+ * @param {DataTransfer} transfer
+ * @returns {Promise<Picked>}
+ */
+export async function dropped({ items, files }) {
+  const entries = [...items].flatMap((item) => item.webkitGetAsEntry() ?? []);
+  if (!entries.some((entry) => entry.isDirectory)) return picked(files);
+  const found = (await Promise.all(entries.map(walk)).catch(unreadable)).flat();
+  const isProject = entries.length === 1 && found.some(([path]) => COMPOSE_NAME.test(withoutTop(path)));
+  return isProject ? found.map(([path, file]) => [withoutTop(path), file]) : found;
+}
+
+/** @returns {never} */
+function unreadable() {
+  throw new Refusal(0, t("apps.unreadable"));
+}
+
+/** @param {File} file */
+async function encode(file) {
+  const text = Array.from(new Uint8Array(await file.arrayBuffer().catch(unreadable)), (byte) => String.fromCharCode(byte)).join("");
+  // Browsers do not reveal permissions.
+  return { content: btoa(text), executable: text.startsWith("#!") };
+}
+
+/**
+ * Manages the list of files.
+ * @param {import("./model.js").Files} files The files to send, which this changes in place.
+ * @param {() => void} changed
+ */
+export function fileList(files, changed) {
+  /** The files that were added, but are not sent. @type {Map<string, File>} */
+  const spare = new Map();
+
+  /** @param {string} path */
+  function row(path) {
+    function remove() {
+      delete files[path];
+      changed();
+    }
+    return h("li", null, h("code", null, path),
+      h("button", { type: "button", class: "quiet", "aria-label": t("apps.remove_file", { name: path }), onclick: remove }, t("apps.remove")));
+  }
+
+  /** Returns the spare files for a path, as pairs of their old and new path. A single file may stand for one in a subfolder. @param {string} wanted */
+  function matching(wanted) {
+    const exact = [...spare.keys()].filter((path) => path === wanted || path.startsWith(`${wanted}/`)).map((path) => [path, path]);
+    const name = wanted.slice(wanted.lastIndexOf("/") + 1);
+    return !exact.length && spare.has(name) ? [[name, wanted]] : exact;
+  }
+
+  return {
+    /**
+     * Adds files, and returns the text of the Compose file among them, if any.
+     * @param {Picked} added
+     * @param {boolean} anyYaml Whether a YAML file with another name can be the Compose file.
+     */
+    async add(added, anyYaml) {
+      const compose = added.find(([path]) => COMPOSE_NAME.test(path)) ?? added.find(([path]) => anyYaml && /^[^/]+\.ya?ml$/.test(path));
+      for (const entry of added) if (entry !== compose) spare.set(...entry);
+      if (compose && compose[1].size > MAX_BYTES) throw new Refusal(0, t("apps.too_large", { name: compose[0] }));
+      return compose?.[1].text().catch(unreadable);
+    },
+
+    /**
+     * Takes the spare files that are at or below `paths`. Returns whether there were any.
+     * @param {string[]} paths
+     */
+    async take(paths) {
+      const notes = [];
+      const before = spare.size;
+      // A file goes to its exact path before it can stand for one in a subfolder.
+      for (const wanted of paths.toSorted((one, other) => one.length - other.length)) {
+        const found = matching(wanted).map(([from, to]) => ({ from, to, file: /** @type {File} */ (spare.get(from)) }));
+        if (found.reduce((sum, { file }) => sum + file.size, 0) > MAX_BYTES) {
+          notes.push(t("apps.too_large", { name: wanted }));
+          continue;
+        }
+        for (const { from, to, file } of found) {
+          spare.delete(from);
+          files[to] = await encode(file);
+        }
+      }
+      if (spare.size) notes.push(t("apps.files_left_out", { count: spare.size }));
+      say(byId("left-out"), notes.join(" "));
+      draw(byId("files"), Object.keys(files).sort(), row);
+      return spare.size < before;
+    },
+  };
+}

@@ -1,0 +1,80 @@
+// The list of apps, with kept volumes, USB disks and the ready-made apps.
+
+import { get, send } from "../api.js";
+import { h, list, notify } from "../dom.js";
+import { bytes } from "../format.js";
+import { t } from "../texts.js";
+import { badge, pageOf } from "./model.js";
+import { byId, confirmFirst, draw, load, poll } from "./view.js";
+
+/** @type {() => Promise<unknown>} */
+let refresh;
+
+/** @param {import("./model.js").App} app */
+function summary({ name, status, sentence, warnings, volumes }) {
+  const size = volumes.reduce((sum, volume) => sum + (volume.bytes ?? 0), 0);
+  return h("span", { class: "who" },
+    h("span", { class: "name" }, h("b", null, name), badge(status), warnings.length > 0 && h("span", { class: "status warn" }, t("apps.warning"))),
+    h("span", { class: "faint" }, sentence.text, size > 0 && ` ${t("apps.stores", { size: bytes(size) })}`));
+}
+
+/** @param {import("./model.js").App} app */
+function appRow({ name }) {
+  const link = h("a", { class: "row", href: pageOf(name) });
+  return { element: h("li", null, link), update: (/** @type {import("./model.js").App} */ app) => draw(link, [app], summary) };
+}
+
+/** @param {import("./model.js").Kept} kept */
+function keptRow({ id, app: name, node, reusable, bytes: size }) {
+  const question = { title: t("apps.delete_named", { name }), text: t("apps.delete_warning", { node }), action: t("apps.delete") };
+  const remove = () => confirmFirst(question, async () => {
+    await send("DELETE", `/api/v1/app-volumes/${id}`);
+    await refresh();
+  });
+  return h("li", null,
+    h("span", { class: "who" }, h("b", null, [name, node, size !== null && bytes(size)].filter(Boolean).join(" · ")),
+      h("span", { class: "faint" }, reusable ? t("apps.kept_reusable", { name }) : t("apps.kept_left_behind"))),
+    h("button", { type: "button", class: "risky", onclick: remove }, t("apps.delete")));
+}
+
+/** @param {import("./model.js").Disk & { node: string }} disk */
+function diskRow({ node, id, model, bytes: size, free_bytes: free }) {
+  const text = t("apps.format_warning", { model, node, size: bytes(size) });
+  const question = { title: t("apps.format_title"), text, action: t("apps.format_erase"), checkbox: t("apps.format_agree"), required: true };
+  const format = () => confirmFirst(question, async () => {
+    await send("POST", `/api/v1/nodes/${encodeURIComponent(node)}/disks/${encodeURIComponent(id)}/format`, { confirm: "erase" });
+    notify(t("apps.formatted"));
+    await refresh();
+  });
+  return h("li", null,
+    h("span", { class: "who" }, h("b", null, [model, node, bytes(size)].join(" · ")),
+      h("span", { class: "faint" }, free === null ? t("apps.disk_unformatted") : t("apps.disk_ready", { size: bytes(free) }))),
+    free === null && h("button", { type: "button", class: "risky", onclick: format }, t("apps.format")));
+}
+
+/** @param {import("./model.js").StoreApp} entry */
+function storeCard({ name, title, description, memory_bytes: memory, needs_internet: needsInternet, does_not_fit: misfit }) {
+  return h("li", { class: "card" },
+    h("h3", null, title),
+    h("p", { class: "faint" }, description.text),
+    misfit && h("p", { class: "problem small" }, t("apps.does_not_fit", { reason: misfit.text })),
+    h("p", { class: "line spread" },
+      h("span", { class: "hint" }, t("apps.memory", { size: bytes(memory) }), " · ", needsInternet ? t("apps.needs_internet") : t("apps.works_offline")),
+      h("a", { class: "button", href: `/ui/new-app?store=${name}`, "aria-label": t("apps.set_up_named", { name: title }) }, t("apps.set_up"))));
+}
+
+export function start() {
+  const showApps = list(byId("apps"), (/** @type {import("./model.js").App} */ app) => app.name, appRow);
+  refresh = poll(async () => {
+    /** @type {import("./model.js").Apps} */
+    const { apps, kept, disks } = await get("/api/v1/apps");
+    const allDisks = Object.entries(disks).flatMap(([node, all]) => all.map((disk) => ({ ...disk, node })));
+    showApps(apps);
+    draw(byId("kept-list"), kept, keptRow);
+    draw(byId("disk-list"), allDisks, diskRow);
+    byId("none").hidden = apps.length > 0;
+    byId("kept").hidden = !kept.length;
+    byId("disks").hidden = !allDisks.length;
+  }, byId("problem"));
+  load(async () => draw(byId("ready-made"), await get("/api/v1/app-store"), storeCard), byId("store-problem"));
+}

@@ -1,0 +1,48 @@
+// The API's types for apps, their addresses, and how their state is shown.
+
+import { h } from "../dom.js";
+import { t } from "../texts.js";
+
+/** @typedef {{ text: string }} Reason */
+/** @typedef {{ published: number, target: number, protocol: string }} Port */
+/** @typedef {{ name: string, image: string, host: string, ports: Port[], status: string, reason?: Reason, restarts: number }} Service */
+/** @typedef {{ name: string, bytes: number | null, daily_write_bytes: number | null }} Volume */
+/** @typedef {{ to: string, is_move: boolean, sentence: Reason, done_bytes: number, total_bytes: number }} Transfer */
+/** @typedef {{ node: string, every_minutes: number, age_seconds: number | null }} Standby */
+/**
+ * @typedef {{ name: string, status: string, sentence: Reason, node: string, disk: string | null, namespaces: string[], services: Service[],
+ *   volumes: Volume[], warnings: Reason[], transfer?: Transfer, transfer_error?: Reason, standby?: Standby,
+ *   targets: Record<string, Reason | null> }} App
+ */
+/** @typedef {{ id: string, app: string, node: string, reusable: boolean, bytes: number | null }} Kept */
+/** @typedef {{ id: string, model: string, bytes: number, free_bytes: number | null }} Disk */
+/** @typedef {Record<string, Disk[]>} Disks */
+/** @typedef {{ apps: App[], kept: Kept[], disks: Disks }} Apps */
+/** @typedef {Record<string, { content: string, executable?: boolean }>} Files */
+/** @typedef {{ compose: string, variables?: Record<string, string>, files?: Files }} Project */
+/**
+ * @typedef {{ name: string, title: string, description: Reason, project: Project, memory_bytes: number, needs_internet: boolean,
+ *   does_not_fit?: Reason }} StoreApp
+ */
+
+export const pathOf = (/** @type {string} */ name) => `/api/v1/apps/${encodeURIComponent(name)}`;
+export const pageOf = (/** @type {string} */ name) => `/ui/apps/${encodeURIComponent(name)}`;
+
+/** The label and style of each phase of an app or a service. @type {Record<string, [string, string]>} */
+const PHASES = {
+  starting: [t("apps.starting"), "busy"],
+  running: [t("apps.running"), "good"],
+  completed: [t("apps.completed"), "rest"],
+  failing: [t("apps.failing"), "bad"],
+  stopping: [t("apps.stopping"), "busy"],
+  stopped: [t("apps.stopped"), "rest"],
+  moving: [t("apps.moving"), "busy"],
+  restoring: [t("apps.restoring"), "busy"],
+  offline: [t("apps.offline"), "bad"],
+};
+
+/** @param {string} phase */
+export function badge(phase) {
+  const [label, style] = PHASES[phase] ?? [phase, "rest"];
+  return h("span", { class: `status ${style}` }, label);
+}

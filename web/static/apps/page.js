@@ -1,0 +1,98 @@
+// An app's page: its state, services and volumes, and the actions on the whole app.
+
+import { get, send } from "../api.js";
+import { h, notify, say } from "../dom.js";
+import { attempt } from "../form.js";
+import { bytes } from "../format.js";
+import { tabs } from "../tabs.js";
+import { t } from "../texts.js";
+import { brokerForm } from "./broker.js";
+import { chosenNamespaces, offerNamespaces } from "./choices.js";
+import { logView } from "./logs.js";
+import { badge, pathOf } from "./model.js";
+import { moveForm } from "./move.js";
+import { standbyForm } from "./standby.js";
+import { byId, confirmFirst, draw, load, poll, submits } from "./view.js";
+
+/** The container ports of common servers that a browser cannot talk to. */
+const NOT_HTTP = [22, 25, 53, 1883, 3306, 4222, 5432, 5672, 6379, 8883, 27017];
+
+/** @param {import("./model.js").Port} port */
+function portLink({ published, target, protocol }) {
+  const address = `${location.hostname}:${published}`;
+  if (protocol !== "tcp") return h("code", null, `${address}/${protocol}`);
+  return NOT_HTTP.includes(target) ? h("code", null, address) : h("a", { href: `http://${address}/`, target: "_blank", rel: "noreferrer" }, address);
+}
+
+/** @param {import("./model.js").Service} service */
+function serviceRow({ name, image, host, ports, status, reason, restarts }) {
+  return h("li", null, h("div", { class: "who" },
+    h("span", { class: "name" }, h("b", null, name), badge(status), h("code", { class: "faint" }, image)),
+    reason && h("span", { class: status === "failing" ? "problem" : "faint" }, reason.text),
+    restarts > 0 && h("span", { class: "faint" }, t("apps.restarts", { count: restarts })),
+    h("span", null, t("apps.host"), " ", h("code", null, host)),
+    ports.length > 0 && h("span", { class: "ports" }, t("apps.published"), ports.map(portLink))));
+}
+
+/** @param {import("./model.js").Volume} volume */
+function volumeRow({ name, bytes: size, daily_write_bytes: writes }) {
+  const cell = (/** @type {number | null} */ value) => h("td", { class: value === null ? "number faint" : "number" }, value === null ? t("apps.not_measured") : bytes(value));
+  return h("tr", null, h("td", null, name), cell(size), cell(writes));
+}
+
+const isStopped = (/** @type {import("./model.js").App} */ app) => ["stopped", "stopping"].includes(app.status);
+
+/** @param {import("./model.js").App} app */
+function show(app) {
+  const { node, namespaces, volumes, transfer_error: failure } = app;
+  draw(byId("status"), [app.status], badge);
+  say(byId("sentence"), app.sentence.text);
+  say(byId("power"), isStopped(app) ? t("apps.start") : t("apps.stop"));
+  const warnings = app.warnings.map(({ text }) => text).concat(failure ? t("apps.copy_failed", { reason: failure.text }) : []);
+  draw(byId("warnings"), warnings, (text) => h("li", null, text));
+  draw(byId("services"), app.services, serviceRow);
+  say(byId("allowed"), namespaces.length ? t("apps.allowed", { namespaces: namespaces.join(", ") }) : t("apps.none_allowed"));
+  const home = app.disk ? t("apps.stored_on_disk", { node }) : t("apps.stored_on_card", { node });
+  say(byId("home"), volumes.length ? home : t("apps.no_volumes"));
+  byId("volume-table").hidden = !volumes.length;
+  draw(byId("volumes"), volumes, volumeRow);
+}
+
+export function start() {
+  const { name } = byId("app").dataset;
+  const path = pathOf(name);
+  /** @type {import("./model.js").App | undefined} */
+  let app;
+  const refresh = poll(look, byId("problem"));
+  const logs = logView(path);
+  const parts = [show, logs.show, moveForm(path, refresh), standbyForm(path, refresh), brokerForm(path)];
+
+  async function look() {
+    /** @type {import("./model.js").Apps} */
+    const { apps, disks } = await get("/api/v1/apps");
+    const before = app;
+    app = apps.find((it) => it.name === name);
+    byId("gone").hidden = Boolean(app);
+    for (const id of ["app", "actions", "status"]) byId(id).hidden = !app;
+    if (!app) return;
+    for (const part of parts) part(app, disks);
+    const { namespaces } = app;
+    if (String(namespaces) !== String(before?.namespaces)) load(() => offerNamespaces(byId("namespaces"), namespaces), byId("access").querySelector(".problem"));
+  }
+
+  tabs(byId("tabs"), (/** @type {string} */ panel) => logs.follow(panel === "logs"));
+  byId("power").addEventListener("click", () => attempt(async () => {
+    await send("POST", `${path}/${app && isStopped(app) ? "start" : "stop"}`);
+    await refresh();
+  }));
+  submits(byId("access"), async () => {
+    await send("PUT", `${path}/access`, { namespaces: chosenNamespaces(byId("namespaces")) });
+    notify(t("settings.saved"));
+    await refresh();
+  });
+  const removal = { title: t("apps.remove_named", { name }), text: t("apps.remove_hint"), action: t("apps.remove"), checkbox: t("apps.remove_volumes") };
+  byId("remove").addEventListener("click", () => confirmFirst(removal, async (volumes) => {
+    await send("DELETE", `${path}?volumes=${volumes}`);
+    location.assign("/ui/apps");
+  }));
+}

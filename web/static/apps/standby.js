@@ -1,0 +1,67 @@
+// An app's standby copy: setting it up, its age, and continuing from it.
+
+import { send } from "../api.js";
+import { notify, say } from "../dom.js";
+import { attempt, follower } from "../form.js";
+import { sure } from "../sure.js";
+import { LANGUAGE, t } from "../texts.js";
+import { chosenPlace, offerPlaces, placesOn } from "./choices.js";
+import { byId, confirmFirst, submits } from "./view.js";
+
+const relative = new Intl.RelativeTimeFormat(LANGUAGE);
+
+/** Describes an age that the bramble measured, because its clock may differ from the browser's. @param {number} seconds */
+function ago(seconds) {
+  if (seconds < 120) return relative.format(-seconds, "second");
+  if (seconds < 7200) return relative.format(-Math.round(seconds / 60), "minute");
+  return seconds < 172_800 ? relative.format(-Math.round(seconds / 3600), "hour") : relative.format(-Math.round(seconds / 86_400), "day");
+}
+
+/** @param {import("./model.js").Standby | undefined} standby */
+function describe(standby) {
+  if (!standby) return t("apps.standby_none");
+  const { node, age_seconds: age } = standby;
+  return age === null ? t("apps.standby_pending", { node }) : t("apps.standby_age", { node, ago: ago(age) });
+}
+
+/**
+ * Sets up the form, and returns the function that updates it.
+ * @param {string} path
+ * @param {() => Promise<unknown>} refresh
+ * @returns {(app: import("./model.js").App, disks: import("./model.js").Disks) => void}
+ */
+export function standbyForm(path, refresh) {
+  const { place, minutes } = byId("standby").elements;
+  const interval = follower(minutes, "value");
+  submits(byId("standby"), async () => {
+    await send("PUT", `${path}/standby`, { ...chosenPlace(place), every_minutes: minutes.valueAsNumber });
+    notify(t("settings.saved"));
+    await refresh();
+  });
+  sure(byId("end-standby"), t("apps.standby_end_sure"), () => attempt(async () => {
+    await send("DELETE", `${path}/standby`);
+    await refresh();
+    place.focus();
+  }));
+  byId("recover").addEventListener("click", () => {
+    const text = `${byId("rescue-age").textContent} ${t("apps.recover_warning")}`;
+    confirmFirst({ title: t("apps.recover_title"), text, action: t("apps.recover") }, async () => {
+      await send("POST", `${path}/recover`);
+      await refresh();
+    });
+  });
+
+  /** @type {string | undefined} */
+  let keeper;
+  return ({ node, status, targets, standby, transfer }, disks) => {
+    const nodes = Object.keys(targets).filter((name) => !targets[name] || name === standby?.node);
+    offerPlaces(place, placesOn(nodes, disks).filter((it) => it.node !== node));
+    if (standby && standby.node !== keeper) place.value = JSON.stringify({ node: standby.node });
+    keeper = standby?.node;
+    if (standby) interval.hear(String(standby.every_minutes));
+    say(byId("standby-state"), `${describe(standby)} ${transfer?.is_move === false ? transfer.sentence.text : ""}`);
+    say(byId("rescue-age"), describe(standby));
+    byId("end-standby").hidden = !standby;
+    byId("rescue").hidden = status !== "offline" || typeof standby?.age_seconds !== "number";
+  };
+}
