@@ -80,8 +80,6 @@ pub enum AppChange {
     },
     /// Record that its home copy exists.
     Ready(Generation),
-    /// Record that its node has orders with a lease.
-    Leased(Generation),
     /// Begin a move.
     Move(Place),
     /// Begin a new standby copy.
@@ -109,8 +107,14 @@ pub enum AppChange {
     },
     /// Delete the standby copy, and make no more.
     NoStandby,
-    /// Continue from the standby copy, because the node of this home copy is lost.
-    Recover(Generation),
+    /// Continue from the standby copy, because the app's node is lost.
+    Recover {
+        /// The home copy to leave behind.
+        from: Generation,
+        /// The [epoch](crate::nodes::Node::epoch) of its node, unless that was removed. If this has changed, the node may have
+        /// been back and renewed its lease.
+        node_epoch: Option<u64>,
+    },
 }
 
 impl AppAction {

@@ -3,19 +3,17 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use api::{
-    Generation, Message, ToMessage,
+    Generation, Message, NodeId, ToMessage,
     apps::{MAX_APPS, sync::Reason},
+    gateway::GatewaySettings,
     message,
 };
 
 use super::{
     App, AppAction, AppChange, Content, Failure, Fate, Location, Place, Standby, Step, Transfer, UnusedCopy,
-    ports,
+    plan, ports,
 };
-use crate::{
-    nodes::NodePhase,
-    state::{apply::Change, outcome::Refusal},
-};
+use crate::state::{apply::Change, outcome::Refusal};
 
 fn refused(message: Message) -> Refusal {
     Refusal::App(message.into())
@@ -93,13 +91,13 @@ impl Change<'_> {
                     transfer: None,
                     failure: None,
                     standby: None,
-                    awaits_lease: false,
                 };
                 self.put_app(&name, new)
             }
             AppAction::ChangeApp { name, change } => self.change_app(&name, change),
             AppAction::DeleteVolumes { generation } => {
-                let Some(copy) = self.state.apps.unused.get_mut(&generation) else {
+                let copy = self.state.apps.unused.get_mut(&generation);
+                let Some(copy) = copy.filter(|copy| copy.fate != Fate::Discarded) else {
                     return Err(refused(message!(
                         "apps.volumes-not-found",
                         "these volumes are in use or have already been deleted"
@@ -217,7 +215,6 @@ impl Change<'_> {
             }
             AppChange::PinImages { version, images } if version == app.version => app.images.extend(images),
             AppChange::Ready(generation) if is_home(generation) => app.content = Content::Ready,
-            AppChange::Leased(generation) if is_home(generation) => app.awaits_lease = false,
             AppChange::Move(place) => self.begin_move(name, &mut app, place, &mut effects)?,
             AppChange::Copy if app.transfer.is_none() && app.content == Content::Ready => {
                 let standby = app.standby.as_ref().ok_or_else(|| changed_meanwhile(name))?;
@@ -226,8 +223,8 @@ impl Change<'_> {
             AppChange::Advance { to, done } => self.advance(name, &mut app, to, done, &mut effects)?,
             AppChange::Cancel { to, failure } => self.cancel(name, &mut app, to, failure, &mut effects)?,
             AppChange::Standby { place, every_minutes } if place.node != app.home.node => {
-                let node = self.state.node_name(place.node);
-                app.awaits_lease |= app.standby.is_none();
+                let node = self.state.node(place.node);
+                let node = node.ok_or(Refusal::NoSuchNode(place.node))?.facts.name.clone();
                 if app.standby.as_ref().is_some_and(|standby| standby.place != place) {
                     effects.end_standby(&mut app);
                 }
@@ -256,15 +253,14 @@ impl Change<'_> {
                     name
                 ));
             }
-            AppChange::Recover(generation) if is_home(generation) => {
-                self.recover_app(name, &mut app, &mut effects)?
+            AppChange::Recover { from, node_epoch } if is_home(from) => {
+                self.recover_app(name, &mut app, node_epoch, &mut effects)?;
             }
             AppChange::PinImages { .. }
             | AppChange::Ready(_)
-            | AppChange::Leased(_)
             | AppChange::Copy
             | AppChange::Standby { .. }
-            | AppChange::Recover(_) => return Err(changed_meanwhile(name)),
+            | AppChange::Recover { .. } => return Err(changed_meanwhile(name)),
         }
         self.store_app(name, Some(app), effects);
         Ok(())
@@ -274,9 +270,8 @@ impl Change<'_> {
         let mut effects = Effects::default();
         effects.cancel_transfer(&mut app);
         let is_kept = !volumes && app.content == Content::Ready;
-        let home = self.state.node(app.home.node);
-        // The standby copy may be the only one left.
-        if is_kept && home.is_none_or(|node| node.phase == NodePhase::Down) {
+        // The standby copy may be the only one left, even if the app's node is up.
+        if is_kept {
             let copy = app.standby.take().and_then(|standby| standby.copy);
             effects
                 .unused
@@ -351,6 +346,8 @@ impl Change<'_> {
         let transfer = app
             .transfer
             .take_if(|transfer| (transfer.to.generation, transfer.step) == (to, done));
+        // The last step gives up the older copy, so the new one must not have been lost since it was reported.
+        let transfer = transfer.filter(|transfer| plan::is_up(self.state, transfer.to.node));
         let transfer = transfer.ok_or_else(|| changed_meanwhile(name))?;
         let next = match done {
             Step::Preparing if transfer.is_move => Some(Step::Stopping),
@@ -425,20 +422,25 @@ impl Change<'_> {
         app.failure = Some(Failure {
             reason: event.clone().into(),
             at: self.at,
+            is_move: transfer.is_move,
         });
         effects.event = Some(event);
         effects.discard(Some(transfer.to));
         Ok(())
     }
 
-    fn recover_app(&self, name: &str, app: &mut App, effects: &mut Effects) -> Result<(), Refusal> {
-        let is_back = self
-            .state
-            .node(app.home.node)
-            .is_some_and(|node| node.phase == NodePhase::Up);
+    fn recover_app(
+        &self,
+        name: &str,
+        app: &mut App,
+        node_epoch: Option<u64>,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        let is_still_lost = !plan::is_up(self.state, app.home.node)
+            && self.state.node(app.home.node).map(|node| node.epoch) == node_epoch;
         let copy = app.standby.take().and_then(|standby| standby.copy);
         let (copy, _) = copy
-            .filter(|_| !is_back && !app.awaits_lease)
+            .filter(|_| is_still_lost)
             .ok_or_else(|| changed_meanwhile(name))?;
         effects.cancel_transfer(app);
         effects
@@ -489,6 +491,31 @@ impl Change<'_> {
         if let Some(event) = effects.event {
             self.record(None, node.filter(|node| self.state.node(*node).is_some()), event);
         }
+    }
+
+    /// Repeats the leader's check, because a move can finish while a node's removal is on its way.
+    pub(crate) fn check_no_volumes_on(&self, node: NodeId) -> Result<(), Refusal> {
+        plan::check_removal(self.state, node).map_err(refused)
+    }
+
+    /// Ends the standby copies on a node that has left the bramble, so that nobody relies on them.
+    pub(crate) fn end_standbys_on(&mut self, node: NodeId) {
+        let is_there = |app: &App| {
+            app.standby
+                .as_ref()
+                .is_some_and(|standby| standby.place.node == node)
+        };
+        let apps = self.state.apps.iter().filter(|(_, app)| is_there(app));
+        for name in Vec::from_iter(apps.map(|(name, _)| name.to_owned())) {
+            // This is never refused for an existing app.
+            _ = self.change_app(&name, AppChange::NoStandby);
+        }
+    }
+
+    /// Refuses a port for public functions that an app publishes.
+    pub(crate) fn check_public_port(&self, settings: &GatewaySettings) -> Result<(), Refusal> {
+        let check = |port| ports::check_unpublished(self.state, port).map_err(refused);
+        settings.public_port.map_or(Ok(()), check)
     }
 
     /// Revokes a removed namespace's access, so that a later one with the same name does not inherit it.

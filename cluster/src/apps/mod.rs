@@ -105,12 +105,6 @@ impl Apps {
             .filter(move |app| app.home.node == node || is_target(app));
         apps.flat_map(|app| app.images.values())
     }
-
-    /// The names of the apps that live on `node`.
-    pub fn on(&self, node: NodeId) -> impl Iterator<Item = &str> {
-        let its = self.iter().filter(move |(_, app)| app.home.node == node);
-        its.map(|(name, _)| name)
-    }
 }
 
 impl State {
@@ -147,9 +141,6 @@ pub struct App {
     pub failure: Option<Failure>,
     /// Its standby copy, if it should have one.
     pub standby: Option<Standby>,
-    /// Whether its node has yet to confirm the lease that comes with a standby copy. Until then, the node would keep the
-    /// app running if it were cut off.
-    pub awaits_lease: bool,
 }
 
 impl App {
@@ -299,9 +290,12 @@ pub struct Failure {
     pub reason: Reason,
     /// When it failed.
     pub at: Timestamp,
+    /// Whether it was a move, rather than a standby copy.
+    pub is_move: bool,
 }
 
-/// A second node's recent copy of an app.
+/// A second node's recent copy of an app. The app's node sends a copy only under an order with a lease, so an app that has
+/// one is known to stop when it is cut off.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Standby {
     /// Where it is kept.
@@ -329,7 +323,8 @@ pub struct UnusedCopy {
 pub enum Fate {
     /// It is kept for the next app with that name.
     Kept,
-    /// Its app continued from the standby copy. It may have newer data, so it is kept until an admin deletes it.
+    /// Another copy took its place, or it was a removed app's standby copy. It may hold data that exists nowhere else, so it
+    /// is kept until an admin deletes it.
     Superseded,
     /// Its node must delete it.
     Discarded,
@@ -394,14 +389,16 @@ impl AppReports {
             .flat_map(|(id, report)| report.blocked_ports.iter().map(|port| (*id, port)))
     }
 
-    /// Whether the app's node has reported that it has no containers.
-    pub fn has_stopped(&self, app: &App) -> bool {
+    /// Whether the latest report of the app's node lists no containers.
+    fn is_idle(&self, app: &App) -> bool {
         self.copy(&app.home).is_some_and(|copy| copy.services.is_empty())
     }
 
-    /// Whether `node` has confirmed the orders that `state` has for it.
-    fn is_current(&self, state: &State, node: NodeId) -> bool {
-        let report = self.reports.get(&node);
-        report.is_some_and(|report| report.digest == orders::digest(&orders::orders(state, node)))
+    /// Whether the app has no containers, and its node has the current orders. A report from before the order to stop would
+    /// not rule out a later start.
+    pub(crate) fn has_stopped(&self, state: &State, app: &App) -> bool {
+        let is_current =
+            |report: &Report| report.digest == orders::digest(&orders::orders(state, app.home.node));
+        self.is_idle(app) && self.reports.get(&app.home.node).is_some_and(is_current)
     }
 }

@@ -4,19 +4,19 @@ use std::{collections::BTreeSet, time::Duration};
 
 use api::{
     Message, NodeId, Timestamp, ToMessage,
-    apps::sync::{CopyPhase, LEASE},
+    apps::sync::{CopyPhase, LEASE, Task},
     message,
 };
 
-use super::{App, AppAction, AppChange, Content, Fate, Place, Step, Transfer, place::Nodes};
+use super::{App, AppAction, AppChange, Content, Fate, Place, Step, Transfer, orders::orders, place::Nodes};
 use crate::{nodes::NodePhase, state::State, time::Moment, updates};
 
 /// The pause before a failed transfer is retried automatically.
 const RETRY_AFTER: Duration = Duration::from_secs(600);
 
 /// How long a node must have been silent before its apps may continue elsewhere. By then, its lease has ended and it has
-/// killed their containers.
-pub const FENCE: Duration = LEASE.saturating_add(Duration::from_secs(30));
+/// killed their containers, even if its process was restarted just before that.
+pub const FENCE: Duration = LEASE.saturating_mul(2);
 
 /// Returns the actions to propose. Each names what it relies on, so that it is refused if the app has changed meanwhile.
 pub fn plan(nodes: Nodes<'_>, now: Timestamp) -> Vec<AppAction> {
@@ -56,9 +56,6 @@ fn next(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Option<AppChange> {
     if app.content != Content::Ready {
         return is_present.then_some(AppChange::Ready(app.home.generation));
     }
-    if app.awaits_lease && nodes.apps.is_current(nodes.state, app.home.node) {
-        return Some(AppChange::Leased(app.home.generation));
-    }
     if let Some(transfer) = &app.transfer {
         let to = transfer.to.generation;
         return match progress(nodes, app, transfer) {
@@ -72,14 +69,14 @@ fn next(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Option<AppChange> {
             }),
         };
     }
-    let has_just_failed = app
-        .failure
-        .as_ref()
-        .is_some_and(|failure| !has_passed(failure.at, RETRY_AFTER, now));
-    if !is_present || has_just_failed || !is_available(nodes.state, app.home.node) {
+    if !is_present || !is_available(nodes.state, app.home.node) {
         return None;
     }
-    if let Some(Ok(place)) = drain(nodes, app) {
+    let failure = app.failure.as_ref();
+    let failure = failure.filter(|failure| !has_passed(failure.at, RETRY_AFTER, now));
+    if failure.is_none_or(|failure| !failure.is_move)
+        && let Some(Ok(place)) = drain(nodes, app)
+    {
         return Some(AppChange::Move(place));
     }
     let standby = app
@@ -91,12 +88,16 @@ fn next(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Option<AppChange> {
         .copy
         .as_ref()
         .is_none_or(|(_, at)| has_passed(*at, interval, now));
-    is_due.then_some(AppChange::Copy)
+    (is_due && failure.is_none()).then_some(AppChange::Copy)
 }
 
 /// Whether `wait` has passed since `then`. A clock that was set back counts too, so that it cannot delay anything for years.
 fn has_passed(then: Timestamp, wait: Duration, now: Timestamp) -> bool {
     now.since(then).max(then.since(now)) >= wait
+}
+
+pub(super) fn is_up(state: &State, id: NodeId) -> bool {
+    state.node(id).is_some_and(|node| node.phase == NodePhase::Up)
 }
 
 /// Whether the node is up and is not about to restart.
@@ -142,8 +143,7 @@ fn progress(nodes: Nodes<'_>, app: &App, transfer: &Transfer) -> Result<bool, Me
     }
     Ok(match transfer.step {
         Step::Preparing => phase == CopyPhase::Prepared,
-        // A report from before the order to stop would not rule out a later start.
-        Step::Stopping => nodes.apps.has_stopped(app) && nodes.apps.is_current(state, app.home.node),
+        Step::Stopping => nodes.apps.has_stopped(state, app),
         Step::Copying => false,
     })
 }
@@ -160,19 +160,23 @@ pub(super) fn drain(nodes: Nodes<'_>, app: &App) -> Option<Result<Place, Message
     })
 }
 
-/// Checks that removing a node leaves no app behind that could still be moved.
+/// Checks that removing a node leaves no volumes behind that could still be saved.
 ///
 /// # Errors
-/// Fails with the names of those apps.
+/// Fails with the names of their apps.
 pub fn check_removal(state: &State, id: NodeId) -> Result<(), Message> {
-    let apps = Vec::from_iter(state.apps.on(id)).join(", ");
+    let copies = orders(state, id).copies.into_values();
+    let apps = copies
+        .filter(|copy| copy.task != Task::Discard)
+        .map(|copy| copy.app);
+    let apps = Vec::from_iter(BTreeSet::from_iter(apps)).join(", ");
     match state
         .node(id)
         .filter(|node| node.phase == NodePhase::Up && !apps.is_empty())
     {
         Some(node) => Err(message!(
             "apps.node-has-apps",
-            "{node} still has apps ({apps}); move or remove them first",
+            "{node} still has apps, standby copies or unused volumes ({apps}); move or remove them first",
             node = node.facts.name,
             apps
         )),
@@ -206,21 +210,17 @@ pub fn check_source(nodes: Nodes<'_>, app: &App) -> Result<(), Message> {
 /// Fails if there is no usable copy, or if the app could still be running.
 pub fn recover(nodes: Nodes<'_>, app: &App, now: Moment) -> Result<AppChange, Message> {
     let copy = app.standby.as_ref().and_then(|standby| standby.copy.as_ref());
-    let (copy, _) = copy.filter(|_| !app.awaits_lease).ok_or_else(|| {
+    let (copy, _) = copy.ok_or_else(|| {
         message!(
             "apps.no-standby-copy",
             "this app has no standby copy; restore a backup instead"
         )
     })?;
     let node = nodes.state.node_name(app.home.node);
-    if nodes
-        .state
-        .node(app.home.node)
-        .is_some_and(|node| node.phase == NodePhase::Up)
-    {
+    if is_up(nodes.state, app.home.node) {
         return Err(message!(
             "apps.home-is-up",
-            "{node} is online, so the app does not need its standby copy; move it instead",
+            "{node} is online; move the app instead, or shut that Pi down first if the volumes are lost",
             node
         ));
     }
@@ -245,5 +245,8 @@ pub fn recover(nodes: Nodes<'_>, app: &App, now: Moment) -> Result<AppChange, Me
             node
         ));
     }
-    Ok(AppChange::Recover(app.home.generation))
+    Ok(AppChange::Recover {
+        from: app.home.generation,
+        node_epoch: nodes.state.node(app.home.node).map(|node| node.epoch),
+    })
 }

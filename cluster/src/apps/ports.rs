@@ -45,15 +45,24 @@ fn check_port(state: &State, name: &str, port: Port) -> Result<(), Message> {
         ));
     }
     match owner(state, published, protocol).filter(|owner| *owner != name) {
-        Some(owner) => Err(message!(
-            "apps.port-taken",
-            "port {published}/{protocol} is already used by the app {owner}; choose another port",
-            published,
-            protocol,
-            owner
-        )),
+        Some(owner) => Err(taken(published, protocol, owner)),
         None => Ok(()),
     }
+}
+
+/// Checks that no app publishes this TCP port.
+pub(super) fn check_unpublished(state: &State, port: u16) -> Result<(), Message> {
+    owner(state, port, Protocol::Tcp).map_or(Ok(()), |owner| Err(taken(port, Protocol::Tcp, owner)))
+}
+
+fn taken(published: u16, protocol: Protocol, owner: &str) -> Message {
+    message!(
+        "apps.port-taken",
+        "port {published}/{protocol} is already used by the app {owner}; choose another port",
+        published,
+        protocol,
+        owner
+    )
 }
 
 /// Returns the app that publishes this port.

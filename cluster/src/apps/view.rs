@@ -10,7 +10,7 @@ use api::{
 };
 
 use super::{App, Content, Fate, Place, Step, Transfer, orders::home_task, place::Nodes, plan, ports};
-use crate::nodes::NodePhase;
+use crate::{nodes::NodePhase, state::versions::Release};
 
 /// The daily writes that wear out a typical card within a few years.
 const HEAVY_WRITES: u64 = 1 << 30;
@@ -173,7 +173,7 @@ fn status(
         );
     }
     if home_task(nodes.state, app) == Task::Keep {
-        return match nodes.apps.has_stopped(app) {
+        return match nodes.apps.is_idle(app) {
             true => (
                 AppPhase::Stopped,
                 message!("apps.status-stopped", "Stopped. Its volumes are on {node}.", node),
@@ -243,6 +243,16 @@ fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) 
             node = nodes.state.node_name(id),
             port = port.published,
             protocol = port.protocol
+        ));
+    }
+    let facts = nodes.state.nodes().values().map(|node| &node.facts);
+    let outdated = facts.filter(|facts| Release::of(&facts.version) < Release::V0_7);
+    let names = Vec::from_iter(outdated.map(|facts| facts.name.as_str())).join(", ");
+    if !names.is_empty() {
+        warnings.push(message!(
+            "apps.unreachable-from-outdated",
+            "Update {names}. An older version cannot publish the app's ports or connect functions to it.",
+            names
         ));
     }
     warnings.into_iter().map(Reason::from).collect()

@@ -53,12 +53,13 @@ impl Departures {
             return Vec::new();
         }
         let (mut busy, has_successor) = (busy(state, plan), has_successor(state));
-        let stopping = state.apps().iter().filter(|(_, app)| !apps.has_stopped(app));
-        busy.extend(stopping.map(|(_, app)| app.home.node));
-        // Without the controllers, the other nodes would never get their turn.
-        let apps_go_first = leaving
-            .iter()
-            .any(|(id, _)| busy.contains(id) && state.apps().on(*id).next().is_some());
+        let stopping = state.apps().iter().filter(|(_, app)| {
+            state.node(app.home.node).is_some_and(Node::is_leaving) && !apps.has_stopped(state, app)
+        });
+        let stopping: Vec<NodeId> = stopping.map(|(_, app)| app.home.node).collect();
+        // Without the controllers, a node that is still stopping its apps would never get its turn.
+        let apps_go_first = !stopping.is_empty();
+        busy.extend(stopping);
         let others_go_first = state.nodes().iter().any(|(id, node)| {
             let is_on = node.is_leaving() || liveness.silence(*id, now) <= SILENCE;
             !node.controller && node.power.is_some() && is_on

@@ -286,6 +286,7 @@ impl Change<'_> {
 
     pub(crate) fn remove_node(&mut self, id: NodeId) -> Result<(), Refusal> {
         let name = self.node(id)?.facts.name.clone();
+        self.check_no_volumes_on(id)?;
         self.delete_node(id);
         let text = message!("nodes.removed", "{name} was removed.", name);
         self.record(None, Some(id), text);
@@ -296,6 +297,7 @@ impl Change<'_> {
         self.state.nodes.remove(&id);
         self.state.removed.insert(id);
         self.forget_key_of(id);
+        self.end_standbys_on(id);
         self.state.identify.remove(&id);
         if self.state.leader == Some(id) {
             self.state.leader = None;

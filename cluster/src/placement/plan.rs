@@ -144,8 +144,8 @@ fn woken(state: &State, observed: &Observed) -> BTreeMap<FunctionName, Function>
 }
 
 /// Returns the replicas to evict, newest first, because their node has become too small for their requests. This
-/// happens when a card moves from a large Pi to a small one. An older version that runs alongside the current one is
-/// ignored until the current one is ready, and is then evicted first.
+/// happens when a card moves from a large Pi to a small one, or an app continues from its standby copy. An older
+/// version that runs alongside the current one is ignored until the current one is ready, and is then evicted first.
 fn evicted(state: &State) -> BTreeSet<ReplicaId> {
     let mut evicted = BTreeSet::new();
     let requested = capacity::requested(state);
@@ -160,11 +160,13 @@ fn evicted(state: &State) -> BTreeSet<ReplicaId> {
             .filter(|(_, replica)| !replica.is_draining() && is_replaced(state, replica) != Some(false))
             .collect();
         its.sort_by_key(|(id, replica)| (is_replaced(state, replica), *id));
-        let mut kept = its
-            .iter()
-            .fold(capacity::Amounts::default(), |sum, (_, replica)| {
-                sum.plus(capacity::request_of(replica))
-            });
+        let mut of_apps = capacity::Amounts::default();
+        for (_, memory) in state.apps().reservations().filter(|(node, _)| node == node_id) {
+            of_apps.memory = of_apps.memory.saturating_add(memory);
+        }
+        let mut kept = its.iter().fold(of_apps, |sum, (_, replica)| {
+            sum.plus(capacity::request_of(replica))
+        });
         for (id, replica) in its.iter().rev() {
             if kept.fits(room) {
                 break;

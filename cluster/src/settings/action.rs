@@ -67,7 +67,10 @@ impl FeatureAction for SettingsAction {
         match self {
             Self::SetLights { settings } => change.set_lights(settings),
             Self::SetSleep { after_s } => change.set_sleep(after_s),
-            Self::SetGateway { settings } => change.set_gateway(settings),
+            Self::SetGateway { settings } => {
+                change.check_public_port(&settings)?;
+                change.set_gateway(settings);
+            }
             Self::SetStickBackups { sticks } => change.set_stick_backups(sticks),
             Self::SetPortalName { name } => change.set_portal_name(name),
             Self::SetTimeZone { zone } => change.set_time_zone(zone),
