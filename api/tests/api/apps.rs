@@ -1,0 +1,216 @@
+//! An app's stored definition and the messages about apps, against golden files.
+
+use std::sync::Arc;
+
+use api::{
+    Cpu, Generation, Memory, NodeId,
+    apps::{
+        Build, Condition, Definition, File, Files, HealthCheck, Model, Mount, MountSource, Port, Project,
+        Protocol, Restart, Service, Volume,
+        sync::{
+            Answer, CopyPhase, CopyReport, Disk, LogsRequest, Order, Orders, Report, Route, ServicePhase,
+            ServiceReport, ServiceRoute, Task, VolumeUsage,
+        },
+    },
+    message,
+    versioned::{decode, encode},
+};
+
+use crate::golden::matches_golden;
+
+const PORT: Port = Port {
+    published: 5000,
+    target: 53,
+    protocol: Protocol::Udp,
+};
+
+fn copy(number: u64) -> Generation {
+    Generation { epoch: 1, number }
+}
+
+fn file() -> File {
+    File {
+        content: b"otter".to_vec(),
+        executable: true,
+    }
+}
+
+fn files() -> Files {
+    [("init/start.sh".to_owned(), file())].into()
+}
+
+fn model() -> Model {
+    let sources = [
+        MountSource::Volume {
+            name: "data".to_owned(),
+            read_only: false,
+        },
+        MountSource::File(file()),
+        MountSource::Folder(files()),
+        MountSource::LocalTime,
+    ];
+    let mount = |(index, source)| Mount {
+        target: format!("/mnt/{index}"),
+        source,
+    };
+    let db = Service {
+        image: "mariadb:11".to_owned(),
+        environment: [("PASSWORD".to_owned(), "otter".to_owned())].into(),
+        ports: vec![PORT],
+        mounts: sources.into_iter().enumerate().map(mount).collect(),
+        healthcheck: Some(HealthCheck {
+            retries: Some(3),
+            ..HealthCheck::default()
+        }),
+        restart: Restart::Always,
+        ulimits: [("nofile".to_owned(), (1024, 4096))].into(),
+        memory_limit: Some(Memory::from_mib(256)),
+        cpus: Some(Cpu::from_millis(500)),
+        ..Service::default()
+    };
+    let web = Service {
+        image: "shop-web".to_owned(),
+        build: Some(Build::default()),
+        platform: Some("linux/arm64".parse().unwrap()),
+        depends_on: [("db".to_owned(), Condition::Healthy)].into(),
+        restart: Restart::OnFailure(Some(5)),
+        devices: "gpio".parse().unwrap(),
+        ..Service::default()
+    };
+    let volume = Volume {
+        owner: Some((999, 999)),
+        files: files(),
+        ..Volume::default()
+    };
+    Model {
+        services: [("db".to_owned(), db), ("web".to_owned(), web)].into(),
+        volumes: [("data".to_owned(), volume)].into(),
+    }
+}
+
+fn answer() -> Answer {
+    let node = NodeId::from_number(2);
+    let tasks = [
+        Task::Run { leased: true },
+        Task::Keep,
+        Task::Create,
+        Task::Await,
+        Task::Prepare,
+        Task::Receive {
+            from: node,
+            source: copy(9),
+        },
+        Task::Discard,
+    ];
+    let order = |task| Order {
+        app: "shop".to_owned(),
+        task,
+        ..Order::default()
+    };
+    let mut orders = Orders {
+        copies: (1..).map(copy).zip(tasks.map(order)).collect(),
+        ..Orders::default()
+    };
+    let home = orders.copies.get_mut(&copy(1)).unwrap();
+    (home.version, home.disk, home.reader) = (4, Some("usb-1".to_owned()), Some((node, copy(10))));
+    home.model = Some(Arc::new(model()));
+    let service = ServiceRoute {
+        address: [198, 18, 1, 1].into(),
+        ports: vec![PORT],
+    };
+    let route = Route {
+        node,
+        namespaces: ["openfaas-fn".to_owned()].into(),
+        services: [("db".to_owned(), service)].into(),
+    };
+    orders.routes.insert("shop".to_owned(), route);
+    Answer {
+        digest: "0a1b".to_owned(),
+        orders: Some(orders),
+    }
+}
+
+#[test]
+fn a_definition_matches_its_golden_file_and_is_not_logged() {
+    let project = Project {
+        compose: "services: {} # otter".to_owned(),
+        variables: [("PASSWORD".to_owned(), "otter".to_owned())].into(),
+        files: files(),
+    };
+    let definition = Definition {
+        project,
+        model: model(),
+    };
+    matches_golden("app-definition", &definition);
+    assert!(!format!("{definition:?} {:?}", answer()).contains("otter"));
+}
+
+#[test]
+fn app_messages_match_their_golden_files() {
+    let reason = Some(message!("example.full", "the card is full").into());
+    let service = ServiceReport {
+        phase: ServicePhase::Failing,
+        reason,
+        restarts: 2,
+    };
+    let usage = VolumeUsage {
+        bytes: 5 << 30,
+        daily_write_bytes: Some(1 << 20),
+    };
+    let home = CopyReport {
+        phase: CopyPhase::Present,
+        version: 4,
+        services: [("db".to_owned(), service)].into(),
+        volumes: [("data".to_owned(), usage)].into(),
+        ..CopyReport::default()
+    };
+    let others = [
+        CopyPhase::Pending,
+        CopyPhase::Prepared,
+        CopyPhase::Missing,
+        CopyPhase::Failed,
+        CopyPhase::Gone,
+    ];
+    let others = others.map(|phase| CopyReport {
+        phase,
+        ..CopyReport::default()
+    });
+    let disk = Disk {
+        id: "usb-1".to_owned(),
+        model: "Example SSD".to_owned(),
+        bytes: 64 << 30,
+        free_bytes: Some(59 << 30),
+    };
+    let report = Report {
+        digest: "0a1b".to_owned(),
+        copies: (1..).map(copy).zip([home].into_iter().chain(others)).collect(),
+        disks: vec![disk],
+        blocked_ports: [PORT].into(),
+    };
+    matches_golden("app-report", &report);
+    matches_golden("app-answer", &answer());
+    let logs = LogsRequest {
+        app: "shop".to_owned(),
+        service: Some("db".to_owned()),
+        tail: 100,
+        follow: true,
+    };
+    matches_golden("app-logs-request", &logs);
+}
+
+#[test]
+fn a_copy_with_an_unknown_task_is_kept() {
+    let newer = String::from_utf8(encode(&answer()))
+        .unwrap()
+        .replace(r#""discard""#, r#""shrink""#);
+    let mut expected = answer();
+    expected
+        .orders
+        .as_mut()
+        .unwrap()
+        .copies
+        .get_mut(&copy(7))
+        .unwrap()
+        .task = Task::Keep;
+    assert_eq!(decode::<Answer>(newer.as_bytes()).unwrap(), expected);
+}
