@@ -47,7 +47,8 @@ fn header_of(path: &Path) -> io::Result<Option<Header>> {
     File::open(path)?
         .take(MAX_HEAD_BYTES as u64)
         .read_to_end(&mut head)?;
-    Ok(Header::find(&head))
+    let name = path.file_stem().unwrap_or_default().to_string_lossy();
+    Ok(Header::find(&head).or_else(|| Header::of_age(&name, &head)))
 }
 
 /// Writes the backup from `pieces`, replacing one from the same day, and removes the oldest backups. If the latest
@@ -87,7 +88,9 @@ pub(super) fn save(
     }
     replace(&folder.join(&file), 0o600, |file| {
         pieces.try_for_each(|piece| file.write_all(&piece?))
-    })?;
+    })
+    // With volumes, the partial file may fill the stick.
+    .inspect_err(|_| _ = fs::remove_file(folder.join(format!(".{file}"))))?;
     // A backup with a different passphrase may be the only copy of a lost bramble with the same name.
     let has_same_key = |old: &String| {
         let old = header_of(&folder.join(old)).ok().flatten();
@@ -103,7 +106,10 @@ pub(super) fn save(
 
 #[cfg(test)]
 mod tests {
-    use api::{backup::MAGIC, versioned::encode};
+    use api::{
+        backup::{AGE_MAGIC, MAGIC},
+        versioned::encode,
+    };
 
     use super::*;
 
@@ -170,6 +176,22 @@ mod tests {
     }
 
     #[test]
+    fn age_files_are_rotated_unless_they_have_a_different_passphrase() {
+        let folder = tempfile::tempdir().unwrap();
+        for day in 10..20 {
+            let salt = if day == 10 { "AAAA" } else { "BBBB" };
+            let file = Bytes::from(format!("{AGE_MAGIC}{salt} 16\nkey\n--- mac\n{day:016}"));
+            let header = Header::of_age(&format!("class-4b-2026-11-{day}"), &file).unwrap();
+            assert_eq!(
+                save(folder.path(), &header, [Ok(file)].into_iter()).unwrap(),
+                None
+            );
+        }
+        let kept = [10, 13, 14, 15, 16, 17, 18, 19].map(|day| format!("class-4b-2026-11-{day}.bramble"));
+        assert_eq!(files(folder.path()).unwrap(), kept);
+    }
+
+    #[test]
     fn a_backup_with_a_different_passphrase_is_never_removed() {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
@@ -188,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partial_backup_is_ignored_and_removed_by_the_next_save() {
+    fn a_partial_backup_is_removed_at_once_or_by_the_next_save() {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
         let pieces = [
@@ -197,7 +219,8 @@ mod tests {
         ];
         let half = save(folder, &header("class-4b-2026-11-10", "a"), pieces.into_iter());
         assert_eq!(half.unwrap_err().kind(), io::ErrorKind::StorageFull);
-        assert_eq!(files(folder).unwrap(), [".class-4b-2026-11-10.bramble"]);
+        assert_eq!(files(folder).unwrap(), [""; 0]);
+        fs::write(folder.join(".class-4b-2026-11-10.bramble"), "unplugged").unwrap();
         assert!(saved(folder, "class-4b-2026-11-11", "a"));
         assert_eq!(files(folder).unwrap(), ["class-4b-2026-11-11.bramble"]);
     }

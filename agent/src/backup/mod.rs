@@ -14,22 +14,23 @@ mod updates;
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
-    io, iter,
+    io, iter, mem,
     path::PathBuf,
     time::Duration,
 };
 
 use api::{
-    Message,
-    backup::{BACKUP_PATH, Header, MAX_HEAD_BYTES, StickReport},
+    Message, ToMessage as _,
+    apps::sync::Reason,
+    backup::{AGE_TYPE, BACKUP_PATH, Header, MAX_HEAD_BYTES, StickReport},
     message,
     updates::UpdateId,
     versioned::encode,
 };
 use bytes::Bytes;
 use gateway::Gateway;
-use http::{Request, StatusCode};
-use http_body_util::BodyExt as _;
+use http::{Request, StatusCode, header};
+use http_body_util::{BodyExt as _, Limited};
 use tokio::{
     sync::{mpsc, watch},
     task::spawn_blocking,
@@ -51,6 +52,12 @@ const UNTIL_OFFERED: Duration = Duration::from_secs(60);
 const UNTIL_NEWS: Duration = Duration::from_secs(3600);
 const UNTIL_REMINDED: Duration = Duration::from_secs(24 * 3600);
 
+/// How long a backup must have been impossible before that is reported. Apps are briefly unavailable when Pis start.
+const UNTIL_REPORTED: Duration = Duration::from_secs(150);
+
+/// The size limit for the leader's explanation of that.
+const MAX_REASON_BYTES: usize = 64 << 10;
+
 /// The number of chunks buffered for a slow stick.
 const WAITING: usize = 4;
 
@@ -67,6 +74,17 @@ struct Offer {
     header: Header,
     begin: Bytes,
     rest: Answer,
+    /// Whether the leader pauses apps to create it.
+    has_apps: bool,
+}
+
+/// The leader's response to a request for a backup.
+enum Reply {
+    Offer(Box<Offer>),
+    /// The stick already has today's backup.
+    UpToDate,
+    /// No complete backup can be created at the moment.
+    Impossible(Message),
 }
 
 /// A stick that is plugged in.
@@ -78,6 +96,21 @@ struct Known {
     latest: Option<Header>,
     /// When to ask again.
     next: Option<Instant>,
+    /// When to report that a backup is still impossible.
+    report_at: Option<Instant>,
+    /// Whether the last download was interrupted.
+    was_interrupted: bool,
+}
+
+impl Known {
+    /// Notes that a backup is impossible, and returns whether to report it now.
+    fn is_report_due(&mut self, now: Instant) -> bool {
+        let is_due = *self.report_at.get_or_insert(now + UNTIL_REPORTED) <= now;
+        if is_due {
+            self.report_at = Some(now + UNTIL_REMINDED);
+        }
+        is_due
+    }
 }
 
 /// The USB sticks of a node.
@@ -150,7 +183,7 @@ impl Sticks {
             self.newest_updates.send_replace(newest);
             for (device, stick) in &mut known {
                 if stick.next.is_none_or(|next| next <= Instant::now()) {
-                    let pause = self.visit(device, &mut stick.latest).await;
+                    let pause = self.visit(device, stick).await;
                     stick.next = Some(Instant::now() + pause);
                 }
             }
@@ -160,37 +193,48 @@ impl Sticks {
     }
 
     /// Saves the current backup to a stick unless it is already there. Returns the time until the next attempt.
-    async fn visit(&self, device: &str, latest: &mut Option<Header>) -> Duration {
-        let Some(offer) = self.offer().await else {
-            return UNTIL_OFFERED;
+    async fn visit(&self, device: &str, stick: &mut Known) -> Duration {
+        let offer = match self.ask(stick.latest.as_ref()).await {
+            Some(Reply::Offer(offer)) => *offer,
+            Some(Reply::UpToDate) => return UNTIL_NEWS,
+            Some(Reply::Impossible(problem)) => {
+                if stick.is_report_due(Instant::now()) {
+                    self.tell(device, String::new(), false, Some(problem)).await;
+                }
+                return UNTIL_OFFERED;
+            }
+            None => return UNTIL_OFFERED,
         };
-        let header = offer.header.clone();
+        stick.report_at = None;
+        let (header, has_apps) = (offer.header.clone(), offer.has_apps);
         // Avoids mounting a stick that is already up to date.
-        if latest.is_some() && !header.is_news_after(latest.as_ref()) {
+        if !header.is_news_after(stick.latest.as_ref()) {
             return UNTIL_NEWS;
         }
         self.light.keep_plugged(true);
         let outcome = self.save(device, offer).await;
         self.light.keep_plugged(false);
+        let was_interrupted = mem::replace(&mut stick.was_interrupted, matches!(outcome, Err(None)));
         let (saved, problem, pause) = match outcome {
             Ok(there) => {
                 let saved = there.is_none();
-                *latest = Some(there.unwrap_or_else(|| header.clone()));
+                stick.latest = Some(there.unwrap_or_else(|| header.clone()));
                 (saved, None, UNTIL_NEWS)
             }
             Err(Some(problem)) => (false, Some(problem), UNTIL_REMINDED),
+            // Each attempt pauses the apps, so it is not repeated every minute.
+            Err(None) if has_apps && was_interrupted => {
+                let problem = message!(
+                    "backup.stick-interrupted",
+                    "the backup was interrupted twice; plug the stick in again to retry before tomorrow"
+                );
+                (false, Some(problem), UNTIL_REMINDED)
+            }
             // The connection to the leader was lost. The next leader can also provide a backup.
             Err(None) => return UNTIL_OFFERED,
         };
-        let (problem, problem_i18n) = problem.map(Message::into_parts).unzip();
-        let report = StickReport {
-            name: latest.as_ref().unwrap_or(&header).name.clone(),
-            saved,
-            problem,
-            problem_i18n: problem_i18n.flatten(),
-        };
-        info!(device, ?report, "finished with a USB stick");
-        self.tell(&report).await;
+        let name = stick.latest.as_ref().unwrap_or(&header).name.clone();
+        self.tell(device, name, saved, problem).await;
         pause
     }
 
@@ -227,22 +271,44 @@ impl Sticks {
         saved.map_err(|error| problem(&error))
     }
 
-    /// Requests the bramble's current backup, if backups to sticks are enabled.
-    async fn offer(&self) -> Option<Offer> {
-        let request = Request::get(BACKUP_PATH).body(Body::empty()).ok()?;
-        let answer = self.bulk.request(self.leader()?, request).await.ok()?;
-        if answer.status() != StatusCode::OK {
-            return None;
+    /// Requests the bramble's current backup for a stick that holds `latest`. Returns `None` if backups to sticks are
+    /// disabled, or the leader cannot be reached.
+    async fn ask(&self, latest: Option<&Header>) -> Option<Reply> {
+        let mut request = Request::get(BACKUP_PATH).header(header::ACCEPT, AGE_TYPE);
+        if let Some(latest) = latest {
+            request = request.header(header::IF_NONE_MATCH, &latest.name);
         }
-        let mut rest = answer.into_body();
+        let request = request.body(Body::empty()).ok()?;
+        let (head, mut rest) = self
+            .bulk
+            .request(self.leader()?, request)
+            .await
+            .ok()?
+            .into_parts();
+        match head.status {
+            StatusCode::OK => {}
+            StatusCode::NOT_MODIFIED => return Some(Reply::UpToDate),
+            StatusCode::CONFLICT => {
+                let body = Limited::new(rest, MAX_REASON_BYTES).collect().await.ok()?;
+                let reason: Reason = serde_json::from_slice(&body.to_bytes()).ok()?;
+                return Some(Reply::Impossible(reason.message()));
+            }
+            _ => return None,
+        }
+        // Only a backup with apps has this header.
+        let name = head.headers.get(header::ETAG).and_then(|name| name.to_str().ok());
         let mut begin = Vec::new();
         loop {
             begin.extend_from_slice(&rest.frame().await?.ok()?.into_data().ok()?);
-            match Header::find(&begin) {
+            match Header::find(&begin).or_else(|| Header::of_age(name?, &begin)) {
                 // The name is used as a file name.
                 Some(header) if is_name(&header.name) => {
-                    let begin = begin.into();
-                    return Some(Offer { header, begin, rest });
+                    return Some(Reply::Offer(Box::new(Offer {
+                        header,
+                        begin: begin.into(),
+                        rest,
+                        has_apps: name.is_some(),
+                    })));
                 }
                 None if begin.len() < MAX_HEAD_BYTES => {}
                 _ => return None,
@@ -250,8 +316,17 @@ impl Sticks {
         }
     }
 
-    async fn tell(&self, report: &StickReport) {
-        let request = Request::post(BACKUP_PATH).body(Body::from(encode(report)));
+    /// Reports the result to the leader. `name` is that of the stick's latest backup.
+    async fn tell(&self, device: &str, name: String, saved: bool, problem: Option<Message>) {
+        let (problem, problem_i18n) = problem.map(Message::into_parts).unzip();
+        let report = StickReport {
+            name,
+            saved,
+            problem,
+            problem_i18n: problem_i18n.flatten(),
+        };
+        info!(device, ?report, "finished with a USB stick");
+        let request = Request::post(BACKUP_PATH).body(Body::from(encode(&report)));
         if let (Some(leader), Ok(request)) = (self.leader(), request) {
             _ = self.bulk.request(leader, request).await;
         }
@@ -287,6 +362,10 @@ fn problem(error: &io::Error) -> Option<Message> {
             "backup.stick-full",
             "it is full; delete files from it, or use another stick"
         )),
+        io::ErrorKind::FileTooLarge => Some(message!(
+            "backup.stick-file-too-large",
+            "the backup is larger than 4 GiB, which FAT32 cannot store; format the stick as exFAT on a computer"
+        )),
         io::ErrorKind::AlreadyExists => Some(message!(
             "backup.stick-file-exists",
             "today's backup on it was made before the passphrase was set; rename that file, or use another stick"
@@ -307,6 +386,19 @@ fn problem(error: &io::Error) -> Option<Message> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_impossible_backup_is_reported_once_it_persists_and_then_daily() {
+        let (mut stick, start) = (Known::default(), Instant::now());
+        let minutes = (0..2 * 24 * 60).filter(|minute| stick.is_report_due(start + UNTIL_OFFERED * *minute));
+        assert_eq!(Vec::from_iter(minutes), [3, 3 + 24 * 60]);
+    }
+
+    #[test]
+    fn a_backup_that_is_too_large_for_fat32_suggests_exfat() {
+        let problem = problem(&rustix::io::Errno::FBIG.into()).unwrap();
+        assert!(problem.contains("format the stick as exFAT"), "{problem}");
+    }
 
     #[test]
     fn a_backup_without_an_end_marker_is_an_error() {

@@ -31,6 +31,8 @@ pub(crate) struct SavedApp {
     pub(crate) stopped: bool,
     /// The estimated size of its volumes.
     pub(crate) bytes: u64,
+    /// Whether they were on a USB disk.
+    pub(crate) on_disk: bool,
 }
 
 impl Apps {
@@ -45,6 +47,7 @@ impl Apps {
                 namespaces: app.namespaces.clone(),
                 stopped: app.stopped,
                 bytes: bytes.unwrap_or_default(),
+                on_disk: app.home.disk.is_some(),
             })
         };
         state
@@ -81,6 +84,13 @@ impl Apps {
             .is_none_or(|app| app.content == Content::Restoring)
     }
 
+    fn formatted_disks(&self) -> Vec<Option<String>> {
+        let (state, memory) = (self.bramble.state(), self.bramble.memory());
+        let disks = state.nodes().keys().flat_map(|node| memory.apps.disks(*node));
+        let formatted = disks.filter(|disk| disk.free_bytes.is_some());
+        formatted.map(|disk| Some(disk.id.clone())).collect()
+    }
+
     /// Places the app and fills its volumes. It starts only if `volumes` ends without an error.
     pub(crate) async fn restore(&self, user: &str, app: SavedApp, volumes: Body) -> Result<(), ApiError> {
         let SavedApp {
@@ -89,6 +99,7 @@ impl Apps {
             mut namespaces,
             stopped,
             bytes,
+            on_disk,
         } = app;
         check_name(&name)?;
         if !self.wants(&name) {
@@ -101,15 +112,30 @@ impl Apps {
         namespaces.retain(|namespace| {
             namespace == DEFAULT_NAMESPACE || self.bramble.state().namespaces().contains_key(namespace)
         });
-        let deployment = Deployment {
-            name: &name,
-            definition,
-            namespaces: Some(namespaces),
-            place: v1::AppPlace::default(),
-            restored_bytes: Some(bytes),
-            stopped,
+        let deploy = |disk| {
+            let deployment = Deployment {
+                name: &name,
+                definition: definition.clone(),
+                namespaces: Some(namespaces.clone()),
+                place: v1::AppPlace { node: None, disk },
+                restored_bytes: Some(bytes),
+                stopped,
+            };
+            Box::pin(self.deploy(user, deployment))
         };
-        Box::pin(self.deploy(user, deployment)).await?;
+        // `None` stands for the cards. The app goes to its earlier kind of storage if it can.
+        let mut places = self.formatted_disks();
+        places.insert(if on_disk { places.len() } else { 0 }, None);
+        let mut errors = Vec::new();
+        for disk in &places {
+            match deploy(disk.clone()).await {
+                Ok(()) => break,
+                Err(error) => errors.push(error),
+            }
+        }
+        if errors.len() == places.len() {
+            return Err(errors.swap_remove(0));
+        }
         let home = find(&self.bramble.state(), &name)?.home.clone();
         self.ask(
             home.node,

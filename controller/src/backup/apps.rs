@@ -66,6 +66,8 @@ fn volumes_path(app: &str) -> String {
 pub(super) struct Selection {
     apps: Vec<SavedApp>,
     pub(super) skipped: Vec<String>,
+    /// How long the receiver has to decline the backup before any app is paused.
+    pub(super) grace: Duration,
 }
 
 impl Selection {
@@ -119,7 +121,11 @@ impl Backups {
         });
         let (skipped, problems): (Vec<_>, Vec<_>) = unavailable.unzip();
         if skipped.is_empty() || skip_unavailable {
-            return Ok(Selection { apps, skipped });
+            return Ok(Selection {
+                apps,
+                skipped,
+                grace: Duration::ZERO,
+            });
         }
         Err(ApiError::conflict(message!(
             "backup.apps-unavailable",
@@ -135,6 +141,7 @@ impl Backups {
         out: &mut Output,
         at: Timestamp,
     ) -> Option<()> {
+        out.wait(selection.grace).await?;
         for app in selection.apps {
             let (name, app) = (app.name.clone(), AppFile(app));
             out.write(&archive::file(&app_path(&name), &encode(&app), 0o600, at))

@@ -99,6 +99,8 @@ pub(super) struct Reader<'a> {
     is_last_piece: bool,
     /// The path of the current file, or `None` at the end.
     path: Option<String>,
+    /// The number of the current part of a stream.
+    part: u64,
     /// The unread bytes of the current file, and the padding after them.
     left: u64,
     padding: u64,
@@ -112,6 +114,7 @@ impl<'a> Reader<'a> {
             piece: Bytes::new(),
             is_last_piece: false,
             path: Some(String::new()),
+            part: 0,
             left: 0,
             padding: 0,
         }
@@ -128,17 +131,23 @@ impl<'a> Reader<'a> {
 
     /// Skips to the start of a stream.
     pub(super) async fn start(&mut self, stream: &str) -> Result<(), BadBackup> {
+        self.part = 0;
         self.skip_to(Some(&part_path(stream, 0))).await
     }
 
     /// Returns the next bytes of the stream that was started, or `None` if it is complete.
     pub(super) async fn next(&mut self, stream: &str) -> Result<Option<Bytes>, BadBackup> {
-        while self.path.as_ref().is_some_and(|path| path.starts_with(stream)) {
+        while let Some(path) = self.path.as_ref().filter(|path| path.starts_with(stream)) {
+            // Someone may have packed the archive again, in another order.
+            if *path != part_path(stream, self.part) {
+                return Err(BadBackup::Damaged);
+            }
             if self.left > 0 {
                 let bytes = self.up_to(self.left).await?;
                 self.left -= bytes.len() as u64;
                 return Ok(Some(bytes));
             }
+            self.part += 1;
             self.next_file().await?;
         }
         Ok(None)
@@ -159,8 +168,14 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Moves to the next header. The extra entry for a long path counts as a file, because no such path is needed.
+    /// Moves to the next regular file. Extended headers are skipped, because every file that is read has a short path.
     async fn next_file(&mut self) -> Result<(), BadBackup> {
+        while !self.next_header().await? {}
+        Ok(())
+    }
+
+    /// Moves to the next header, and returns whether it is that of a regular file or the end.
+    async fn next_header(&mut self) -> Result<bool, BadBackup> {
         let mut skip = self.left.saturating_add(self.padding);
         while skip > 0 {
             skip -= self.up_to(skip).await?.len() as u64;
@@ -171,13 +186,13 @@ impl<'a> Reader<'a> {
                 self.next_piece().await?;
             }
             self.path = None;
-            return Ok(());
+            return Ok(true);
         }
         let header = Header::from_byte_slice(&block);
         self.left = header.entry_size().map_err(|_| BadBackup::Other)?;
         self.padding = self.left.wrapping_neg() % BLOCK as u64;
         self.path = Some(String::from_utf8_lossy(&header.path_bytes()).into_owned());
-        Ok(())
+        Ok(header.entry_type().is_file())
     }
 
     async fn exactly(&mut self, length: u64) -> Result<Zeroizing<Vec<u8>>, BadBackup> {

@@ -1,6 +1,6 @@
 //! Creates a backup and streams it piece by piece.
 
-use std::io;
+use std::{io, time::Duration};
 
 use api::{secrets::SecretBytes, text::hex, versioned::encode};
 use axum::body::Body;
@@ -13,7 +13,7 @@ use cluster::{
 };
 use futures_util::{Stream, stream};
 use sha2::{Digest, Sha256};
-use tokio::{sync::mpsc, task::yield_now};
+use tokio::{sync::mpsc, task::yield_now, time::timeout};
 use zeroize::Zeroizing;
 
 use super::{
@@ -63,6 +63,11 @@ impl Output {
             AnySealer::Age(sealer) => sealer.add(content),
         };
         send(&self.give, sealed).await
+    }
+
+    /// Waits for `time`. Returns `None` if the receiver disconnects.
+    pub(super) async fn wait(&self, time: Duration) -> Option<()> {
+        timeout(time, self.give.closed()).await.is_err().then_some(())
     }
 
     async fn record(&mut self, record: &Record) -> Option<()> {

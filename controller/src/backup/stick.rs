@@ -1,5 +1,7 @@
 //! Serves the current backup to nodes that have a USB stick, if USB backups are enabled.
 
+use std::time::Duration;
+
 use api::{
     Message,
     apps::sync::Reason,
@@ -27,6 +29,10 @@ pub(super) const KEY_PURPOSE: &str = "the key of backups to USB sticks";
 /// The length of the stored key. A key for age follows it if the bramble had apps when the passphrase was set. Earlier
 /// versions would reject that, but they cannot control a bramble with apps.
 pub(super) const KEY_BYTES: usize = 32;
+
+/// The time that a node gets to mount its stick or to decline a backup. A 0.6 node asks every hour, and reads only the
+/// header.
+const GRACE: Duration = Duration::from_secs(5);
 
 /// Returns the current backup for GET. For any other method, records the node's report about its USB stick.
 pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
@@ -62,7 +68,8 @@ async fn offer(backups: &Backups, headers: HeaderMap) -> Result<Response, ApiErr
     if sent(header::IF_NONE_MATCH, &backups.name()) {
         return Ok(StatusCode::NOT_MODIFIED.into_response());
     }
-    let apps = backups.select_apps(false)?;
+    let mut apps = backups.select_apps(false)?;
+    apps.grace = GRACE;
     let has_apps = !apps.is_empty();
     let key = match age {
         Some(age) if has_apps && sent(header::ACCEPT, AGE_TYPE) => Key::Age(age),

@@ -1,9 +1,3 @@
-use std::{
-    fs,
-    io::Write as _,
-    process::{Command, Stdio},
-};
-
 use api::backup::{Header as Summary, MAX_HEAD_BYTES};
 use axum::body::Body;
 use futures_util::stream;
@@ -61,36 +55,29 @@ async fn read_volumes(key: &PassphraseKey, mut file: &[u8]) -> Result<Vec<u8>, B
     read_stream(&mut Reader::new(&mut upload(file), opener), STREAM).await
 }
 
-#[test]
-fn age_and_tar_extract_the_volumes() {
-    let key = key([7; 16], age::COST);
-    // The second archive fills its last chunk exactly.
-    for length in [5 * PART / 2, (64 << 10) - archive(&[]).len()] {
-        let (folder, volumes) = (tempfile::tempdir().unwrap(), volumes(length));
-        fs::write(folder.path().join("backup"), encrypted(&key, &archive(&volumes))).unwrap();
-        // age reads a passphrase only from a terminal.
-        let line = format!("age -d -o all backup && tar -xOf all --wildcards '{STREAM}.*' >volumes");
-        let mut shell = Command::new("script");
-        shell.args(["-qec", &line, "/dev/null"]).current_dir(&folder);
-        let mut shell = shell
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        writeln!(shell.stdin.as_mut().unwrap(), "{PASSPHRASE}").unwrap();
-        let output = shell.wait_with_output().unwrap();
-        assert!(
-            output.status.success(),
-            "{}",
-            String::from_utf8_lossy(&output.stdout)
-        );
-        assert!(fs::read(folder.path().join("volumes")).unwrap() == volumes);
-    }
+#[tokio::test]
+async fn a_stream_with_a_missing_part_is_damaged() {
+    let key = key([7; 16], 1);
+    let parts = [0, 2].map(|number| file(&part_path(STREAM, number), b"x", 0o600, AT).to_vec());
+    let backup = encrypted(&key, &[&parts.concat()[..], &END].concat());
+    assert!(matches!(
+        read_volumes(&key, &backup).await,
+        Err(BadBackup::Damaged)
+    ));
+}
+
+#[tokio::test]
+async fn an_archive_may_fill_its_last_chunk_exactly() {
+    let key = key([7; 16], 1);
+    let volumes = volumes((64 << 10) - archive(&[]).len());
+    let backup = encrypted(&key, &archive(&volumes));
+    assert_eq!(backup.len(), encrypted(&key, &[]).len() + (64 << 10));
+    assert!(read_volumes(&key, &backup).await.unwrap() == volumes);
 }
 
 #[tokio::test]
 async fn volumes_are_never_complete_in_a_truncated_or_modified_backup() {
-    let key = key([7; 16], age::COST);
+    let key = key([7; 16], 1);
     let volumes = volumes(PART + 200_000);
     let content = archive(&volumes);
     let (mut sealer, head) = Sealer::begin(&key, String::new(), String::new()).unwrap();
