@@ -51,13 +51,13 @@ mod views;
 pub use crate::{
     access::{
         CARD_PASSWORD_PATH, Visitor,
-        auth::{Auth, AuthError, PasswordError, SessionToken, add_session_key, cookies, is_browser},
+        auth::{Auth, AuthError, PasswordError, SessionToken, cookies, is_browser},
     },
     config::ControllerConfig,
     controller::Controller,
     error::ControllerError,
     helpers::HELPERS_PREFIX,
-    http::{SESSION_COOKIE, SignedIn},
+    http::{SESSION_COOKIE, SignedIn, add_session_key},
     kv::{KV_ANSWER, KV_PREFIX},
     leader::{RAFT_PREFIX, VaultError},
     nodes::{RECOVER_PATH, founding::Founding},

@@ -8,13 +8,28 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use cluster::access::permissions::{Denied, Permission, Role};
-use http::{HeaderMap, Method};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
 
 use super::ApiError;
-use crate::access::auth::{add_session_key, session_key_in};
 
 /// The name of the portal's session cookie. Gateways never pass it on to functions.
 pub const SESSION_COOKIE: &str = "bramble_session";
+
+/// The header with the key that a session is bound to.
+pub(crate) const SESSION_KEY: HeaderName = HeaderName::from_static("x-bramble-session-key");
+
+/// Adds a session key that did not arrive as a header, such as one from a form.
+pub fn add_session_key(headers: &mut HeaderMap, key: &str) {
+    if let Ok(key) = HeaderValue::from_str(key) {
+        headers.entry(SESSION_KEY).or_insert(key);
+    }
+}
+
+/// Returns the session key in the query string. An `EventSource` sends it there, because it cannot set headers.
+fn session_key_in(uri: &Uri) -> Option<&str> {
+    let mut pairs = uri.query()?.split('&');
+    pairs.find_map(|pair| pair.strip_prefix("session_key="))
+}
 
 /// The callers that may use a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

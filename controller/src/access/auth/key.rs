@@ -5,26 +5,13 @@
 //! session's id is derived from the whole token, so the hash cannot be replaced.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use http::HeaderMap;
 use sha2::{Digest as _, Sha256};
 
-const HEADER: HeaderName = HeaderName::from_static("x-bramble-session-key");
-
-/// Adds a key that did not arrive as a header, such as one from a form.
-pub fn add_session_key(headers: &mut HeaderMap, key: &str) {
-    if let Ok(key) = HeaderValue::from_str(key) {
-        headers.entry(HEADER).or_insert(key);
-    }
-}
-
-/// Returns the key in the query string. An `EventSource` sends it there, because it cannot set headers.
-pub(crate) fn session_key_in(uri: &Uri) -> Option<&str> {
-    let mut pairs = uri.query()?.split('&');
-    pairs.find_map(|pair| pair.strip_prefix("session_key="))
-}
+use crate::http::SESSION_KEY;
 
 fn hash(headers: &HeaderMap) -> Option<String> {
-    let key = headers.get(HEADER).filter(|key| !key.is_empty())?;
+    let key = headers.get(SESSION_KEY).filter(|key| !key.is_empty())?;
     Some(URL_SAFE_NO_PAD.encode(Sha256::digest(key.as_bytes())))
 }
 
@@ -50,6 +37,7 @@ pub(super) fn matches(token: &str, headers: &HeaderMap) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::add_session_key;
 
     fn with_key(key: &str) -> HeaderMap {
         let mut headers = HeaderMap::new();

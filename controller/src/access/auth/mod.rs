@@ -37,8 +37,6 @@ use sessions::Sessions;
 
 pub(crate) use credentials::is_same_origin;
 pub use credentials::{cookies, is_browser};
-pub use key::add_session_key;
-pub(crate) use key::session_key_in;
 pub use remembered::PasswordError;
 pub use sessions::SessionToken;
 
