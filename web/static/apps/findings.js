@@ -1,6 +1,6 @@
 // What Bramble refuses, ignores or changes in a Compose file, by line.
 
-import { h, say } from "../dom.js";
+import { h, say, withCode } from "../dom.js";
 import { t } from "../texts.js";
 import { byId, draw } from "./view.js";
 
@@ -31,7 +31,7 @@ function row({ line, key, verdict, text }) {
     h("span", { class: "name" }, h("span", { class: `status ${style}` }, label),
       line && h("button", { type: "button", class: "quiet", onclick: () => selectLine(line) }, t("apps.line", { line: String(line) })),
       h("code", { class: "faint" }, key)),
-    h("span", null, text)));
+    h("span", null, withCode(text.charAt(0).toUpperCase() + text.slice(1)))));
 }
 
 /**

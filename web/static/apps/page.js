@@ -48,8 +48,7 @@ function show(app) {
   draw(byId("status"), [app.status], badge);
   say(byId("sentence"), app.sentence.text);
   say(byId("power"), isStopped(app) ? t("apps.start") : t("apps.stop"));
-  const warnings = app.warnings.map(({ text }) => text).concat(failure ? t("apps.copy_failed", { reason: failure.text }) : []);
-  draw(byId("warnings"), warnings, (text) => h("li", null, text));
+  draw(byId("warnings"), app.warnings.concat(failure ?? []), ({ text }) => h("li", null, text));
   draw(byId("services"), app.services, serviceRow);
   say(byId("allowed"), namespaces.length ? t("apps.allowed", { namespaces: namespaces.join(", ") }) : t("apps.none_allowed"));
   const home = app.disk ? t("apps.stored_on_disk", { node }) : t("apps.stored_on_card", { node });

@@ -56,7 +56,8 @@ export function standbyForm(path, refresh) {
   return ({ node, status, targets, standby, transfer }, disks) => {
     const nodes = Object.keys(targets).filter((name) => !targets[name] || name === standby?.node);
     offerPlaces(place, placesOn(nodes, disks).filter((it) => it.node !== node));
-    if (standby && standby.node !== keeper) place.value = JSON.stringify({ node: standby.node });
+    // The API does not say whether the copy is on the card or on a disk.
+    if (standby && standby.node !== keeper && !disks[standby.node]) place.value = JSON.stringify({ node: standby.node });
     keeper = standby?.node;
     if (standby) interval.hear(String(standby.every_minutes));
     say(byId("standby-state"), `${describe(standby)} ${transfer?.is_move === false ? transfer.sentence.text : ""}`);

@@ -61,7 +61,8 @@ export function variableFields(values, changed) {
       const source = isSet ? t("apps.from_env") : fallback ?? t("apps.required");
       set(input, "placeholder", value === "" ? t("apps.empty") : source);
       say(hint, explanation);
-      button.hidden = !isSecret && (isSet || fallback !== null);
+      // A password that is already in use must not be replaced by a stray click.
+      button.hidden = isSecret ? first.is_set : isSet || fallback !== null;
     }
     return { element: h("div", { class: "field variable" }, h("label", { for: id }, h("code", null, name)), h("div", { class: "line" }, input, button), hint), update };
   }
