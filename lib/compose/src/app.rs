@@ -66,6 +66,7 @@ pub(crate) fn read(reader: &mut Reader, name: Option<&str>) -> Option<Model> {
             .and_modify(|service| _ = service.aliases.insert(alias));
     }
     scope.volumes.mount(reader, &mut model);
+    report_unused(reader, &root);
     if scope.port_count > MAX_PORTS {
         reader.refuse(root.get("services")?, service::ports::too_many());
     }
@@ -80,10 +81,27 @@ pub(crate) fn read(reader: &mut Reader, name: Option<&str>) -> Option<Model> {
     Some(model)
 }
 
+fn report_unused(reader: &mut Reader, root: &Node) {
+    for section in ["volumes", "secrets", "configs"]
+        .into_iter()
+        .filter_map(|key| root.get(key))
+    {
+        for (_, node) in reader.entries(section) {
+            if !reader.used.contains(&node.key) {
+                reader.ignore(node, message!("compose.unused", "no service uses this"));
+            }
+        }
+    }
+}
+
 /// Checks the project, then parses and interpolates its Compose file.
 fn document(reader: &mut Reader, name: Option<&str>) -> Option<Node> {
     let (project, whole) = (reader.project, Node::default());
-    reader.check.paths.insert(".env".to_owned());
+    let env_file = Node {
+        key: ".env".to_owned(),
+        ..Node::default()
+    };
+    reader.ask_for(&env_file, ".env");
     if project.bytes() > MAX_PROJECT_BYTES {
         let reason = message!(
             "compose.too-large",
@@ -127,7 +145,10 @@ fn document(reader: &mut Reader, name: Option<&str>) -> Option<Node> {
         .ok()?;
     if !matches!(root.get("services").map(|node| &node.value), Some(yaml::Value::Map(map)) if !map.is_empty())
     {
-        reader.refuse(&whole, no_services());
+        match root.get("include") {
+            Some(include) => reader.refuse(include, extends::other_file()),
+            None => reader.refuse(&whole, no_services()),
+        }
         return None;
     }
     reader
@@ -135,13 +156,7 @@ fn document(reader: &mut Reader, name: Option<&str>) -> Option<Node> {
         .entry("PWD".to_owned())
         .or_insert_with(|| ".".to_owned());
     if let Some(file) = project.files.get(".env") {
-        let variables = reader.variables_in(
-            &Node {
-                key: ".env".to_owned(),
-                ..whole
-            },
-            &file.content,
-        );
+        let variables = reader.variables_in(&env_file, &file.content);
         reader.values.extend(
             variables
                 .into_iter()

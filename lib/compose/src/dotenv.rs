@@ -23,8 +23,8 @@ impl Reader<'_> {
     /// Returns the variables in `text`, or the number of the first invalid line.
     fn dotenv(&mut self, at: &Node, text: &str) -> Result<Vec<(String, String)>, u32> {
         let (mut variables, mut own) = (Vec::new(), Vec::new());
-        let result = assignments(text.trim_start_matches('\u{feff}'))?;
-        for (name, template) in result {
+        let text = text.replace("\r\n", "\n").replace('\r', "\n");
+        for (name, template) in assignments(text.trim_start_matches('\u{feff}'))? {
             let value = match template {
                 Some(template) => self.expand_privately(at, &template),
                 None => self.variable(at, name),
@@ -71,7 +71,10 @@ fn assignments(text: &str) -> Result<Vec<(&str, Option<String>)>, u32> {
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        let line = line.strip_prefix("export ").unwrap_or(line);
+        let line = line
+            .strip_prefix("export ")
+            .or(line.strip_prefix("export\t"))
+            .unwrap_or(line);
         let (name, value) = line
             .split_once(['=', ':'])
             .map_or((line, None), |(name, value)| (name, Some(value)));

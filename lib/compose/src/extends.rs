@@ -21,6 +21,7 @@ pub(crate) fn resolve(reader: &mut Reader, services: &Node, service: &Node) -> O
             reader.refuse(file, other_file());
             return None;
         }
+        reader.only_keys(extends, &["service"]);
         let name = extends.get("service").unwrap_or(extends);
         current = services.get(reader.text(name)?).or_else(|| {
             reader.refuse(name, crate::app::undefined("services"));
@@ -36,7 +37,7 @@ pub(crate) fn resolve(reader: &mut Reader, services: &Node, service: &Node) -> O
 pub(crate) fn other_file() -> api::Message {
     message!(
         "compose.other-file",
-        "an app is a single Compose file; merge the files with `docker compose config`"
+        "an app is a single Compose file; merge the files with `docker compose config --no-path-resolution`"
     )
 }
 

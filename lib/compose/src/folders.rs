@@ -91,6 +91,7 @@ impl Volumes {
             let Source::Named(name) = &request.source else {
                 continue;
             };
+            reader.used.insert(format!("volumes.{name}"));
             match self.declared.get(name) {
                 Some(Some(folder)) => request.source = Source::Host(folder.clone()),
                 Some(None) => {}
@@ -159,11 +160,11 @@ impl Volumes {
         path: &str,
     ) -> Option<MountSource> {
         let at = &request.at;
-        if !is_allowed(reader, at, path) {
+        if !is_allowed(reader, request, path) {
             return (path == "/etc/localtime").then_some(MountSource::LocalTime);
         }
         if paths::is_inside(path) || path == "." {
-            reader.check.paths.insert(path.to_owned());
+            reader.ask_for(at, path)?;
         }
         let sent = &reader.project.files;
         let inside = || {
@@ -244,7 +245,10 @@ fn add(model: &mut Model, service: &str, target: &str, source: MountSource) {
 }
 
 /// Whether a host path can become a volume. Reports the reason if it cannot.
-fn is_allowed(reader: &mut Reader, at: &Node, path: &str) -> bool {
+fn is_allowed(reader: &mut Reader, request: &Request, path: &str) -> bool {
+    let at = &request.at;
+    // A service may keep its own logs below /var/log, but a read-only mount is after the host's.
+    let reads_logs = request.read_only && path.starts_with("/var/log/");
     match path {
         "/etc/localtime" => {}
         "/etc/timezone" => reader.ignore(
@@ -254,14 +258,19 @@ fn is_allowed(reader: &mut Reader, at: &Node, path: &str) -> bool {
                 "this file is not available; mount /etc/localtime or set the variable TZ"
             ),
         ),
-        _ if path.ends_with("docker.sock") => reader.refuse(
-            at,
-            message!(
-                "compose.docker-socket",
-                "the Docker socket would give the service full control of the Pi; remove this mount"
-            ),
-        ),
-        _ if paths::is_system(path) => reader.refuse(
+        _ if ["docker.sock", "podman.sock", "containerd.sock"]
+            .iter()
+            .any(|name| path.ends_with(name)) =>
+        {
+            reader.refuse(
+                at,
+                message!(
+                    "compose.docker-socket",
+                    "the Docker socket would give the service full control of the Pi; remove this mount"
+                ),
+            )
+        }
+        _ if reads_logs || paths::is_system(path) => reader.refuse(
             at,
             message!(
                 "compose.system-folder",
@@ -283,6 +292,19 @@ fn bound_folder(reader: &mut Reader, options: &Node) -> Option<String> {
         reader.unsupported(options);
         return None;
     };
+    for (key, node) in reader.settings(options) {
+        match key {
+            "o" if node.as_str().is_some_and(|o| o.contains(',')) => reader.change(
+                node,
+                message!(
+                    "compose.bind-options",
+                    "only the option bind has an effect; add :ro to a service's mount to make it read-only"
+                ),
+            ),
+            "device" | "o" | "type" => {}
+            _ => reader.unknown(node),
+        }
+    }
     Some(paths::normalise(reader.text(device)?))
 }
 

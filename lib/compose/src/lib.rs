@@ -18,6 +18,8 @@ mod app;
 mod dotenv;
 mod extends;
 mod folders;
+#[doc(hidden)]
+pub mod fuzz;
 mod paths;
 mod reader;
 mod service;
@@ -44,7 +46,17 @@ pub struct Reading {
 
 /// Reads `project` for the app `name`, which defaults to the name in the file.
 pub fn read(name: Option<&str>, project: &Project) -> Reading {
+    read_from_folder(name, project, &|_| false)
+}
+
+/// Like [`read`], but also refuses each relative path for which `leads_outside` finds a link that leaves the project's folder.
+pub fn read_from_folder(
+    name: Option<&str>,
+    project: &Project,
+    leads_outside: &dyn Fn(&str) -> bool,
+) -> Reading {
     let mut reader = reader::Reader::new(project);
+    reader.leads_outside = leads_outside;
     let model = app::read(&mut reader, name);
     let check = reader.finish();
     let model = model.filter(|_| check.accepted);

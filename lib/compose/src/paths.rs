@@ -1,12 +1,13 @@
 //! Paths and names. Nothing here looks at a file system.
 
 /// The host's folders that an app may neither mount nor mount a part of.
-const SYSTEM: [&str; 17] = [
+const SYSTEM: [&str; 18] = [
     "/bin",
     "/boot",
     "/dev",
     "/etc",
     "/lib",
+    "/lib32",
     "/lib64",
     "/proc",
     "/run",
@@ -61,7 +62,7 @@ pub(crate) fn is_system(path: &str) -> bool {
     let climbed = path.trim_start_matches("~/").strip_prefix("../../");
     let path = climbed.map_or_else(|| path.to_owned(), |rest| normalise(&format!("/{rest}")));
     let overlaps = |system: &&str| path == *system || below(system, &path).or(below(&path, system)).is_some();
-    path == "/" || path == "/var/log" || SYSTEM.iter().any(overlaps)
+    matches!(path.as_str(), "/" | "/root" | "/var/log") || SYSTEM.iter().any(overlaps)
 }
 
 /// Whether the last part of a path is evidently the name of a file.

@@ -32,6 +32,10 @@ pub(crate) struct Reader<'a> {
     pub(crate) variables: BTreeMap<String, AppVariable>,
     /// The variables that have been reported as missing.
     pub(crate) missing: BTreeSet<String>,
+    /// The keys of the top-level volumes, secrets and configs that a service uses.
+    pub(crate) used: BTreeSet<String>,
+    /// Whether a relative path leaves the project's folder through a link.
+    pub(crate) leads_outside: &'a dyn Fn(&str) -> bool,
     spent: usize,
     counts: BTreeMap<Verdict, usize>,
 }
@@ -44,6 +48,8 @@ impl<'a> Reader<'a> {
             values: project.variables.clone(),
             variables: BTreeMap::new(),
             missing: BTreeSet::new(),
+            used: BTreeSet::new(),
+            leads_outside: &|_| false,
             spent: 0,
             counts: BTreeMap::new(),
         }
@@ -138,13 +144,33 @@ impl<'a> Reader<'a> {
             self.outside(at, required);
             return None;
         }
-        self.check.paths.insert(path.clone());
+        self.ask_for(at, &path)?;
         let file = self.project.files.get(&path);
         if file.is_none() && required {
             self.missing_file(at, path);
         }
         self.spend(at, file?.content.len())?;
         file
+    }
+
+    /// Asks the client to send the file or folder at a relative path.
+    pub(crate) fn ask_for(&mut self, at: &Node, path: &str) -> Option<()> {
+        self.stays_inside(at, path)?;
+        self.check.paths.insert(path.to_owned());
+        Some(())
+    }
+
+    /// Refuses a link that leaves the folder, with which a downloaded project could read any of the user's files.
+    pub(crate) fn stays_inside(&mut self, at: &Node, path: &str) -> Option<()> {
+        if !(self.leads_outside)(path) {
+            return Some(());
+        }
+        let reason = message!(
+            "compose.link-outside",
+            "a link in this path leads out of the Compose file's folder; replace the link with a copy"
+        );
+        self.refuse(at, reason);
+        None
     }
 
     pub(crate) fn outside(&mut self, at: &Node, required: bool) {

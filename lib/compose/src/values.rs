@@ -132,11 +132,26 @@ impl Reader<'_> {
         }
     }
 
-    /// Returns the settings in a mapping, without extensions and empty ones.
+    /// Returns the settings in a mapping, without extensions. Empty ones are reported and left out.
     pub(crate) fn settings<'n>(&mut self, at: &'n Node) -> Vec<(&'n str, &'n Node)> {
         let mut entries = self.entries(at);
-        entries.retain(|(key, node)| !key.starts_with("x-") && !node.is_null());
+        entries.retain(|(key, _)| !key.starts_with("x-"));
+        for (_, node) in entries.iter().filter(|(_, node)| node.is_null()) {
+            self.ignore(node, message!("compose.empty", "this key has no value"));
+        }
+        entries.retain(|(_, node)| !node.is_null());
         entries
+    }
+
+    /// If `at` is a mapping, refuses its keys that are not `known`.
+    pub(crate) fn only_keys(&mut self, at: &Node, known: &[&str]) {
+        if at.is_map() {
+            for (key, node) in self.settings(at) {
+                if !known.contains(&key) {
+                    self.unknown(node);
+                }
+            }
+        }
     }
 
     /// Reads a mapping, or a list of `NAME=VALUE`.
@@ -224,13 +239,23 @@ fn scaled(number: &str, unit: u64) -> Option<u64> {
     u64::try_from(digits.checked_mul(unit.into())? / divisor).ok()
 }
 
-/// Splits a command into words as a shell would, without expanding anything. Returns `None` if a quote is left open.
-pub(crate) fn words(command: &str) -> Option<Vec<String>> {
+/// Splits a command into words as Compose does. Also returns whether it reached the end, rather than a shell's operator.
+/// Returns `None` if a quote is left open.
+pub(crate) fn words(command: &str) -> Option<(Vec<String>, bool)> {
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
     let mut chars = command.chars();
     while let Some(c) = chars.next() {
         match (c, quote) {
-            ('\\', None | Some('"')) => word.get_or_insert_default().push(chars.next()?),
+            ('\\', None | Some('"')) => word.get_or_insert_default().push(match chars.next()? {
+                'n' => '\n',
+                't' => '\t',
+                c => c,
+            }),
+            (';' | '&' | '|' | '<' | '>', None) => {
+                // In `2>file`, the number belongs to the operator.
+                words.extend(word.filter(|word| c != '>' || word.parse::<u8>().is_err()));
+                return Some((words, false));
+            }
             ('"' | '\'', None) => {
                 quote = Some(c);
                 word.get_or_insert_default();
@@ -241,5 +266,5 @@ pub(crate) fn words(command: &str) -> Option<Vec<String>> {
         }
     }
     words.extend(word);
-    quote.is_none().then_some(words)
+    quote.is_none().then_some((words, true))
 }

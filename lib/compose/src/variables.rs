@@ -33,6 +33,13 @@ impl Reader<'_> {
                         // Extensions take effect only through aliases, which are copies.
                         "" if name.starts_with("x-") => {}
                         "" => self.interpolate(child, name.clone())?,
+                        // A service's labels are ignored, so their variables need no values.
+                        parent
+                            if name == "labels"
+                                && parent.rsplit_once('.').is_some_and(|(top, _)| top == "services") =>
+                        {
+                            child.key = format!("{parent}.{name}");
+                        }
                         parent => self.interpolate(child, format!("{parent}.{name}"))?,
                     }
                 }

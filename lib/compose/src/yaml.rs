@@ -121,19 +121,14 @@ pub(crate) fn parse(text: &str) -> Result<Node, Problem> {
         };
         let (node, anchor) = match event {
             Event::Scalar(text, style, anchor, _) => {
-                let is_null =
-                    style == ScalarStyle::Plain && matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
-                (
-                    at(
-                        line,
-                        if is_null {
-                            Value::Null
-                        } else {
-                            Value::Text(text.into_owned())
-                        },
-                    ),
-                    anchor,
-                )
+                let value = match (style, &*text) {
+                    (ScalarStyle::Plain, "" | "~" | "null" | "Null" | "NULL") => Value::Null,
+                    (ScalarStyle::Plain, "True" | "TRUE" | "False" | "FALSE") => {
+                        Value::Text(text.to_ascii_lowercase())
+                    }
+                    _ => Value::Text(text.into_owned()),
+                };
+                (at(line, value), anchor)
             }
             Event::Alias(anchor) => {
                 let node = anchors

@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "a target fails by panicking")]
 
 mod backup;
+mod compose_file;
 mod dns;
 mod dockerfile;
 mod fat;
@@ -19,6 +20,7 @@ mod wire;
 pub fn target(name: &str) -> Option<fn(&[u8])> {
     Some(match name {
         "backup" => backup::run,
+        "compose" => compose_file::run,
         "dns" => dns::run,
         "dockerfile" => dockerfile::run,
         "fat" => fat::run,

@@ -140,7 +140,7 @@ impl Source {
         let (file, mut project) = match &self.store {
             Some(name) => (PathBuf::from(name), from_store(name)?),
             None => {
-                let file = find(self.file.as_deref().unwrap_or(Path::new(".")))?;
+                let file = find(self.file.as_deref().unwrap_or(Path::new(".")), out)?;
                 let compose = read_text(&file)?;
                 (
                     file,
@@ -153,8 +153,12 @@ impl Source {
         };
         let (given, from_files) = (self.given()?, self.variable_files()?);
         let folder = folder_of(&file);
+        let is_link_out = |path: &str| self.store.is_none() && leads_outside(folder, path);
+        let read = |name: Option<&str>, project: &Project| {
+            compose::read_from_folder(name, project, &is_link_out).check
+        };
         let (mut name, mut too_large) = (self.name.clone(), Vec::new());
-        let mut check = compose::read(name.as_deref(), &project).check;
+        let mut check = read(name.as_deref(), &project);
         // Variables can name files, and files can use variables, so this repeats until it finds nothing new.
         for _ in 0..8 {
             let before = project.clone();
@@ -169,7 +173,9 @@ impl Source {
             }
             if self.store.is_none() && project.variables == before.variables {
                 // A path can change once `.env` has been read.
-                let has_env = project.files.contains_key(".env") || !folder.join(".env").is_file();
+                let has_env = project.files.contains_key(".env")
+                    || !folder.join(".env").is_file()
+                    || is_link_out(".env");
                 project.files.clear();
                 too_large.clear();
                 for path in check.paths.iter().filter(|path| has_env || *path == ".env") {
@@ -180,7 +186,7 @@ impl Source {
                     }
                 }
             }
-            check = compose::read(name.as_deref(), &project).check;
+            check = read(name.as_deref(), &project);
             if project == before {
                 if name.is_some() {
                     break;
@@ -192,7 +198,7 @@ impl Source {
                         .or(self.store.clone())
                         .unwrap_or_else(|| name_of(folder)),
                 );
-                check = compose::read(name.as_deref(), &project).check;
+                check = read(name.as_deref(), &project);
             }
         }
         if let Some(path) = too_large.first() {
@@ -259,9 +265,16 @@ fn from_store(name: &str) -> Result<Project, Failure> {
     })
 }
 
-fn find(path: &Path) -> Result<PathBuf, Failure> {
+fn find(path: &Path, out: &Out) -> Result<PathBuf, Failure> {
     if !path.is_dir() {
         return Ok(path.to_owned());
+    }
+    for name in FILE_NAMES.map(|name| name.replace('.', ".override.")) {
+        if path.join(&name).is_file() {
+            out.note(format!(
+                "Warning: {name} is ignored; merge the files with `docker compose config --no-path-resolution`."
+            ));
+        }
     }
     let found = FILE_NAMES
         .iter()
@@ -279,6 +292,12 @@ fn folder_of(file: &Path) -> &Path {
     file.parent()
         .filter(|folder| !folder.as_os_str().is_empty())
         .unwrap_or(Path::new("."))
+}
+
+/// Whether `path` exists, and a link takes it out of `folder`.
+fn leads_outside(folder: &Path, path: &str) -> bool {
+    let resolved = (fs::canonicalize(folder), fs::canonicalize(folder.join(path)));
+    matches!(resolved, (Ok(folder), Ok(target)) if !target.starts_with(&folder))
 }
 
 /// Derives an app's name from its folder.

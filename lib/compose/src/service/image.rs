@@ -61,9 +61,9 @@ fn build(reader: &mut Reader, at: &Node) -> Build {
                         "Bramble cannot build from a URL; clone the repository and use its folder"
                     ),
                 ),
-                path => build.context = paths::normalise(path.unwrap_or_default()),
+                _ => build.context = local_path(reader, node, "."),
             },
-            "dockerfile" => build.dockerfile = paths::normalise(reader.text(node).unwrap_or_default()),
+            "dockerfile" => build.dockerfile = local_path(reader, node, &build.context),
             "args" => {
                 build.args = reader
                     .environment(node)
@@ -86,4 +86,18 @@ fn build(reader: &mut Reader, at: &Node) -> Build {
         }
     }
     build
+}
+
+/// Reads a path on the user's computer, which is relative to `folder`.
+fn local_path(reader: &mut Reader, at: &Node, folder: &str) -> String {
+    let path = paths::normalise(reader.text(at).unwrap_or_default());
+    let whole = paths::normalise(&format!("{folder}/{path}"));
+    if path.starts_with('/') {
+        if paths::is_system(&path) {
+            reader.outside(at, true);
+        }
+    } else if paths::is_inside(&whole) {
+        reader.stays_inside(at, &whole);
+    }
+    path
 }

@@ -17,6 +17,7 @@ use api::{
 
 use crate::{
     folders::Volumes,
+    paths,
     reader::Reader,
     values::words,
     yaml::{Node, Value},
@@ -41,6 +42,7 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
     // The keys are sorted, so `env_file` comes before `environment`, which overrides it.
     for (key, node) in reader.settings(at) {
         match key {
+            _ if is_set_in_deploy(at, key) => overridden(reader, node),
             "image" | "build" | "extends" | "profiles" => {}
             "platform" => s.platform = reader.parsed(node, "linux/arm64", |text| text.parse().ok()),
             "command" => s.command = command(reader, node),
@@ -69,11 +71,11 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
             "dns_search" => s.dns_search = reader.strings(node),
             "extra_hosts" => s.extra_hosts = network::extra_hosts(reader, node),
             "links" => network::links(reader, scope, node, s),
-            "networks" => network::memberships(reader, node, s),
+            "networks" => network::memberships(reader, scope, node, s),
             "network_mode" => network::mode(reader, scope, node, s),
             "ports" => s.ports = ports::read(reader, scope, node),
             // All ports are open within the app.
-            "expose" => _ = reader.list(node),
+            "expose" => _ = reader.strings(node),
 
             "volumes" => mounts::volumes(reader, scope, name, node, s),
             "tmpfs" => mounts::tmpfs(reader, node, s),
@@ -81,13 +83,6 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
 
             "depends_on" => lifecycle::depends_on(reader, scope, node, s),
             "healthcheck" => s.healthcheck = Some(lifecycle::healthcheck(reader, node)),
-            "restart"
-                if at
-                    .get("deploy")
-                    .is_some_and(|deploy| deploy.get("restart_policy").is_some()) =>
-            {
-                reader.no_effect(node)
-            }
             "restart" => s.restart = lifecycle::restart(reader, node).unwrap_or_default(),
             "stop_signal" => s.stop_signal = reader.string(node),
             "stop_grace_period" => s.stop_grace_ms = reader.millis(node),
@@ -140,6 +135,12 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
         }
     }
     image::read(reader, scope.app, name, at, s);
+    if at.get("container_name").is_none() {
+        // Some files use the names that Compose 1 and 2 give the container.
+        let names = ['_', '-'].map(|separator| format!("{}{separator}{name}{separator}1", scope.app));
+        s.aliases
+            .extend(names.into_iter().filter(|name| paths::is_name(name)));
+    }
     s.aliases.remove(name);
     if let Some(ports) = at
         .get("ports")
@@ -156,10 +157,45 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
     service
 }
 
+/// Whether `deploy` has its own form of the service's setting `key`.
+fn is_set_in_deploy(service: &Node, key: &str) -> bool {
+    let path = match key {
+        "restart" => "deploy.restart_policy",
+        "cpus" => "deploy.resources.limits.cpus",
+        "mem_limit" => "deploy.resources.limits.memory",
+        "mem_reservation" => "deploy.resources.reservations.memory",
+        "pids_limit" => "deploy.resources.limits.pids",
+        _ => return false,
+    };
+    path.split('.')
+        .try_fold(service, Node::get)
+        .is_some_and(|node| !node.is_null())
+}
+
+fn overridden(reader: &mut Reader, at: &Node) {
+    reader.ignore(
+        at,
+        message!(
+            "compose.overridden",
+            "another setting of this service takes precedence"
+        ),
+    );
+}
+
 fn command(reader: &mut Reader, at: &Node) -> Option<Vec<String>> {
     match at.value {
         Value::List(_) => Some(reader.strings(at)),
-        _ => reader.parsed(at, "echo 'some text'", words),
+        _ => {
+            let (words, is_complete) = reader.parsed(at, "echo 'some text'", words)?;
+            if !is_complete {
+                let reason = message!(
+                    "compose.shell-operator",
+                    "no shell runs this command, so it ends at the first ;, &, |, < or >; wrap it in sh -c '…'"
+                );
+                reader.ignore(at, reason);
+            }
+            Some(words)
+        }
     }
 }
 

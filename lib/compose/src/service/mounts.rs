@@ -5,7 +5,7 @@ use api::{
     message,
 };
 
-use super::Scope;
+use super::{Scope, overridden};
 use crate::{
     app::undefined,
     folders::{Request, Source},
@@ -31,7 +31,9 @@ pub(super) fn volumes(reader: &mut Reader, scope: &mut Scope, name: &str, at: &N
             short(reader, item, &mut request)
         };
         // As in Compose, the last entry for a target wins.
-        requests.extend(read.map(|()| (request.target.clone(), request)));
+        if let Some(earlier) = read.and_then(|()| requests.insert(request.target.clone(), request)) {
+            overridden(reader, &earlier.at);
+        }
     }
     scope.volumes.requests.extend(requests.into_values());
 }
@@ -79,14 +81,20 @@ fn long(reader: &mut Reader, at: &Node, request: &mut Request, service: &mut Ser
             "type" | "target" => {}
             "source" => source = Some(reader.text(node)?),
             "read_only" => request.read_only = reader.flag(node),
+            "volume" | "tmpfs" if at.get("type").and_then(Node::as_str) != Some(key) => {
+                reader.no_effect(node)
+            }
             "volume" | "tmpfs" => {
+                let is_tmpfs = key == "tmpfs";
                 for (key, node) in reader.settings(node) {
                     match key {
-                        "nocopy" => request.no_copy = reader.flag(node),
-                        "size" => {
+                        "nocopy" if !is_tmpfs => request.no_copy = reader.flag(node),
+                        "size" if is_tmpfs => {
                             options.extend(reader.memory(node).map(|size| format!("size={}", size.bytes())))
                         }
-                        "mode" => options.extend(mode(reader, node).map(|mode| format!("mode={mode:o}"))),
+                        "mode" if is_tmpfs => {
+                            options.extend(mode(reader, node).map(|mode| format!("mode={mode:o}")))
+                        }
                         "labels" => reader.no_effect(node),
                         "subpath" => reader.unsupported(node),
                         _ => reader.unknown(node),
@@ -129,9 +137,19 @@ fn mode(reader: &mut Reader, at: &Node) -> Option<u32> {
 }
 
 pub(super) fn tmpfs(reader: &mut Reader, at: &Node, service: &mut Service) {
+    const OPTIONS: &str =
+        "defaults exec gid mode noatime nodev noexec nosuid nr_inodes relatime ro rw size suid uid";
+    let is_known = |option: &str| {
+        OPTIONS
+            .split(' ')
+            .any(|known| option.split('=').next() == Some(known))
+    };
     for item in reader.one_or_more(at) {
         let Some(text) = reader.text(item) else { continue };
         let (path, options) = text.split_once(':').unwrap_or((text, ""));
+        if !options.split_terminator(',').all(is_known) {
+            reader.invalid::<()>(item, "/tmp:size=64m,mode=1777");
+        }
         service
             .tmpfs
             .extend(reader.target(item, path).map(|path| (path, options.to_owned())));
@@ -182,6 +200,7 @@ fn file(reader: &mut Reader, scope: &Scope, section: &str, at: &Node) -> Option<
         reader.refuse(at, undefined(section));
         return None;
     };
+    reader.used.insert(definition.key.clone());
     let mut file = content(reader, definition)?;
     file.executable |= executable;
     reader.spend(at, 1024 + file.content.len())?;

@@ -2,27 +2,85 @@
 
 use std::net::IpAddr;
 
-use api::{apps::Service, message};
+use api::{Message, apps::Service, message};
 
 use super::{Scope, lifecycle::wait_for};
 use crate::{paths, reader::Reader, yaml::Node};
 
 /// Reads the top-level key `networks`.
 pub(crate) fn declarations(reader: &mut Reader, at: &Node) {
-    for (_, network) in reader.entries(at) {
-        match network.get("driver").filter(|driver| !matches!(driver.as_str(), Some("bridge" | "overlay"))) {
-            Some(driver) => reader.unsupported(driver),
-            None => reader.change(network, message!("compose.one-network", "all services of an app share one network, which other apps cannot join and which can reach the Internet")),
+    const KEYS: [&str; 10] = [
+        "attachable",
+        "driver",
+        "driver_opts",
+        "enable_ipv4",
+        "enable_ipv6",
+        "external",
+        "internal",
+        "ipam",
+        "labels",
+        "name",
+    ];
+    for (key, network) in reader.entries(at) {
+        reader.only_keys(network, &KEYS);
+        let (driver, external) = (network.get("driver"), network.get("external"));
+        let name = external
+            .and_then(|external| external.get("name"))
+            .or(network.get("name"));
+        let host = [driver, name]
+            .into_iter()
+            .flatten()
+            .find(|node| node.as_str() == Some("host"));
+        if let Some(host) = host.or(external.filter(|_| key == "host" && name.is_none())) {
+            reader.refuse(host, host_network());
+        } else if let Some(driver) =
+            driver.filter(|driver| !matches!(driver.as_str(), Some("bridge" | "overlay")))
+        {
+            reader.unsupported(driver);
+        } else {
+            reader.change(network, one_network());
         }
     }
 }
 
-pub(super) fn memberships(reader: &mut Reader, at: &Node, service: &mut Service) {
+fn one_network() -> Message {
+    message!(
+        "compose.one-network",
+        "all services of an app share one network, which other apps cannot join and which can reach the Internet"
+    )
+}
+
+fn host_network() -> Message {
+    message!(
+        "compose.host-network",
+        "apps cannot use the Pi's own network; remove this, and list the service's ports under `ports`"
+    )
+}
+
+/// Reports a network that the file does not declare. App stores declare theirs elsewhere.
+fn undeclared(reader: &mut Reader, scope: &Scope, at: &Node, name: &str) {
+    match name {
+        _ if scope
+            .root
+            .get("networks")
+            .is_some_and(|all| all.get(name).is_some()) => {}
+        "default" => {}
+        "host" => reader.refuse(at, host_network()),
+        _ => reader.change(at, one_network()),
+    }
+}
+
+pub(super) fn memberships(reader: &mut Reader, scope: &Scope, at: &Node, service: &mut Service) {
     if !at.is_map() {
-        reader.strings(at);
+        for item in reader.one_or_more(at) {
+            if let Some(name) = reader.text(item) {
+                undeclared(reader, scope, item, name);
+            }
+        }
         return;
     }
-    for (_, network) in reader.entries(at) {
+    for (name, network) in reader.entries(at) {
+        undeclared(reader, scope, network, name);
         for (key, node) in reader.settings(network) {
             match key {
                 "aliases" => service
@@ -46,10 +104,12 @@ pub(super) fn memberships(reader: &mut Reader, at: &Node, service: &mut Service)
 pub(super) fn mode(reader: &mut Reader, scope: &Scope, at: &Node, service: &mut Service) {
     let Some(mode) = reader.text(at) else { return };
     match (mode, mode.strip_prefix("service:")) {
-        (_, Some(name)) => service.network_of = wait_for(reader, scope, at, name, service).then(|| name.to_owned()),
+        (_, Some(name)) => {
+            service.network_of = wait_for(reader, scope, at, name, service).then(|| name.to_owned())
+        }
         ("none", _) => service.no_network = true,
         ("bridge" | "default" | "", _) => reader.no_effect(at),
-        ("host", _) => reader.refuse(at, message!("compose.host-network", "apps cannot use the Pi's own network; remove this, and list the service's ports under `ports`")),
+        ("host", _) => reader.refuse(at, host_network()),
         _ => reader.unsupported(at),
     }
 }

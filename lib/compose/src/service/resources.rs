@@ -21,6 +21,10 @@ pub(super) fn deploy(reader: &mut Reader, at: &Node, service: &mut Service) {
 
 fn resources(reader: &mut Reader, at: &Node, service: &mut Service) {
     for (kind, amounts) in reader.settings(at) {
+        if !matches!(kind, "limits" | "reservations") {
+            reader.unknown(amounts);
+            continue;
+        }
         for (key, node) in reader.settings(amounts) {
             match (kind, key) {
                 ("limits", "memory") => service.memory_limit = reader.memory(node),
@@ -61,6 +65,7 @@ pub(super) fn ulimits(reader: &mut Reader, at: &Node, service: &mut Service) {
             // A higher priority could starve the node.
             reader.no_effect(node);
         } else if NAMES.split(' ').any(|known| known == name) {
+            reader.only_keys(node, &["soft", "hard"]);
             let [soft, hard] = ["soft", "hard"].map(|key| reader.number(node.get(key).unwrap_or(node)));
             service
                 .ulimits

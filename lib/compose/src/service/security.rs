@@ -93,14 +93,16 @@ pub(super) fn devices(reader: &mut Reader, at: &Node, service: &mut Service) {
 }
 
 fn device(reader: &mut Reader, at: &Node, service: &mut Service) -> Option<()> {
+    const KEYS: [&str; 3] = ["source", "target", "permissions"];
+    reader.only_keys(at, &KEYS);
     let mut parts: Vec<&str> = match at.get("source") {
-        Some(_) => ["source", "target", "permissions"]
-            .iter()
-            .filter_map(|key| reader.text(at.get(key)?))
-            .collect(),
+        Some(_) => KEYS.iter().filter_map(|key| reader.text(at.get(key)?)).collect(),
         None => reader.text(at)?.split(':').collect(),
     };
     let permissions = parts.pop_if(|last| !last.starts_with('/'));
+    if parts.len() > 2 {
+        return reader.invalid(at, "/dev/ttyUSB0:/dev/ttyUSB0");
+    }
     let source = paths::normalise(parts.first().unwrap_or(&""));
     let Some(kind) = kind(&source) else {
         reader.refuse(

@@ -3,7 +3,7 @@
 use std::thread;
 
 use super::*;
-use crate::paths;
+use crate::fuzz;
 
 #[test]
 fn expansion_is_bounded_on_a_small_stack() {
@@ -68,43 +68,9 @@ fn a_damaged_file_gives_findings_or_a_valid_model() {
                 PIECES[random.usize(..PIECES.len())].chars(),
             );
         }
-        let reading = read(None, &project(&String::from_iter(chars), &differential::FILES));
-        let Some(model) = reading.model else {
-            assert!(
-                reading
-                    .check
-                    .findings
-                    .iter()
-                    .any(|finding| finding.verdict <= Verdict::Missing),
-                "seed {seed}"
-            );
-            continue;
-        };
-        accepted += 1;
-        assert!(
-            model
-                .services
-                .keys()
-                .chain(model.volumes.keys())
-                .all(|name| paths::is_name(name)),
-            "seed {seed}"
-        );
-        for service in model.services.values() {
-            assert!(
-                service
-                    .depends_on
-                    .keys()
-                    .all(|name| model.services.contains_key(name)),
-                "seed {seed}"
-            );
-            assert!(
-                service
-                    .mounts
-                    .iter()
-                    .all(|mount| mount.target.starts_with('/') && !mount.target.contains("/../")),
-                "seed {seed}"
-            );
-        }
+        println!("seed {seed}");
+        let project = project(&String::from_iter(chars), &differential::FILES);
+        accepted += usize::from(fuzz::is_accepted(&project));
     }
     assert!(accepted > 50, "only {accepted} files were accepted");
 }

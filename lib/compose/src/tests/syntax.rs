@@ -35,6 +35,21 @@ fn each_problem_is_reported_on_its_line() {
                 "volumes: ['undeclared:/d']",
                 "volumes: ['./data:relative']",
                 "volumes: [{type: bind, source: //proc/, target: /p}]",
+                "volumes: ['/home/me/podman.sock:/s']",
+                "volumes: ['/var/run:/r']",
+                "volumes: ['/var/log/syslog:/l:ro']",
+                "volumes_from: ['container:x']",
+                "networks: [host]",
+                "use_api_socket: true",
+                "device_cgroup_rules: ['b *:* rwm']",
+                "devices: ['/dev/i2c-1:/dev/a:/dev/b']",
+                "tmpfs: ['/t:dev']",
+                "build: /etc",
+                "build: {network: host}",
+                "build: {privileged: true}",
+                "ulimits: {nofile: {soft: 1, hard: 2, harder: 3}}",
+                "deploy: {resources: {limit: {}}}",
+                "env_file: /etc/environment",
                 "env_file: ../.env",
                 "ports: ['70000:80']",
                 "ports: ['1-2:1-3']",
@@ -65,7 +80,12 @@ fn each_problem_is_reported_on_its_line() {
         (
             Ignored,
             &[
-                "labels: [a=b]",
+                "labels: [a=$UNSET]",
+                "imagee:",
+                "command: a && b",
+                "volumes: [{type: volume, target: /a, tmpfs: {size: 1m}}]",
+                "volumes: [/a, /a]",
+                "cpus: 1\n    deploy: {resources: {limits: {cpus: 2}}}",
                 "logging: {driver: none}",
                 "cap_add: [NET_RAW]",
                 "environment: [UNSET]",
@@ -77,6 +97,8 @@ fn each_problem_is_reported_on_its_line() {
                 "ports: ['127.0.0.1:80:80']",
                 "ports: ['[::1]:80:80']",
                 "volumes: ['/srv/data:/data']",
+                "volumes: ['/var/log/nginx:/logs']",
+                "networks: [undeclared]",
                 "devices: [/dev/i2c-1]",
             ],
         ),
@@ -174,4 +196,50 @@ fn a_service_adds_to_the_env_files_that_it_inherits() {
     let compose = web("env_file: a.env") + "  more:\n    extends: web\n    env_file: b.env\n";
     let model = model(&project(&compose, &[("a.env", "A=1"), ("b.env", "B=2")]));
     assert!(model.services["more"].environment.keys().eq(["A", "B"]));
+}
+
+#[test]
+fn top_level_definitions_are_checked() {
+    for (setting, definition, expected) in [
+        (
+            "networks: [n]",
+            "networks: {n: {external: true, name: host}}",
+            Refused,
+        ),
+        (
+            "networks: [n]",
+            "networks: {n: {external: {name: host}}}",
+            Refused,
+        ),
+        ("networks: [host]", "networks: {host: {external: true}}", Refused),
+        ("networks: [n]", "networks: {n: {driver: host}}", Refused),
+        ("networks: [host]", "networks: {host: {}}", Changed),
+        ("secrets: [s]", "secrets: {s: {file: /etc/shadow}}", Refused),
+        ("", "secrets: {s: {file: /etc/shadow}}", Ignored),
+        ("", "volumes: {v: {}}", Ignored),
+        ("", "include: [other.yaml]", Refused),
+    ] {
+        let project = project(&(web(setting) + definition), &[]);
+        assert_eq!(verdicts(&project), [(5, expected)], "{definition}");
+    }
+    assert_eq!(verdicts(&project("include: [other.yaml]", &[])), [(1, Refused)]);
+}
+
+#[test]
+fn env_files_can_have_any_line_end() {
+    for end in ["\n", "\r\n", "\r"] {
+        let variables = crate::env_file(&["# A comment", "export\tA=1", "B='2", "3'"].join(end)).unwrap();
+        assert_eq!(variables, [("A".into(), "1".into()), ("B".into(), "2\n3".into())]);
+    }
+}
+
+#[test]
+fn a_service_has_the_names_that_compose_gives_its_container() {
+    let aliases = |setting| {
+        model(&project(&web(setting), &[])).services["web"]
+            .aliases
+            .clone()
+    };
+    assert!(aliases("").iter().eq(["shop-web-1", "shop_web_1"]));
+    assert!(aliases("container_name: own").iter().eq(["own"]));
 }

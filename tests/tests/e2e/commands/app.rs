@@ -1,5 +1,7 @@
 //! `bramble app check`, which needs no bramble.
 
+use std::{fs, os::unix::fs::symlink};
+
 use super::operator::Operator;
 
 const COMPOSE: &str = "services:
@@ -55,4 +57,36 @@ fn check_collects_variables_and_files_and_reports_each_line() {
     operator.file("compose.yaml", &format!("{COMPOSE}    privileged: true\n"));
     assert!(fails("app check").contains("compose.yaml:8: refused: services.db.privileged"));
     operator.succeeds("app check --store grafana -e GRAFANA_PASSWORD=a -e BRAMBLE_LOGIN=b");
+}
+
+#[test]
+fn check_refuses_links_that_leave_the_folder() {
+    let operator = Operator::new();
+    let root = tempfile::tempdir().unwrap();
+    let folder = root.path().join("shop");
+    fs::create_dir(&folder).unwrap();
+    fs::write(root.path().join("private.env"), "A=1\n").unwrap();
+    fs::write(folder.join("own.env"), "A=1\n").unwrap();
+    symlink("..", folder.join("out")).unwrap();
+    symlink("own.env", folder.join("in")).unwrap();
+    for (setting, is_refused) in [
+        ("env_file: out/private.env", true),
+        ("volumes: ['./out:/data:ro']", true),
+        ("build: out", true),
+        ("env_file: in", false),
+    ] {
+        let compose = format!("services:\n  web:\n    image: nginx\n    {setting}\n");
+        fs::write(folder.join("compose.yaml"), compose).unwrap();
+        let output = operator
+            .command(&["app", "check", folder.to_str().unwrap()])
+            .output()
+            .unwrap();
+        let report = String::from_utf8(output.stdout).unwrap();
+        assert_eq!(output.status.success(), !is_refused, "{report}");
+        assert_eq!(
+            report.contains(":4: refused") && report.contains("a link"),
+            is_refused,
+            "{report}"
+        );
+    }
 }

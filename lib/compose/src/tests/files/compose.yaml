@@ -12,7 +12,7 @@ services:
     env_file: [db.env, {path: absent.env, required: false}]
     environment:
       OVERRIDDEN: here
-      FLAG: true
+      FLAG: True
       NUMBER: 12
       PLAIN:
       FORMS: ${EMPTY:-a} ${EMPTY-b} ${UNSET-c} ${PLAIN:+d} ${EMPTY:+e} ${EMPTY+f} ${UNSET:-${PLAIN}} $$g $PLAIN.h 5$
@@ -26,7 +26,7 @@ services:
 
   base:
     image: nginx
-    command: sh -c 'echo "a  b"' c\ d "" "e\"f"
+    command: sh -c 'echo "a  b"' c\ d "" "e\"f" "g\nh" 2>i
     environment: [A=1, B=x=y, C=]
     cap_add: [CHOWN]
 

@@ -1,0 +1,19 @@
+//! A Compose file is either refused with a reason, or gives a model with safe names and paths. A zero byte starts its `.env`.
+
+use api::apps::{File, Project};
+
+pub(crate) fn run(input: &[u8]) {
+    let mut parts = input.splitn(2, |byte| *byte == 0);
+    let mut project = Project {
+        compose: String::from_utf8_lossy(parts.next().unwrap()).into_owned(),
+        ..Project::default()
+    };
+    if let Some(content) = parts.next() {
+        let file = File {
+            content: content.to_vec(),
+            executable: false,
+        };
+        project.files.insert(".env".to_owned(), file);
+    }
+    compose::fuzz::is_accepted(&project);
+}
