@@ -90,10 +90,27 @@ fn an_unknown_value_asks_for_an_update() {
 
 /// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
 /// only when every controller knows it: see docs/internals/decisions/0023-versions-side-by-side.md before you add one.
-const NEW: [&str; 74] = [
+const NEW: [&str; 94] = [
     // `versions::controllers_before`
     "command-admit-node-python",
     "command-admitted",
+    "command-app-allow",
+    "command-app-cancel",
+    "command-app-copied",
+    "command-app-copy",
+    "command-app-delete-volumes",
+    "command-app-forget-copies",
+    "command-app-move",
+    "command-app-no-standby",
+    "command-app-pin-images",
+    "command-app-prepared",
+    "command-app-put",
+    "command-app-ready",
+    "command-app-recover",
+    "command-app-remove",
+    "command-app-standby",
+    "command-app-start",
+    "command-app-stop",
     "command-change-namespace",
     "command-change-source",
     "command-delete-keys",
@@ -147,6 +164,9 @@ const NEW: [&str; 74] = [
     "command-update-stop",
     "command-update-turn",
     "command-write-keys",
+    "outcome-app-refused",
+    "state-apps",
+    "state-apps-removed",
     "state-card-password",
     "state-gateway",
     "state-keys",

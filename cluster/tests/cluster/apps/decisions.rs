@@ -1,0 +1,616 @@
+//! The leader's decisions about apps, with Pis that do as they are told.
+
+use std::sync::Arc;
+
+use api::{
+    FunctionSpec, Memory, Message, NodeFacts, NodeVitals, Timestamp,
+    apps::{
+        HOSTS_LABEL, Port, Protocol,
+        sync::{CopyPhase, CopyReport, Report, ServiceReport, Task},
+    },
+    gateway::GatewaySettings,
+    images::{ImageFacts, ImageSource, ImageVariant},
+    node::EngineKind,
+    power::PowerAction,
+    sync::SyncRequest,
+    updates::Architecture,
+};
+use cluster::{
+    AccessAction, Action, AppAction, FunctionAction, NodeAction, SettingsAction, UpdateAction,
+    access::namespaces::Namespace,
+    apps::{
+        App, AppChange, Content, Fate, Images, Outline, Place, Step,
+        orders::{digest, orders},
+        place::Needs,
+        plan, ports, view,
+    },
+    leader::sync::desired,
+    nodes::NodePhase,
+    state::{command::Expect, versions::controllers_without},
+    updates::UpdateChange,
+};
+
+use super::{Leader, card, facts, outline, pi};
+
+impl Leader {
+    /// Admits a Pi with this much free space on its card. Pi 1 is the controller.
+    fn admit(&mut self, number: u128, facts: NodeFacts, free_mib: u64) {
+        let vitals = NodeVitals {
+            disk_total_bytes: 8 << 30,
+            disk_free_bytes: free_mib << 20,
+            ..NodeVitals::default()
+        };
+        let request = SyncRequest {
+            vitals,
+            ..fixtures::report(facts.clone())
+        };
+        self.does(NodeAction::AdmitNode {
+            id: pi(number),
+            facts: Box::new(facts),
+            controller: number == 1,
+            awaited: false,
+        });
+        self.hear(pi(number), &request).unwrap();
+    }
+
+    /// Three Pis, with the app `shop` running on the second.
+    fn with_shop() -> Self {
+        let mut leader = Self::new();
+        (1..=3).for_each(|number| leader.admit(number, facts(number), 4000));
+        leader.does(leader.put("shop", outline(64), card(2)));
+        leader.settle();
+        leader
+    }
+
+    /// The same, with a standby copy on the third.
+    fn with_standby() -> Self {
+        let mut leader = Self::with_shop();
+        leader.change(AppChange::Standby {
+            place: card(3),
+            every_minutes: 60,
+        });
+        leader.settle();
+        leader
+    }
+
+    fn shop(&self) -> &App {
+        self.state.apps().get("shop").unwrap()
+    }
+
+    #[track_caller]
+    fn change(&mut self, change: AppChange) {
+        self.does(AppAction::change("shop", change));
+    }
+
+    #[track_caller]
+    fn refusal(&mut self, action: impl Into<Action>) -> String {
+        self.apply(action).into_result().unwrap_err().to_string()
+    }
+
+    fn mark(&mut self, number: u128, phase: NodePhase) {
+        self.does(NodeAction::MarkNode {
+            id: pi(number),
+            phase,
+        });
+    }
+
+    fn tasks(&self, number: u128) -> Vec<Task> {
+        orders(&self.state, pi(number))
+            .copies
+            .values()
+            .map(|order| order.task)
+            .collect()
+    }
+
+    fn planned(&self) -> Vec<AppAction> {
+        plan::plan(self.nodes(), self.wall())
+    }
+
+    /// Lets every Pi that is up report that it has carried out its orders.
+    fn obey(&mut self) {
+        for (id, _) in self
+            .state
+            .nodes()
+            .iter()
+            .filter(|(_, node)| node.phase == NodePhase::Up)
+        {
+            let orders = orders(&self.state, *id);
+            let mut report = Report {
+                digest: digest(&orders),
+                ..Report::default()
+            };
+            for (copy, order) in orders.copies {
+                let phase = match order.task {
+                    Task::Await => CopyPhase::Pending,
+                    Task::Prepare => CopyPhase::Prepared,
+                    Task::Discard => CopyPhase::Gone,
+                    _ => CopyPhase::Present,
+                };
+                let service = matches!(order.task, Task::Run { .. })
+                    .then(|| ("db".to_owned(), ServiceReport::default()));
+                report.copies.insert(
+                    copy,
+                    CopyReport {
+                        phase,
+                        services: service.into_iter().collect(),
+                        ..CopyReport::default()
+                    },
+                );
+            }
+            self.memory.apps.record(&self.state, *id, report);
+        }
+    }
+
+    /// Takes the next steps, and returns whether there were any.
+    fn step(&mut self) -> bool {
+        self.obey();
+        let actions = self.planned();
+        actions.iter().for_each(|action| self.does(action.clone()));
+        !actions.is_empty()
+    }
+
+    fn settle(&mut self) {
+        assert!((0..20).any(|_| !self.step()), "the plan never ends");
+    }
+
+    fn warnings(&self) -> String {
+        let warnings = view::app(self.nodes(), "shop", self.shop(), self.wall()).warnings;
+        warnings.into_iter().map(|warning| warning.text).collect()
+    }
+
+    fn recover(&self) -> Result<AppChange, Message> {
+        plan::recover(self.nodes(), self.shop(), self.now())
+    }
+}
+
+#[track_caller]
+fn assert_says(text: impl ToString, part: &str) {
+    let text = text.to_string();
+    assert!(text.contains(part), "{text}");
+}
+
+/// An image of 100 MiB for 64-bit Pis.
+fn images() -> Images {
+    let variant = ImageVariant {
+        size_bytes: 100 << 20,
+        ..ImageVariant::default()
+    };
+    let facts = ImageFacts {
+        digest: "sha256:0c".to_owned(),
+        source: ImageSource::Registry,
+        variants: [("linux/arm64".parse().unwrap(), variant)].into(),
+        resolved_at: Timestamp::default(),
+        problem: None,
+        problem_i18n: None,
+    };
+    [("mariadb:11".to_owned(), Arc::new(facts))].into()
+}
+
+#[test]
+fn a_pi_that_cannot_take_an_app_is_passed_over_with_its_reason() {
+    let (mut outline, images) = (outline(400), images());
+    outline.services.get_mut("db").unwrap().image = "mariadb:11".to_owned();
+    let needs = Needs {
+        outline: &outline,
+        images: &images,
+        bytes: 1000 << 20,
+        reserved: None,
+    };
+    let armv7 = vec!["linux/arm/v7".parse().unwrap()];
+    for (facts_of_1, free_mib, reason) in [
+        (
+            NodeFacts {
+                platforms: armv7,
+                ..facts(1)
+            },
+            4000,
+            "the image mariadb:11 is not available for its processor",
+        ),
+        (
+            NodeFacts {
+                memory: Memory::from_mib(450),
+                ..facts(1)
+            },
+            4000,
+            "needs 400 MiB of memory, but only 300 MiB",
+        ),
+        (facts(1), 1355, "needs 1356 MiB of disk space, but only 1355 MiB"),
+        (
+            NodeFacts {
+                version: "0.6.0".to_owned(),
+                ..facts(1)
+            },
+            4000,
+            "pi-1: it must be updated",
+        ),
+        (
+            NodeFacts {
+                engine: EngineKind::Process,
+                ..facts(1)
+            },
+            4000,
+            "apps need Docker",
+        ),
+    ] {
+        let mut leader = Leader::new();
+        leader.admit(1, facts_of_1, free_mib);
+        assert_says(leader.nodes().choose(needs, None).unwrap_err(), reason);
+        leader.admit(2, facts(2), 1356);
+        assert_eq!(leader.nodes().choose(needs, None), Ok(card(2)), "{reason}");
+    }
+}
+
+#[test]
+fn an_app_goes_to_the_pi_with_the_most_unreserved_memory() {
+    let mut leader = Leader::with_shop();
+    leader.does(leader.put("broker", outline(100), card(1)));
+    leader.does(leader.put("cache", outline(200), card(3)));
+    let choice = |leader: &Leader, except| leader.nodes().choose(leader.nodes().needs(leader.shop()), except);
+    assert_eq!(choice(&leader, None), Ok(card(2)));
+    assert_eq!(choice(&leader, Some(pi(2))), Ok(card(1)));
+    leader.does(AppAction::change("cache", AppChange::Stop));
+    assert_eq!(choice(&leader, Some(pi(2))), Ok(card(3)));
+}
+
+#[test]
+fn apps_wait_for_older_controllers_and_name_older_pis() {
+    let mut leader = Leader::with_shop();
+    let action = Action::from(leader.put("broker", outline(64), card(2)));
+    assert_eq!(
+        (
+            controllers_without(&leader.state, &action).len(),
+            leader.warnings()
+        ),
+        (0, String::new())
+    );
+    for number in [1, 3] {
+        let facts = Box::new(NodeFacts {
+            version: "0.6.0".to_owned(),
+            ..facts(number)
+        });
+        leader.does(NodeAction::UpdateFacts {
+            id: pi(number),
+            facts,
+        });
+    }
+    assert_eq!(controllers_without(&leader.state, &action), ["pi-1"]);
+    assert_says(leader.warnings(), "Update pi-1, pi-3.");
+}
+
+fn publishing(published: u16, protocol: Protocol) -> Outline {
+    let mut outline = outline(64);
+    outline.services.get_mut("db").unwrap().ports = vec![Port {
+        published,
+        target: 3306,
+        protocol,
+    }];
+    outline
+}
+
+#[test]
+fn a_port_conflict_names_the_owner() {
+    let mut leader = Leader::with_shop();
+    let public = |port| SettingsAction::SetGateway {
+        settings: GatewaySettings {
+            public_port: Some(port),
+            ..GatewaySettings::default()
+        },
+    };
+    leader.does(public(9000));
+    leader.does(leader.put("shop", publishing(3306, Protocol::Tcp), card(2)));
+    for (port, protocol, owner) in [
+        (3306, Protocol::Tcp, "the app shop"),
+        (22, Protocol::Tcp, "Bramble itself"),
+        (8080, Protocol::Tcp, "Bramble itself"),
+        (7443, Protocol::Tcp, "Bramble itself"),
+        (9000, Protocol::Tcp, "Bramble itself"),
+        (5353, Protocol::Udp, "Bramble itself"),
+    ] {
+        let refusal = leader.refusal(leader.put("other", publishing(port, protocol), card(1)));
+        assert_says(&refusal, &format!("port {port}/{protocol} "));
+        assert_says(&refusal, owner);
+    }
+    assert_says(leader.refusal(public(3306)), "the app shop");
+    leader.does(leader.put("other", publishing(3306, Protocol::Udp), card(1)));
+    leader.does(leader.put("shop", publishing(3306, Protocol::Tcp), card(2)));
+}
+
+#[test]
+fn an_automatic_port_survives_a_redeployment() {
+    let mut leader = Leader::with_shop();
+    let deploy = |leader: &mut Leader, name| {
+        let mut outline = publishing(0, Protocol::Tcp);
+        ports::assign(&leader.state, name, &mut outline);
+        leader.does(leader.put(name, outline.clone(), card(2)));
+        outline.services["db"].ports[0].published
+    };
+    assert_eq!(
+        [deploy(&mut leader, "shop"), deploy(&mut leader, "other")],
+        [30000, 30001]
+    );
+    leader.change(AppChange::Remove { volumes: true });
+    assert_eq!(deploy(&mut leader, "other"), 30001);
+}
+
+#[test]
+fn kept_volumes_serve_the_next_app_with_that_name_until_they_are_deleted() {
+    let mut leader = Leader::with_shop();
+    let home = leader.shop().home.clone();
+    let delete = || AppAction::DeleteVolumes {
+        generation: home.generation,
+    };
+    assert_says(leader.refusal(delete()), "in use");
+    leader.change(AppChange::Remove { volumes: false });
+    leader.settle();
+    assert_eq!(leader.tasks(2), [Task::Keep]);
+    leader.does(leader.put("shop", outline(64), card(1)));
+    assert_eq!(
+        (&leader.shop().home, leader.shop().content),
+        (&home, Content::Ready)
+    );
+
+    leader.change(AppChange::Remove { volumes: false });
+    leader.does(delete());
+    assert_eq!(leader.tasks(2), [Task::Discard]);
+    leader.does(leader.put("shop", outline(64), card(1)));
+    assert_eq!(leader.tasks(1), [Task::Create]);
+    leader.settle();
+    assert_eq!(leader.state.apps().unused().count(), 0);
+}
+
+#[test]
+fn removing_an_app_keeps_its_standby_copy_unless_the_volumes_are_deleted() {
+    for (volumes, fates) in [
+        (false, [Fate::Kept, Fate::Superseded]),
+        (true, [Fate::Discarded; 2]),
+    ] {
+        let mut leader = Leader::with_standby();
+        leader.change(AppChange::Remove { volumes });
+        assert_eq!(
+            Vec::from_iter(leader.state.apps().unused().map(|copy| copy.fate)),
+            fates
+        );
+    }
+}
+
+#[test]
+fn a_restored_app_waits_for_its_volumes_and_leaves_kept_ones_alone() {
+    let mut leader = Leader::with_shop();
+    leader.change(AppChange::Remove { volumes: false });
+    let mut restore = leader.put("shop", outline(64), card(1));
+    if let AppAction::PutApp { restoring, .. } = &mut restore {
+        *restoring = true;
+    }
+    leader.does(restore);
+    leader.settle();
+    assert_eq!([leader.tasks(1), leader.tasks(2)], [[Task::Await], [Task::Keep]]);
+    assert_eq!(leader.state.apps().kept_for("shop"), None);
+}
+
+#[test]
+fn a_drain_moves_an_app_unless_it_uses_a_usb_disk() {
+    let mut leader = Leader::with_shop();
+    leader.does(NodeAction::DrainNode { id: pi(2) });
+    leader.settle();
+    assert_eq!((leader.shop().home.place(), leader.tasks(2)), (card(1), vec![]));
+
+    let disk = Place {
+        node: pi(3),
+        disk: Some("usb".to_owned()),
+    };
+    leader.change(AppChange::Move(disk.clone()));
+    leader.does(NodeAction::DrainNode { id: pi(3) });
+    leader.settle();
+    assert_eq!(leader.shop().home.place(), disk);
+    assert_says(leader.warnings(), "you must choose its new Pi");
+}
+
+#[test]
+fn a_drain_pauses_after_a_failed_move_but_not_after_a_failed_standby_copy() {
+    let cancel = |leader: &mut Leader| {
+        let to = leader.shop().transfer.as_ref().unwrap().to.generation;
+        leader.change(AppChange::Cancel {
+            to,
+            failure: Some(Message::from("no space").into()),
+        });
+    };
+    let mut leader = Leader::with_standby();
+    leader.change(AppChange::Copy);
+    cancel(&mut leader);
+    leader.does(NodeAction::DrainNode { id: pi(2) });
+    leader.step();
+    assert!(leader.shop().moving().is_some());
+    cancel(&mut leader);
+    leader.settle();
+    assert_eq!(leader.shop().home.node, pi(2));
+    leader.second += 600;
+    leader.settle();
+    assert_eq!(leader.shop().home.node, pi(1));
+}
+
+#[test]
+fn a_pi_powers_off_only_after_its_apps_have_stopped() {
+    for (action, ordered) in [
+        (PowerAction::Reboot, vec![2]),
+        (PowerAction::Shutdown, vec![1, 2, 3]),
+    ] {
+        let mut leader = Leader::with_shop();
+        let pass = |leader: &mut Leader| {
+            let now = leader.now();
+            leader
+                .memory
+                .pass(&leader.state, pi(1), now)
+                .into_iter()
+                .for_each(|action| leader.does(action));
+            [1, 2].map(|number| leader.state.node(pi(number)).unwrap().phase)
+        };
+        // The latest report is from a time when the app had no containers.
+        leader.change(AppChange::Stop);
+        leader.change(AppChange::Allow(["openfaas-fn".to_owned()].into()));
+        leader.obey();
+        leader.change(AppChange::Allow([].into()));
+        leader.change(AppChange::Start);
+        leader.does(NodeAction::Power {
+            action,
+            nodes: ordered.into_iter().map(|number| (pi(number), 1)).collect(),
+        });
+        assert_eq!(
+            (pass(&mut leader), leader.tasks(2)),
+            ([NodePhase::Up; 2], vec![Task::Keep])
+        );
+        leader.settle();
+        assert_eq!(pass(&mut leader)[1], NodePhase::Down);
+        leader.mark(2, NodePhase::Up);
+        assert_eq!(leader.tasks(2), [Task::Run { leased: false }]);
+    }
+}
+
+#[test]
+fn no_transfer_starts_while_its_pi_is_updating() {
+    for number in [2, 3] {
+        let mut leader = Leader::with_standby();
+        let version = "9.0.0".parse().unwrap();
+        let change = UpdateChange::StartSystem {
+            version,
+            architecture: Architecture::Arm64,
+            source: pi(1),
+        };
+        leader.does(UpdateAction::ChangeUpdate { change });
+        leader.second += 3600;
+        assert_eq!(leader.planned(), [AppAction::change("shop", AppChange::Copy)]);
+        let change = UpdateChange::Turn {
+            number: leader.state.revision().0,
+            node: pi(number),
+        };
+        leader.does(UpdateAction::ChangeUpdate { change });
+        assert_eq!(leader.planned(), []);
+    }
+}
+
+#[test]
+fn a_move_is_not_completed_if_its_target_has_been_lost_since_it_reported() {
+    let mut leader = Leader::with_shop();
+    leader.change(AppChange::Move(card(3)));
+    (0..2).for_each(|_| assert!(leader.step()));
+    assert_eq!(leader.shop().moving().unwrap().step, Step::Copying);
+    leader.obey();
+    let last_step = leader.planned().remove(0);
+    assert_says(
+        leader.refusal(NodeAction::RemoveNode { id: pi(3) }),
+        "pi-3 still has apps",
+    );
+    leader.mark(3, NodePhase::Down);
+    leader.does(NodeAction::RemoveNode { id: pi(3) });
+    assert_says(leader.refusal(last_step), "changed in the meantime");
+    leader.settle();
+    assert_eq!(leader.tasks(2), [Task::Run { leased: false }]);
+}
+
+#[test]
+fn a_pi_with_volumes_can_be_removed_only_while_it_is_offline() {
+    let mut leader = Leader::with_standby();
+    for number in [2, 3] {
+        assert_says(
+            leader.refusal(NodeAction::RemoveNode { id: pi(number) }),
+            "(shop)",
+        );
+    }
+    leader.mark(3, NodePhase::Down);
+    leader.does(NodeAction::RemoveNode { id: pi(3) });
+    assert_eq!(leader.shop().standby, None);
+    leader.change(AppChange::Remove { volumes: false });
+    assert_says(leader.refusal(NodeAction::RemoveNode { id: pi(2) }), "(shop)");
+}
+
+#[test]
+fn an_app_continues_from_its_standby_copy_only_after_its_lease_has_ended() {
+    let mut leader = Leader::with_standby();
+    assert_eq!(leader.tasks(2), [Task::Run { leased: true }]);
+    assert_says(leader.recover().unwrap_err(), "pi-2 is online");
+    leader.mark(2, NodePhase::Down);
+    leader.second += plan::FENCE.as_secs() - 1;
+    assert_says(leader.recover().unwrap_err(), "may still be running on pi-2");
+    leader.second += 1;
+    let outdated = AppAction::change("shop", leader.recover().unwrap());
+
+    leader.mark(2, NodePhase::Up);
+    let now = leader.now();
+    leader.memory.apps.note_lease(pi(2), now);
+    leader.mark(2, NodePhase::Down);
+    assert_says(leader.refusal(outdated), "changed in the meantime");
+    assert_says(leader.recover().unwrap_err(), "may still be running on pi-2");
+
+    leader.second += plan::FENCE.as_secs();
+    leader.change(leader.recover().unwrap());
+    assert_eq!(
+        [leader.tasks(2), leader.tasks(3)],
+        [[Task::Keep], [Task::Run { leased: false }]]
+    );
+}
+
+/// Deploys a function that requests this much memory, and places it.
+fn deploy_function(leader: &mut Leader, namespace: &str, mib: u32) {
+    let deployment = serde_json::json!({"service": "env", "image": "bramble/env", "requests": {"memory": format!("{mib}Mi")}});
+    let spec =
+        Arc::new(FunctionSpec::check(&serde_json::from_value(deployment).unwrap(), namespace).unwrap());
+    leader.does(FunctionAction::PutFunction {
+        spec,
+        expect: Expect::Any,
+    });
+    place_functions(leader);
+}
+
+fn place_functions(leader: &mut Leader) {
+    for action in cluster::plan(&leader.state, &cluster::Observed::default()).actions {
+        leader.does(action);
+    }
+}
+
+#[test]
+fn functions_make_way_for_an_app_that_needs_their_memory() {
+    let mut leader = Leader::new();
+    leader.admit(1, facts(1), 4000);
+    deploy_function(&mut leader, "", 400);
+    assert_eq!(desired(&leader.state, pi(1)).len(), 1);
+    leader.does(leader.put("shop", outline(400), card(1)));
+    (0..2).for_each(|_| place_functions(&mut leader));
+    assert_eq!(desired(&leader.state, pi(1)).len(), 0);
+}
+
+#[test]
+fn a_new_namespace_does_not_inherit_a_deleted_ones_access_to_an_app() {
+    let mut leader = Leader::new();
+    leader.admit(1, facts(1), 4000);
+    leader.does(leader.put("shop", outline(64), card(1)));
+    let create = || AccessAction::PutNamespace {
+        name: "team".to_owned(),
+        namespace: Namespace::default(),
+        expect: Expect::Any,
+    };
+    let allow = || AppAction::change("shop", AppChange::Allow(["team".to_owned()].into()));
+    let hosts = |leader: &mut Leader| {
+        deploy_function(leader, "team", 64);
+        desired(&leader.state, pi(1))
+            .pop_last()
+            .unwrap()
+            .1
+            .spec
+            .labels
+            .get(HOSTS_LABEL)
+            .cloned()
+    };
+    assert_says(leader.refusal(allow()), "team");
+    leader.does(create());
+    leader.does(allow());
+    assert_eq!(hosts(&mut leader).unwrap(), "db.shop=198.18.1.1,shop=198.18.1.1");
+
+    leader.does(FunctionAction::RemoveFunction {
+        name: "env.team".parse().unwrap(),
+    });
+    leader.does(AccessAction::RemoveNamespace {
+        name: "team".to_owned(),
+    });
+    leader.does(create());
+    assert_eq!(hosts(&mut leader), None);
+    assert!(orders(&leader.state, pi(1)).routes["shop"].namespaces.is_empty());
+}

@@ -1,0 +1,183 @@
+//! The invariants, and the record of acknowledged writes that they are checked against.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{Generation, apps::sync::Task};
+use cluster::{
+    Action, AppAction, State,
+    apps::{AppChange, Content, Location, orders::orders},
+    nodes::NodePhase,
+};
+
+use super::History;
+
+/// The content of a complete copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Data {
+    /// The empty copy that it descends from.
+    pub(super) origin: Generation,
+    /// The second of its latest write. Each write builds on all earlier ones.
+    pub(super) last_write: u64,
+}
+
+/// What the bramble has promised to keep.
+#[derive(Default)]
+pub(super) struct Ledger {
+    /// The origin of each app's data, until an admin deletes it.
+    origins: BTreeMap<String, Generation>,
+    /// The last acknowledged write, by origin.
+    writes: BTreeMap<Generation, u64>,
+    /// The copies that recoveries left behind, until an admin deletes them.
+    left_behind: Vec<Location>,
+}
+
+fn require(holds: bool, violation: impl FnOnce() -> String) -> Result<(), String> {
+    holds.then_some(()).ok_or_else(violation)
+}
+
+/// Returns the copy that the app uses, or will use when it is deployed again.
+fn home<'a>(state: &'a State, name: &str) -> Option<&'a Location> {
+    let apps = state.apps();
+    apps.get(name).map(|app| &app.home).or(apps.kept_for(name))
+}
+
+impl History {
+    fn data(&self, location: &Location) -> Option<Data> {
+        self.pis[&location.node].copies.get(&location.generation).copied()
+    }
+
+    /// Lets every running app acknowledge a write. An app has only one home, so it cannot run twice without failing this
+    /// check. One whose volumes an admin has deleted can keep running on a Pi that is cut off.
+    pub(super) fn write(&mut self) -> Result<(), String> {
+        for (id, pi) in &mut self.pis {
+            for copy in &pi.running {
+                let data = pi.copies.get_mut(copy).ok_or("an app runs without its volumes")?;
+                if let Some((name, _)) = self
+                    .ledger
+                    .origins
+                    .iter()
+                    .find(|(_, origin)| **origin == data.origin)
+                {
+                    let is_home = home(&self.leader.state, name).is_some_and(|home| home.generation == *copy);
+                    require(is_home, || format!("{name} runs outside its home, on {id}"))?;
+                }
+                let known = self
+                    .ledger
+                    .writes
+                    .get_mut(&data.origin)
+                    .ok_or("an app runs before its copy is recorded")?;
+                (*known, data.last_write) = (self.leader.second, self.leader.second);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that every copy that the bramble relies on exists, with the right data.
+    pub(super) fn check_data(&self) -> Result<(), String> {
+        let state = &self.leader.state;
+        for (name, &origin) in &self.ledger.origins {
+            let found = home(state, name).and_then(|home| self.data(home));
+            let expected = Data {
+                origin,
+                last_write: self.ledger.writes[&origin],
+            };
+            require(found == Some(expected), || {
+                format!("{name} lacks acknowledged writes: {found:?} instead of {expected:?}")
+            })?;
+            let standby = state
+                .apps()
+                .get(name)
+                .and_then(|app| app.standby.as_ref()?.copy.as_ref());
+            let is_usable = |(copy, _): &(Location, _)| {
+                state.node(copy.node).is_some() && self.data(copy).is_some_and(|data| data.origin == origin)
+            };
+            require(standby.is_none_or(is_usable), || {
+                format!("the standby copy of {name} lacks acknowledged writes")
+            })?;
+        }
+        let are_kept = self
+            .ledger
+            .left_behind
+            .iter()
+            .all(|copy| self.data(copy).is_some());
+        require(are_kept, || {
+            "a copy that a recovery left behind was deleted".to_owned()
+        })
+    }
+
+    /// Checks a committed action, and records the data that it creates or gives up.
+    pub(super) fn check_change(&mut self, before: &State, action: &Action) -> Result<(), String> {
+        let state = &self.leader.state;
+        for (name, app) in state
+            .apps()
+            .iter()
+            .filter(|(_, app)| state.node(app.home.node).is_none())
+        {
+            let was_lost = before
+                .node(app.home.node)
+                .is_none_or(|node| node.phase == NodePhase::Down);
+            require(was_lost && home(before, name) == Some(&app.home), || {
+                format!("`{action}` left {name} on a removed Pi")
+            })?;
+        }
+        match action {
+            Action::App(AppAction::DeleteVolumes { generation }) => {
+                let is_other = |copy: &Location| copy.generation != *generation;
+                self.ledger
+                    .origins
+                    .retain(|name, _| home(before, name).is_none_or(is_other));
+                self.ledger.left_behind.retain(is_other);
+            }
+            Action::App(AppAction::ChangeApp { name, change }) => {
+                let old = before.apps().get(name).unwrap();
+                match change {
+                    AppChange::Ready(origin) if old.content == Content::New => {
+                        self.ledger.origins.entry(name.clone()).or_insert(*origin);
+                        self.ledger.writes.insert(*origin, 0);
+                    }
+                    AppChange::Remove { volumes: true } => _ = self.ledger.origins.remove(name),
+                    AppChange::Recover { .. } => {
+                        let data = self
+                            .data(home(state, name).unwrap())
+                            .ok_or("a recovery has no data")?;
+                        self.ledger.writes.insert(data.origin, data.last_write);
+                        self.ledger.left_behind.push(old.home.clone());
+                    }
+                    _ => {}
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Checks that every app runs where it should, and that nothing is left over.
+    pub(super) fn check_settled(&self) -> Result<(), String> {
+        let state = &self.leader.state;
+        let is_quiet = self.election.is_none() && self.proposals.is_empty();
+        require(is_quiet, || format!("proposals remain: {:?}", self.proposals))?;
+        for (name, app) in state.apps().iter() {
+            let is_placed = state
+                .node(app.home.node)
+                .is_some_and(|node| !node.drained || app.home.disk.is_some());
+            let runs = self.pis[&app.home.node].running.contains(&app.home.generation);
+            let is_copied = app.standby.as_ref().is_none_or(|standby| standby.copy.is_some());
+            require(is_placed && runs && is_copied && app.transfer.is_none(), || {
+                format!("{name} has not settled: {app:?}")
+            })?;
+        }
+        for (id, pi) in &self.pis {
+            let orders = orders(state, *id).copies;
+            let to_run = orders
+                .iter()
+                .filter(|(_, order)| matches!(order.task, Task::Run { .. }));
+            let to_run: BTreeSet<_> = to_run.map(|(copy, _)| *copy).collect();
+            let is_tidy = orders.values().all(|order| order.task != Task::Discard)
+                && (state.is_removed(*id) || pi.copies.keys().eq(orders.keys()));
+            require(is_tidy && pi.running == to_run, || {
+                format!("{id} has {:?}, but its orders are {orders:?}", pi.copies)
+            })?;
+        }
+        Ok(())
+    }
+}

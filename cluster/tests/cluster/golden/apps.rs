@@ -1,0 +1,160 @@
+//! Apps, their copies and their transfers.
+
+use api::{
+    Generation, Memory, NodeId, Timestamp,
+    apps::{Port, Protocol},
+    message,
+};
+use cluster::{
+    AppAction, Command, NodeAction, Outcome, State,
+    apps::{AppChange, Images, Outline, Place, ServiceOutline, Step},
+    nodes::NodePhase,
+};
+
+use super::{facts, found_image, matches_golden, sealed};
+
+const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
+
+fn place(number: u128, disk: Option<&str>) -> Place {
+    Place {
+        node: NodeId::from_number(number),
+        disk: disk.map(str::to_owned),
+    }
+}
+
+fn images() -> Images {
+    [("mariadb:11".to_owned(), found_image())].into()
+}
+
+fn put(name: &str, published: u16, restoring: bool) -> AppAction {
+    let service = ServiceOutline {
+        image: "mariadb:11".to_owned(),
+        platform: Some("linux/arm64".parse().unwrap()),
+        ports: vec![Port {
+            published,
+            target: 3306,
+            protocol: Protocol::Tcp,
+        }],
+    };
+    AppAction::PutApp {
+        name: name.to_owned(),
+        replaces: None,
+        definition: sealed("YXBw"),
+        outline: Outline {
+            services: [("db".to_owned(), service)].into(),
+            volumes: ["data".to_owned()].into(),
+            memory: Memory::from_mib(256),
+            devices: "gpio".parse().unwrap(),
+        },
+        images: images(),
+        namespaces: ["openfaas-fn".to_owned()].into(),
+        place: place(1, None),
+        restoring,
+        stopped: false,
+    }
+}
+
+/// The copy that was ordered at this revision.
+fn copy(number: u64) -> Generation {
+    Generation { epoch: 1, number }
+}
+
+#[test]
+fn apps_match_their_golden_files() {
+    let mut state = State::default();
+    let admit = |number| NodeAction::AdmitNode {
+        id: NodeId::from_number(number),
+        facts: facts(),
+        controller: false,
+        awaited: false,
+    };
+    let found = NodeAction::Found {
+        name: "bramble".to_owned(),
+    };
+    for action in [found, admit(1), admit(2)] {
+        state.apply(Command::by_bramble(AT, action));
+    }
+    let shop = |change| AppAction::change("shop", change);
+    let advance = |to, done| shop(AppChange::Advance { to: copy(to), done });
+    let standby = AppChange::Standby {
+        place: place(2, Some("usb-1")),
+        every_minutes: 60,
+    };
+    let failure = Some(message!("example.full", "the card is full").into());
+    // The first of these is revision 4.
+    let actions = [
+        ("put", put("shop", 3306, false)),
+        ("ready", shop(AppChange::Ready(copy(4)))),
+        (
+            "pin-images",
+            shop(AppChange::PinImages {
+                version: 4,
+                images: images(),
+            }),
+        ),
+        ("allow", shop(AppChange::Allow([].into()))),
+        ("stop", shop(AppChange::Stop)),
+        ("start", shop(AppChange::Start)),
+        ("standby", shop(standby)),
+        ("copy", shop(AppChange::Copy)),
+        ("prepared", advance(11, Step::Preparing)),
+        ("copied", advance(11, Step::Copying)),
+        ("move", shop(AppChange::Move(place(2, None)))),
+        (
+            "cancel",
+            shop(AppChange::Cancel {
+                to: copy(14),
+                failure,
+            }),
+        ),
+    ];
+    let run = |state: &mut State, (kind, action): (&str, AppAction)| {
+        let command = Command::by_user("ada", AT, action);
+        matches_golden(&format!("command-app-{kind}"), &command);
+        state.apply(command).into_result().unwrap();
+    };
+    actions.into_iter().for_each(|action| run(&mut state, action));
+    let others = [
+        shop(AppChange::Copy),
+        put("new", 3307, false),
+        put("restored", 3308, true),
+    ];
+    for action in others {
+        state
+            .apply(Command::by_bramble(AT, action))
+            .into_result()
+            .unwrap();
+    }
+    matches_golden("state-apps", &state);
+
+    let refusal = state.apply(Command::by_bramble(AT, put("other", 3306, false)));
+    assert!(matches!(refusal, Outcome::Refused(_)));
+    matches_golden("outcome-app-refused", &refusal);
+
+    let (id, phase) = (NodeId::from_number(1), NodePhase::Down);
+    state.apply(Command::by_bramble(AT, NodeAction::MarkNode { id, phase }));
+    let node_epoch = Some(state.revision().0);
+    let actions = [
+        (
+            "recover",
+            shop(AppChange::Recover {
+                from: copy(4),
+                node_epoch,
+            }),
+        ),
+        ("no-standby", shop(AppChange::NoStandby)),
+        ("remove", shop(AppChange::Remove { volumes: false })),
+        (
+            "forget-copies",
+            AppAction::ForgetCopies {
+                generations: [copy(14)].into(),
+            },
+        ),
+    ];
+    actions.into_iter().for_each(|action| run(&mut state, action));
+    matches_golden("state-apps-removed", &state);
+    run(
+        &mut state,
+        ("delete-volumes", AppAction::DeleteVolumes { generation: copy(4) }),
+    );
+}
