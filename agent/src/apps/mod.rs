@@ -11,7 +11,7 @@
 //! | `worker` | carries out the task for one copy |
 //! | `services`, `steps` | starts and restarts containers; `steps` decides |
 //! | `storage`, `transfer`, `usage` | the copy's files: creating, sending, receiving and measuring them |
-//! | `disks` | USB disks |
+//! | `disks`, `reserve` | USB disks, and the space on the card that apps must leave free |
 //! | `ports`, `links`, `relay` | published ports, functions' connections, and their forwarding |
 //! | `node_port` | requests from other nodes |
 
@@ -20,6 +20,7 @@ mod links;
 mod node_port;
 mod ports;
 mod relay;
+mod reserve;
 mod services;
 mod steps;
 mod storage;
@@ -55,6 +56,7 @@ use crate::{
     replicas::callers::Callers,
 };
 use disks::Disks;
+use reserve::Reserve;
 use storage::Storage;
 
 /// The pause before a failed request to Docker or the leader is repeated.
@@ -81,6 +83,7 @@ struct Shared {
     engine: OnceLock<Arc<DockerEngine>>,
     /// `None` on a virtual Pi, which must not touch the host's disks.
     disks: Option<Disks>,
+    reserve: Arc<Reserve>,
     /// Written by `sync`. `None` until the leader has responded.
     orders: watch::Sender<Option<Arc<Orders>>>,
     /// Whether the leader has responded within the lease.
@@ -115,6 +118,7 @@ impl Apps {
     pub(crate) fn new(config: Arc<AgentConfig>, members: Members, client: Client, bulk: Client) -> Self {
         Self(Arc::new(Shared {
             disks: config.is_its_own_machine().then(|| Disks::new(&config.root)),
+            reserve: Arc::new(Reserve::new(&config.state_dir)),
             config,
             members,
             client,
@@ -138,12 +142,25 @@ impl Apps {
     /// Runs until `stop` is cancelled. The containers keep running afterwards, unless the node has left its bramble.
     pub(crate) async fn run(self, around: Surroundings, stop: CancellationToken) {
         let (shared, mut notice) = (&self.0, around.notice);
+        let has_apps = || shared.members.gateway().routes().apps;
+        // A disk must be listed before the first app can be deployed or restored to it.
+        let has_disk = || {
+            shared
+                .disks
+                .as_ref()
+                .is_some_and(|disks| !disks.list().is_empty())
+        };
+        let sync = async {
+            while !has_apps() && !has_disk() {
+                tick::next(Duration::from_secs(1)).await;
+            }
+            sync::run(shared).await;
+        };
         let serve = async {
-            while !shared.members.gateway().routes().apps {
+            while !has_apps() {
                 tick::next(Duration::from_secs(1)).await;
             }
             tokio::join!(
-                sync::run(shared),
                 ports::run(shared, &around.listen),
                 links::run(shared, around.bridge, around.callers),
                 shared.forward_events(),
@@ -154,7 +171,7 @@ impl Apps {
             biased;
             is_removed = has_left => is_removed,
             () = stop.cancelled() => false,
-            _ = async { tokio::join!(Box::pin(serve), Box::pin(shared.supervise())) } => false,
+            _ = async { tokio::join!(Box::pin(sync), Box::pin(serve), Box::pin(shared.supervise())) } => false,
         };
         if is_removed {
             _ = shared.remove_strays(&Orders::default()).await;
@@ -204,6 +221,9 @@ impl Shared {
             if self.remove_strays(&orders).await.is_err() {
                 _ = timeout(RETRY, updates.changed()).await;
                 continue;
+            }
+            if orders.copies.values().all(|order| order.disk.is_some()) {
+                self.reserve.release();
             }
             for (copy, order) in &orders.copies {
                 running.entry(*copy).or_insert_with(|| {

@@ -9,23 +9,18 @@
 
 use std::{
     collections::BTreeMap,
+    ffi::OsString,
     fmt::Write as _,
     fs::{self, DirBuilder, Permissions},
     io,
     os::unix::fs::{DirBuilderExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::Arc,
 };
 
 use api::{
     Generation, Message,
-    apps::{
-        File, Files, Mount, MountSource, Volume,
-        sync::{CARD_RESERVE, Order},
-    },
+    apps::{File, Files, Mount, MountSource, Volume, sync::Order},
     message,
     text::hex,
 };
@@ -33,7 +28,7 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Mutex;
 
-use super::{Shared, disks::Disks};
+use super::{Shared, disks::Disks, reserve::Reserve};
 use crate::{
     engine::{
         EngineError,
@@ -74,7 +69,7 @@ pub(super) struct Storage {
     /// The copy's path on its disk.
     relative: PathBuf,
     memory: PathBuf,
-    was_full: AtomicBool,
+    reserve: Arc<Reserve>,
 }
 
 impl Storage {
@@ -91,7 +86,7 @@ impl Storage {
                 .iter()
                 .collect(),
             memory: in_memory(config.node).join("apps").join(copy.to_string()),
-            was_full: AtomicBool::new(false),
+            reserve: shared.reserve.clone(),
         }
     }
 
@@ -120,23 +115,41 @@ impl Storage {
         is_complete.then_some(folder).ok_or_else(|| message!("apps.volumes-missing", "the app's volumes are missing from its Pi, so it was not started; remove it and restore a backup"))
     }
 
+    /// Returns the folder, if it still has every volume that was created in it. Otherwise the app must not start, and the
+    /// copy must not replace a standby copy or a backup.
+    pub(super) fn intact_folder(&self) -> Result<PathBuf, Message> {
+        let folder = self.folder()?;
+        let names = |list: &str| {
+            fs::read_dir(folder.join(list))
+                .into_iter()
+                .flatten()
+                .flatten()
+                .map(|entry| entry.file_name())
+        };
+        // A link could make Docker mount any folder of the node.
+        let is_missing = |name: &OsString| {
+            let found = folder.join("volumes").join(name).symlink_metadata();
+            !found.is_ok_and(|found| !found.is_symlink())
+        };
+        match names("created").chain(names("volumes")).find(is_missing) {
+            Some(name) => Err(message!(
+                "apps.volume-missing",
+                "the volume {name} is missing, and an empty one would hide that; remove the app and restore a backup",
+                name = name.display()
+            )),
+            None => Ok(folder),
+        }
+    }
+
     /// Returns the free space of the copy's disk.
     pub(super) fn free_bytes(&self) -> Option<u64> {
         let stats = rustix::fs::statvfs(self.disk().ok()?).ok()?;
         Some(stats.f_bavail.saturating_mul(stats.f_frsize))
     }
 
-    /// Whether the copy is on a card that has run into its reserve. Some space must be freed before this ends.
+    /// Whether the copy is on a card that has run into its reserve.
     pub(super) fn is_full(&self) -> bool {
-        let margin = if self.was_full.load(Ordering::Relaxed) {
-            CARD_RESERVE / 4
-        } else {
-            0
-        };
-        let is_full =
-            self.disk.is_none() && self.free_bytes().is_some_and(|free| free < CARD_RESERVE + margin);
-        self.was_full.store(is_full, Ordering::Relaxed);
-        is_full
+        self.disk.is_none() && self.reserve.is_reached()
     }
 
     fn partial(&self) -> Result<PathBuf, EngineError> {
@@ -155,18 +168,20 @@ impl Storage {
         Ok(partial)
     }
 
+    /// Makes all changes to the copy's disk durable.
+    async fn sync(&self) -> Result<(), EngineError> {
+        let disk = self.disk().map_err(EngineError::Refused)?;
+        let sync = tokio::task::spawn_blocking(move || Ok(rustix::fs::syncfs(fs::File::open(disk)?)?));
+        sync.await
+            .unwrap_or_else(|error| Err(io::Error::other(error)))
+            .map_err(io_failed)
+    }
+
     /// Makes a filled folder durable, and then makes it the copy.
     pub(super) async fn complete(&self, partial: PathBuf) -> Result<(), EngineError> {
-        let complete = tokio::task::spawn_blocking(move || {
-            let folder = fs::File::open(&partial)?;
-            rustix::fs::syncfs(&folder)?;
-            fs::rename(&partial, partial.with_extension(""))?;
-            Ok(rustix::fs::syncfs(&folder)?)
-        });
-        complete
-            .await
-            .unwrap_or_else(|error| Err(io::Error::other(error)))
-            .map_err(io_failed)?;
+        self.sync().await?;
+        fs::rename(&partial, partial.with_extension("")).map_err(io_failed)?;
+        self.sync().await?;
         self.folder().map(drop).map_err(EngineError::Refused)
     }
 
@@ -188,9 +203,15 @@ impl Storage {
         self.engine.remove_app_networks(Some(self.copy)).await?;
         let partial = self.partial()?;
         self.remove(&partial).await?;
-        self.remove(&partial.with_extension("")).await?;
+        // A half-deleted copy must not look complete.
+        let complete = partial.with_extension("");
+        if complete.exists() {
+            fs::rename(complete, &partial).map_err(io_failed)?;
+            self.sync().await?;
+            self.remove(&partial).await?;
+        }
         _ = fs::remove_dir_all(&self.memory);
-        Ok(())
+        self.sync().await
     }
 
     async fn remove(&self, folder: &Path) -> Result<(), EngineError> {
@@ -261,20 +282,11 @@ impl Storage {
         &self,
         volumes: &BTreeMap<String, Volume>,
     ) -> Result<(), EngineError> {
-        let folder = self.folder().map_err(EngineError::Refused)?;
+        let folder = self.intact_folder().map_err(EngineError::Refused)?;
         let scratch = self.scratch("write")?;
         let (mut script, mut markers) = (String::new(), String::new());
         for (name, volume) in volumes {
             let marker = fs::read_to_string(folder.join("created").join(name)).ok();
-            let found = folder.join("volumes").join(name).symlink_metadata();
-            // A link could make Docker mount any folder of the node.
-            if found.map_or(marker.is_some(), |found| found.is_symlink()) {
-                return Err(EngineError::Refused(message!(
-                    "apps.volume-missing",
-                    "the volume {name} is missing, and an empty one would hide that; remove the app and restore a backup",
-                    name
-                )));
-            }
             let files = fingerprint(&(&volume.files, &volume.file));
             if marker.as_ref() != Some(&files) {
                 script += &seed(name, volume, &scratch).map_err(io_failed)?;
@@ -374,7 +386,6 @@ fn is_safe(path: &str) -> bool {
 }
 
 fn private_folder(path: &Path) -> io::Result<()> {
-    // The node's folder in memory is shared with functions' files, whose owner sets its mode.
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 

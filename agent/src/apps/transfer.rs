@@ -65,7 +65,7 @@ pub(super) fn export(
     storage: Arc<Storage>,
     order: Order,
 ) -> Result<impl Stream<Item = io::Result<Bytes>>, Message> {
-    let folder = storage.folder()?;
+    let folder = storage.intact_folder()?;
     let (pieces, receiver) = mpsc::channel(2);
     let sender = tokio::spawn(async move {
         // While the gate is held, the worker neither starts nor resumes anything.
@@ -73,8 +73,12 @@ pub(super) fn export(
         let is_same = |current: &Order| {
             current.task == order.task && (order.reader.is_none() || current.reader == order.reader)
         };
+        let mut lease = shared.has_lease.subscribe();
+        let lease_ends = async { lease.wait_for(|has_lease| !has_lease).await.is_ok() };
         let sent = tokio::select! {
             biased;
+            // The worker needs the gate to stop the app in time.
+            _ = lease_ends, if order.task == (Task::Run { leased: true }) => Err(interrupted()),
             () = shared.until_order_changes(&storage, is_same) => Err(interrupted()),
             () = pieces.closed() => Err(interrupted()),
             sent = Box::pin(send(&storage, &folder, order.task, &pieces)) => sent,

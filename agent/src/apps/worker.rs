@@ -92,7 +92,7 @@ enum Obstacle {
 /// Returns what keeps the task from being done, if anything.
 fn obstacle(shared: &Shared, storage: &Storage, task: Task) -> Option<Obstacle> {
     if matches!(task, Task::Keep | Task::Run { .. })
-        && let Err(message) = storage.folder()
+        && let Err(message) = storage.intact_folder()
     {
         return Some(Obstacle::Missing(message));
     }
@@ -185,6 +185,9 @@ impl Worker<'_> {
         let (shared, storage) = (self.shared, self.storage);
         if matches!(order.task, Task::Run { .. }) && obstacle.is_none() {
             shared.update(storage, |report| report.phase = CopyPhase::Present);
+            if order.disk.is_none() {
+                shared.reserve.hold();
+            }
             let pause = self.services.pass(shared, storage, order).await?;
             shared.update(storage, |report| report.reason = None);
             return Ok(Some(pause.unwrap_or(CHECK).min(CHECK)));
@@ -225,6 +228,9 @@ impl Worker<'_> {
         lock(&shared.addresses).remove(&storage.copy);
         services::stop(engine, &containers, is_urgent.then_some(URGENT_GRACE)).await?;
         self.services = Services::default();
+        if shared.reserve.is_needed() && !self.is_card_in_use().await? {
+            shared.reserve.release();
+        }
         storage.remove_service_files();
         if order.version == 0 && !containers.is_empty() {
             for container in &containers {
@@ -234,6 +240,17 @@ impl Worker<'_> {
         }
         shared.update(storage, |report| report.services.clear());
         Ok(())
+    }
+
+    /// Whether any app is running on the card.
+    async fn is_card_in_use(&self) -> Result<bool, EngineError> {
+        let (containers, orders) = (
+            self.storage.engine.app_containers(None).await?,
+            self.shared.orders(),
+        );
+        let live = containers.iter().filter(|container| container.state.is_live());
+        let mut orders = live.filter_map(|container| orders.copies.get(&container.copy?));
+        Ok(orders.any(|order| order.disk.is_none()))
     }
 
     async fn prepare(&self, order: &Order) -> Result<(), EngineError> {

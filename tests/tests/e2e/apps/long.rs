@@ -33,7 +33,7 @@ fn one_complete_copy_remains_after_a_power_cut_at_each_step_of_a_move() {
                     "preparing" => true,
                     "stopped" => bramble.containers("files").iter().all(|(host, _)| *host != from),
                     "copying" => new.is_some_and(|path| path.join("volumes").exists()),
-                    _ => new.is_some_and(|path| path.extension().is_none()),
+                    _ => new.is_some_and(|path| path.extension().is_none_or(|end| end != "part")),
                 };
                 is_due.then_some(())
             });
@@ -137,7 +137,7 @@ fn an_app_that_fills_the_card_is_stopped_while_the_controller_keeps_working() {
     bramble.push("tools");
     let hog = FILES.replace(
         "[sleep, infinity]",
-        "[sh, -c, 'cat /dev/zero >>/data/zeros; sleep infinity']",
+        "[sh, -c, 'for size in 64 8 1; do while fallocate -l $${size}M /data/$$((n += 1)); do :; done; done; cat /dev/zero >/data/rest; sleep infinity']",
     );
     bramble.change("PUT", "/api/v1/apps/hog", &json!({"compose": hog}));
     bramble.wait("the app to be stopped", || {
