@@ -1,0 +1,205 @@
+//! Compares moving an app with `tar` piped through TLS, and a published port with nginx's stream proxy.
+//!
+//! `make bench PART=apps` runs it, as root.
+
+#![expect(
+    clippy::print_stdout,
+    clippy::unwrap_used,
+    reason = "a benchmark prints, and fails by panicking"
+)]
+
+use std::{
+    fs,
+    process::Command,
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+use serde_json::json;
+use tests::apps::Bramble;
+
+const ROUNDS: usize = 5;
+const VOLUME_MIB: u32 = 2048;
+
+/// A web server with one volume. The Mosquitto image has all of the host's programs.
+const COMPOSE: &str = r#"services:
+  web:
+    image: bramble/mosquitto:latest
+    command: [/usr/sbin/nginx, -e, stderr, -c, /nginx.conf]
+    ports: ["3000:80"]
+    volumes: [data:/data]
+    tmpfs: [/var/lib/nginx, /run]
+    configs: [nginx.conf, {source: passwd, target: /etc/passwd}, {source: group, target: /etc/group}]
+volumes:
+  data:
+configs:
+  passwd: {content: "root:x:0:0::/:/bin/sh"}
+  group: {content: "root:x:0:"}
+  nginx.conf:
+    content: |
+      daemon off; user root; events {}
+      http { access_log off; keepalive_requests 100000000; sendfile on; server { listen 80; root /data; } }
+"#;
+
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
+/// Returns the seconds that `tar` takes to make a durable copy of the volumes on the other host.
+fn tar_through_tls(bramble: &Bramble, from: usize, key: &str) -> f64 {
+    let (source, target) = (&bramble.lan.hosts[from], &bramble.lan.hosts[1 - from]);
+    let (copy, folder) = (bramble.copies("web").remove(0).1, target.folder().join("tar"));
+    fs::create_dir(&folder).unwrap();
+    let (copy, shown) = (copy.display(), folder.display());
+    let receive = format!(
+        "socat -u -b 262144 OPENSSL-LISTEN:4433,reuseaddr,verify=0,cert={key} - | tar -C {shown} -x && sync -f {shown}"
+    );
+    let send = format!(
+        "tar -C {copy} -b 256 -c volumes | socat -u -b 262144 - OPENSSL:{}:4433,verify=0,retry=100,interval=0.01",
+        target.address()
+    );
+    let began = Instant::now();
+    std::thread::scope(|scope| {
+        scope.spawn(|| target.run(&receive));
+        source.run(&send);
+    });
+    let seconds = began.elapsed().as_secs_f64();
+    fs::remove_dir_all(&folder).unwrap();
+    seconds
+}
+
+/// Returns the seconds from the request until the app runs on the other host, and the most KiB that either node gained.
+fn move_app(bramble: &Bramble, to: usize) -> (f64, u64) {
+    let memory = |host: usize| bramble.lan.hosts[host].memory_kib().1;
+    let (before, mut growth, began) = ([memory(0), memory(1)], 0, Instant::now());
+    bramble.begin_move("web", to);
+    bramble.wait("the move", || {
+        growth = (0..2).fold(growth, |most, host| {
+            most.max(memory(host).saturating_sub(before[host]))
+        });
+        (bramble.app("web")["status"] == "running").then_some(())
+    });
+    let seconds = began.elapsed().as_secs_f64();
+    bramble.wait("the old copy to be deleted", || {
+        matches!(bramble.copies("web")[..], [(host, _)] if host == to).then_some(())
+    });
+    (seconds, growth)
+}
+
+fn moves(bramble: &Bramble, key: &str) {
+    bramble.exec(
+        "web",
+        &format!("cd /data; head -c {VOLUME_MIB}M /dev/urandom | split -b 16M"),
+    );
+    let settle = || bramble.lan.hosts[0].run("sync");
+    let (mut tar, mut ours, mut growth) = (Vec::new(), Vec::new(), 0);
+    for round in 0..ROUNDS {
+        settle();
+        tar.push(tar_through_tls(bramble, round % 2, key));
+        settle();
+        let (seconds, kib) = move_app(bramble, 1 - round % 2);
+        ours.push(seconds);
+        growth = growth.max(kib);
+    }
+    let (tar, ours) = (median(tar), median(ours));
+    println!("\nMoving {VOLUME_MIB} MiB (median of {ROUNDS} rounds, in turn)");
+    println!(
+        "tar through TLS: {tar:.2} s; a move, with its stop and start: {ours:.2} s; speed: {:.0} % of tar",
+        100.0 * tar / ours
+    );
+    println!(
+        "a node's memory grew by at most {:.1} MiB",
+        growth as f64 / 1024.0
+    );
+}
+
+fn requests_per_second(bramble: &Bramble, url: &str, connections: u32) -> f64 {
+    let mut wrk = Command::new("wrk");
+    wrk.args(["-t1", "-d2s", &format!("-c{connections}"), url]);
+    let output = String::from_utf8(bramble.lan.elsewhere(|| wrk.output().unwrap()).stdout).unwrap();
+    assert!(
+        !output.contains("Non-2xx") && !output.contains("Socket errors"),
+        "{output}"
+    );
+    let rate = output.lines().find_map(|line| line.strip_prefix("Requests/sec:"));
+    rate.unwrap().trim().parse().unwrap()
+}
+
+/// Starts nginx on port 3001 of both hosts. Like the nodes, the second forwards to the first through TLS.
+fn start_nginx(bramble: &Bramble, key: &str) {
+    let hosts = &bramble.lan.hosts;
+    let (id, format) = (
+        &bramble.containers("web")[0].1,
+        "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}",
+    );
+    let container = bramble.engine(0).docker(&["inspect", "-f", format, id]).unwrap();
+    let servers = [
+        format!(
+            "listen 3001; listen 3002 ssl; ssl_certificate {key}; ssl_certificate_key {key}; proxy_pass {container}:80;"
+        ),
+        format!(
+            "listen 3001; proxy_ssl on; proxy_pass {}:3002;",
+            hosts[0].address()
+        ),
+    ];
+    for (host, server) in hosts.iter().zip(servers) {
+        let folder = host.folder().display();
+        let config = format!(
+            "load_module /usr/lib/nginx/modules/ngx_stream_module.so; worker_processes 2; pid {folder}/nginx.pid;\n\
+             events {{}} stream {{ server {{ {server} }} }}"
+        );
+        fs::write(host.folder().join("nginx.conf"), config).unwrap();
+        // It ends with its host.
+        host.run(&format!(
+            "nginx -e {folder}/nginx.log -c {folder}/nginx.conf >/dev/null 2>&1"
+        ));
+    }
+    sleep(Duration::from_millis(500));
+}
+
+fn ports(bramble: &Bramble, key: &str) {
+    bramble.exec(
+        "web",
+        "echo hello >/data/small; head -c 1M /dev/urandom >/data/large",
+    );
+    start_nginx(bramble, key);
+    println!("\nA published port (wrk, 1 thread; median of {ROUNDS} rounds of 2 s, in turn)");
+    println!(
+        "{:<14} {:<8} {:>4} {:>10} {:>10} {:>9}",
+        "through", "response", "conn", "nginx/s", "Bramble/s", "of nginx"
+    );
+    for (host, way) in bramble.lan.hosts.iter().zip(["the app's Pi", "another Pi"]) {
+        for (file, connections) in [("small", 1), ("small", 16), ("large", 4)] {
+            let rate = |port: u16| {
+                requests_per_second(
+                    bramble,
+                    &format!("http://{}:{port}/{file}", host.address()),
+                    connections,
+                )
+            };
+            let (nginx, ours): (Vec<_>, Vec<_>) = (0..ROUNDS).map(|_| (rate(3001), rate(3000))).unzip();
+            let (nginx, ours) = (median(nginx), median(ours));
+            println!(
+                "{way:<14} {file:<8} {connections:>4} {nginx:>10.0} {ours:>10.0} {:>7.0} %",
+                100.0 * ours / nginx
+            );
+        }
+    }
+}
+
+fn main() {
+    let Some(bramble) = Bramble::start(2) else { return };
+    let key = format!("{}/tls.pem", bramble.lan.hosts[0].folder().display());
+    bramble.lan.hosts[0].run(&format!(
+        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=peer -keyout {key} -out {key}"
+    ));
+    bramble.change(
+        "PUT",
+        "/api/v1/apps/web",
+        &json!({"compose": COMPOSE, "node": bramble.name(0)}),
+    );
+    bramble.wait_for_status("web", "running");
+    ports(&bramble, &key);
+    moves(&bramble, &key);
+}
