@@ -180,7 +180,7 @@ fn set_mounted(root: &Path, is_mounted: bool) {
 }
 
 fn disk(bramble: &Bramble) -> Value {
-    bramble.send("GET", "/api/v1/apps", &Value::Null).json()["disks"][bramble.name(0)][0].take()
+    bramble.send("GET", "/api/v1/apps", &Value::Null).json()["disks"][bramble.name(0)][0].clone()
 }
 
 fn format_disk(bramble: &Bramble) {
@@ -253,22 +253,31 @@ fn an_app_on_a_usb_disk_is_restored_to_one_and_is_never_left_out_silently() {
     );
 }
 
-/// Plugs in a new stick, and returns the backup that the node saves on it.
-fn back_up_to_stick(bramble: &Bramble, name: &str) -> Vec<u8> {
+fn plug_in(root: &Path, stick: &str) {
+    fs::create_dir(root.join("stick").join(stick)).unwrap();
+    write(root, &format!("sys/block/{stick}/size"), "60000000");
+    write(root, &format!("sys/block/{stick}/removable"), "1");
+}
+
+/// Mounts a stick while the node asks for it. Otherwise returns the backup on it, if there is one.
+fn lend(root: &Path, stick: &str) -> Option<Vec<u8>> {
+    let (lent, files) = (
+        root.join("run/bramble-stick/lent"),
+        root.join("stick").join(stick),
+    );
+    if root.join("run/bramble-stick/asked").join(stick).exists() {
+        _ = symlink(files, lent);
+        return None;
+    }
+    _ = fs::remove_file(lent);
+    let file = fs::read_dir(files).unwrap().next()?;
+    Some(fs::read(file.unwrap().path()).unwrap())
+}
+
+fn back_up_to_stick(bramble: &Bramble, stick: &str) -> Vec<u8> {
     let root = bramble.lan.hosts[0].root();
-    let (lent, stick) = (root.join("run/bramble-stick/lent"), root.join("stick").join(name));
-    fs::create_dir(&stick).unwrap();
-    write(&root, &format!("sys/block/{name}/size"), "60000000");
-    write(&root, &format!("sys/block/{name}/removable"), "1");
-    let file = bramble.wait("the stick to have a backup", || {
-        if root.join("run/bramble-stick/asked").join(name).exists() {
-            _ = symlink(&stick, &lent);
-            return None;
-        }
-        _ = fs::remove_file(&lent);
-        fs::read_dir(&stick).unwrap().next()
-    });
-    fs::read(file.unwrap().path()).unwrap()
+    plug_in(&root, stick);
+    bramble.wait("the stick to have a backup", || lend(&root, stick))
 }
 
 #[test]
@@ -287,5 +296,66 @@ fn usb_sticks_get_the_volumes_whether_the_passphrase_was_set_before_or_after_the
         remove_app(&bramble);
         restore_app(&bramble, file);
         assert_eq!(bramble.exec("notes", DESCRIBE), before);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_large_volume_is_backed_up_and_restored_without_being_held_in_memory() {
+        let Some(bramble) = start(2) else { return };
+        deploy(&bramble, "notes", NOTES, 1);
+        bramble.exec("notes", "head -c 400M /dev/urandom >/data/large");
+        let before = bramble.exec("notes", DESCRIBE);
+        let operator = Operator::new();
+        sign_in(&operator, &bramble, 1);
+        operator.file("passphrase", PASSPHRASE);
+        let run = |words: &[&str]| {
+            let mut command = operator.command(words);
+            let mut child = command.args(["--passphrase-file", "passphrase"]).spawn().unwrap();
+            let mut peak_kib = 0;
+            while child.try_wait().unwrap().is_none() {
+                let hosts = bramble.lan.hosts.iter();
+                peak_kib = hosts.map(|host| host.memory_kib().1).fold(peak_kib, u64::max);
+                std::thread::sleep(Duration::from_millis(50));
+            }
+            assert!(child.wait().unwrap().success());
+            // scrypt takes 64 MiB of this.
+            assert!(peak_kib < 150 << 10, "{words:?} took {peak_kib} KiB");
+            println!("{words:?}: a node used up to {} MiB", peak_kib >> 10);
+        };
+        run(&["backup", "large.bramble"]);
+        remove_app(&bramble);
+        run(&["restore", "large.bramble", "--yes"]);
+        bramble.wait_for_status("notes", "running");
+        assert_eq!(bramble.exec("notes", DESCRIBE), before);
+    }
+
+    #[test]
+    fn a_usb_backup_that_would_lack_volumes_is_reported_and_follows_when_they_return() {
+        let Some(bramble) = start_with_disk() else { return };
+        let root = bramble.lan.hosts[0].root();
+        format_disk(&bramble);
+        bramble.change(
+            "PUT",
+            "/api/v1/apps/notes",
+            &json!({"compose": NOTES, "disk": UUID}),
+        );
+        bramble.wait_for_status("notes", "running");
+        set_mounted(&root, false);
+        bramble.wait_for_status("notes", "failing");
+        let settings = json!({"usb": true, "passphrase": PASSPHRASE});
+        bramble.change("PUT", "/api/v1/backup/settings", &settings);
+        plug_in(&root, "sdb");
+        bramble.wait("the reason to be reported", || {
+            assert_eq!(lend(&root, "sdb"), None);
+            let activity = bramble.send("GET", "/api/v1/activity", &Value::Null).text();
+            activity
+                .contains("the volumes of these apps cannot be read: notes")
+                .then_some(())
+        });
+        set_mounted(&root, true);
+        bramble.wait("the stick to have a backup", || lend(&root, "sdb"));
     }
 }
