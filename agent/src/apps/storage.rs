@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! DISK/apps/BRAMBLE/APP-GENERATION/volumes/NAME   a volume
-//! DISK/apps/BRAMBLE/APP-GENERATION/created/NAME   proves that it was created, and identifies the files copied into it
+//! DISK/apps/BRAMBLE/APP-GENERATION/created/NAME   proves that it was created, and has the hashes of the files sent for it
 //! DISK/apps/BRAMBLE/APP-GENERATION.part/          a copy that is being received or deleted
 //! MEMORY/apps/GENERATION/                         read-only files of services, and the pipes of tools
 //! ```
@@ -288,9 +288,12 @@ impl Storage {
         for (name, volume) in volumes {
             let marker = fs::read_to_string(folder.join("created").join(name)).ok();
             let files = fingerprint(&(&volume.files, &volume.file));
-            if marker.as_ref() != Some(&files) {
-                script += &seed(name, volume, &scratch).map_err(io_failed)?;
-                _ = writeln!(markers, "printf {files} >'created/{name}'");
+            if marker.as_ref().is_none_or(|marker| !marker.starts_with(&files)) {
+                script += &seed(name, volume, marker.is_some(), &scratch).map_err(io_failed)?;
+                _ = writeln!(
+                    markers,
+                    "{{ echo {files}; find /io/seed-{name} -type f -exec sha256sum {{}} +; }} | cut -c 1-64 >created/{name}"
+                );
             }
         }
         match script.is_empty() {
@@ -359,24 +362,41 @@ impl Storage {
     }
 }
 
-/// Writes the volume's files to `scratch`, and returns the commands that create the volume and copy them into it.
-fn seed(name: &str, volume: &Volume, scratch: &Path) -> io::Result<String> {
-    if !is_safe(name) || name.contains(['/', '\'']) {
+/// Writes the volume's files to `scratch`, and returns the commands that create the volume and copy them into it. If the
+/// volume `exists`, a file is replaced only if it still has the content that was sent, so no data of a service is lost.
+fn seed(name: &str, volume: &Volume, exists: bool, scratch: &Path) -> io::Result<String> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
+    if !is_safe(name) || !name.chars().all(is_plain) {
         return Err(io::ErrorKind::InvalidFilename.into());
     }
     let has_files = volume.file.is_some() || !volume.files.is_empty();
     let (user, group) = volume.owner.unwrap_or(if has_files { SENDER } else { (0, 0) });
-    let (source, target) = (scratch.join(format!("seed-{name}")), format!("'volumes/{name}'"));
+    let (source, target) = (scratch.join(format!("seed-{name}")), format!("volumes/{name}"));
+    let is_as_sent =
+        format!(r#"[ -f "$old" ] && grep -qxF "$(sha256sum <"$old" | cut -c 1-64)" created/{name}"#);
     if let Some(file) = &volume.file {
         write_file(&source, file)?;
+        let may_replace = if exists { &is_as_sent } else { "true" };
         return Ok(format!(
-            "cp -T '/io/seed-{name}' {target}; chown {user}:{group} {target}\n"
+            "old={target}; if {may_replace}; then cp -T /io/seed-{name} {target}; chown {user}:{group} {target}; fi\n"
         ));
     }
     write_files(&source, &volume.files)?;
+    let (prepare, keep) = match exists {
+        true => (
+            format!(
+                r#"find /io/seed-{name} -type f -printf '{target}/%P\0' | xargs -0 sh -ec 'for old; do if {is_as_sent}; then rm "$old"; fi; done' sh"#
+            ),
+            "--skip-old-files",
+        ),
+        false => (
+            format!("[ -e {target} ] || install -d -o {user} -g {group} {target}"),
+            "--no-overwrite-dir",
+        ),
+    };
     Ok(format!(
-        "[ -e {target} ] || install -d -o {user} -g {group} {target}
-        tar -C '/io/seed-{name}' --owner=+{user} --group=+{group} -cf - . | tar -C {target} --numeric-owner --no-overwrite-dir -xpf -\n"
+        "{prepare}
+        tar -C /io/seed-{name} --owner=+{user} --group=+{group} -cf - . | tar -C {target} --numeric-owner {keep} -xpf -\n"
     ))
 }
 
