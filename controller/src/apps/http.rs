@@ -192,6 +192,15 @@ async fn set_standby(State(apps): State<Apps>, user: User, Path(name): Path<Stri
         return Err(ApiError::bad_request(reason).into());
     }
     let place = apps.inspect(&name, |nodes, app| {
+        if let Some(standby) = &app.standby {
+            let is_there = place.node == Some(nodes.state.node_name(standby.place.node))
+                && place.disk == standby.place.disk;
+            if is_there || place == v1::AppPlace::default() {
+                return Ok(standby.place.clone());
+            }
+            // Another place discards the current copy, which must not be the only one.
+            plan::check_source(nodes, app).map_err(ApiError::conflict)?;
+        }
         match choose(nodes, nodes.needs(app), &place, Some(app.home.node))? {
             place if place.node == app.home.node => Err(ApiError::conflict(message!(
                 "apps.standby-at-home",

@@ -71,6 +71,15 @@ fn an_app_continues_from_its_standby_copy_only_after_its_isolated_pi_has_stopped
 
     bramble.lan.cut_off(2, true);
     bramble.wait_for_status("files", "offline");
+    // Neither request may discard the only copy that is within reach.
+    bramble.change("PUT", "/api/v1/apps/files/standby", &json!({"every_minutes": 30}));
+    let elsewhere = json!({"node": bramble.name(0), "every_minutes": 30});
+    assert_eq!(
+        bramble
+            .send("PUT", "/api/v1/apps/files/standby", &elsewhere)
+            .status,
+        409
+    );
     bramble.wait("the bramble to accept the recovery", || {
         let answer = bramble.send("POST", "/api/v1/apps/files/recover", &Value::Null);
         answer.status.is_success().then_some(())
