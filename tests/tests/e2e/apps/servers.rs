@@ -209,7 +209,7 @@ fn an_app_is_closed_to_other_namespaces_and_never_starts_without_its_volume() {
         app["sentence"]["text"]
             .as_str()
             .unwrap()
-            .contains("the volume data is missing"),
+            .contains("The volume data is missing"),
         "{app}"
     );
     assert!(bramble.containers("files").is_empty() && !volume.exists());
