@@ -51,6 +51,9 @@ pub const ROUTES_PATH: &str = "/v1/routes";
 /// Path on the node-to-node port where every node returns, as [`LatestRoutes`], the version of the routes that it has.
 pub const KNOWN_ROUTES_PATH: &str = "/v1/known-routes";
 
+/// Where a node serves its Prometheus metrics to controllers. Versions before 0.7 return 404.
+pub const METRICS_PATH: &str = "/v1/metrics";
+
 /// Path prefix on the node-to-node port where the leader explains, in plain text, why a function cannot run. The
 /// function's name follows. The status is 204 if it can run. Only the leader responds.
 pub const PROBLEM_PREFIX: &str = "/v1/problem/";

@@ -84,7 +84,7 @@ impl Features {
             lessons: Lessons::new(&bramble, auth, &access.limiter),
             settings: Settings::new(&bramble, &vault),
             updates: Updates::new(&bramble, bulk),
-            views: Views::new(&bramble, auth, &nodes.waiting),
+            views: Views::new(&bramble, auth, bulk, &nodes.waiting),
             bramble,
             vault,
             access,
@@ -171,7 +171,7 @@ impl Features {
             infallible(self.updates.run(stop)),
             infallible(self.apps.run(stop)),
             infallible(self.packages.run(stop)),
-            infallible(self.views.run(&self.config.bulk, stop)),
+            infallible(self.views.run(stop)),
         )?;
         Ok(())
     }

@@ -63,5 +63,5 @@ pub use crate::{
     nodes::{RECOVER_PATH, founding::Founding},
     queue::{CALLER, UNKNOWN_CALLER},
     settings::https::HTTPS_PORT,
-    views::{metrics::PORT as METRICS_PORT, show::Plugs},
+    views::{metrics::scraping::PORT as METRICS_PORT, show::Plugs},
 };

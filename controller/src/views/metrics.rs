@@ -2,36 +2,18 @@
 
 mod queue;
 mod scaling;
+pub(crate) mod scraping;
 
 use std::time::Duration;
 
 use api::{sync::ReplicaUsage, text::metrics::Metrics, v1};
-use axum::{Json, extract::State};
 use cluster::{
     LeaderMemory,
-    access::permissions::Permission::ViewNodes,
     leader::usage::{self, Used},
     views,
 };
-use schemars::JsonSchema;
-use serde::Serialize;
 
-use super::Views;
-use crate::{
-    http::{Route, Tag, get},
-    leader::Bramble,
-    queue::Queue,
-};
-
-/// The port on which every node serves Prometheus metrics.
-pub const PORT: u16 = 8082;
-
-pub(super) fn routes() -> Vec<Route<Views>> {
-    vec![get("/api/v1/metrics/targets", ViewNodes, targets).doc(
-        Tag::Nodes,
-        "List the metrics endpoints for Prometheus service discovery",
-    )]
-}
+use crate::{leader::Bramble, queue::Queue};
 
 /// Writes the metrics of functions, nodes and the queue. Only the leader does so, to avoid counting anything twice.
 pub(crate) fn write_metrics(bramble: &Bramble, queue: &Queue, out: &mut Metrics) {
@@ -157,34 +139,4 @@ fn write_usage(state: &cluster::State, memory: &LeaderMemory, out: &mut Metrics)
         "Gigabyte-seconds of memory used by the function since this leader was elected.",
         &|used| used.gigabyte_seconds,
     );
-}
-
-/// A target group for Prometheus HTTP service discovery.
-#[derive(Debug, Serialize, JsonSchema)]
-struct TargetGroup {
-    /// The address and port of the node's metrics endpoint.
-    targets: [String; 1],
-    labels: Labels,
-}
-
-#[derive(Debug, Serialize, JsonSchema)]
-struct Labels {
-    /// The node's name, which Prometheus shows instead of the address.
-    instance: String,
-}
-
-async fn targets(State(bramble): State<Bramble>) -> Json<Vec<TargetGroup>> {
-    let state = bramble.state();
-    let nodes = state.nodes().values();
-    let groups = nodes.map(|node| {
-        let mut address = node.facts.address;
-        address.set_port(PORT);
-        TargetGroup {
-            targets: [address.to_string()],
-            labels: Labels {
-                instance: node.facts.name.clone(),
-            },
-        }
-    });
-    Json(groups.collect())
 }

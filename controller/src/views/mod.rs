@@ -26,6 +26,7 @@ use live::Live;
 pub(crate) struct Views {
     bramble: Bramble,
     auth: Auth,
+    bulk: Client,
     pub(crate) live: Live,
 }
 
@@ -36,10 +37,11 @@ provides!(Views {
 });
 
 impl Views {
-    pub(crate) fn new(bramble: &Bramble, auth: &Auth, waiting_nodes: &WaitingNodes) -> Self {
+    pub(crate) fn new(bramble: &Bramble, auth: &Auth, bulk: &Client, waiting_nodes: &WaitingNodes) -> Self {
         Self {
             bramble: bramble.clone(),
             auth: auth.clone(),
+            bulk: bulk.clone(),
             live: Live::new(bramble.clone(), waiting_nodes.clone()),
         }
     }
@@ -53,7 +55,7 @@ impl Views {
                 events::routes(),
                 show::link::routes(),
                 show::plugs::routes(),
-                metrics::routes(),
+                metrics::scraping::routes(),
             ],
         )
     }
@@ -67,8 +69,8 @@ impl Views {
     }
 
     /// Keeps a copy of the leader's graphs until `stop` is cancelled.
-    pub(crate) async fn run(&self, bulk: &Client, stop: &CancellationToken) {
-        stop.run_until_cancelled(history::follow(&self.bramble, bulk))
+    pub(crate) async fn run(&self, stop: &CancellationToken) {
+        stop.run_until_cancelled(history::follow(&self.bramble, &self.bulk))
             .await;
     }
 }

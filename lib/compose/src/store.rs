@@ -40,7 +40,7 @@ pub fn entries() -> Vec<Entry> {
         include_str!("../store/grafana.yaml"),
         message!(
             "compose.store-grafana",
-            "Dashboards on port 3000, with Prometheus and Bramble's own dashboard. Sign in as admin. The Pis must serve metrics."
+            "Dashboards on port 3000, with Prometheus and Bramble's own dashboard. Sign in as admin."
         ),
     );
     let content = include_bytes!("../../../docs/operating/grafana-dashboard.json").to_vec();

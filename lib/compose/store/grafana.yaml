@@ -46,7 +46,7 @@ volumes:
 
 configs:
   login:
-    content: ${BRAMBLE_LOGIN:?the existing password of BRAMBLE_USER, which Prometheus needs to find the Pis}
+    content: ${BRAMBLE_LOGIN:?the existing password of BRAMBLE_USER, which Prometheus needs to read the metrics}
   prometheus:
     content: |
       scrape_configs:
@@ -54,9 +54,13 @@ configs:
           scrape_interval: 15s
           http_sd_configs:
             - url: http://gateway:8080/api/v1/metrics/targets
-              basic_auth:
+              basic_auth: &login
                 username: ${BRAMBLE_USER:-admin}
                 password_file: /run/secrets/bramble
+          basic_auth: *login
+          relabel_configs:
+            - {target_label: __address__, replacement: "gateway:8080"}
+            - {target_label: __metrics_path__, source_labels: [instance], replacement: "/api/v1/nodes/$$1/metrics"}
   datasources:
     content: |
       apiVersion: 1

@@ -64,6 +64,11 @@ fn answer(
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         return text_response(StatusCode::METHOD_NOT_ALLOWED, "use GET to read metrics");
     }
+    current(gateway, local_controller)
+}
+
+/// Returns a response with this node's metrics.
+pub(super) fn current(gateway: &Gateway, local_controller: &LocalController) -> Response<Body> {
     let mut metrics = Metrics::default();
     gateway.write_metrics(&mut metrics);
     if let Some(controller) = local_controller.controller() {

@@ -12,7 +12,7 @@ use api::{
     clock::CLOCK_PATH,
     doctor::SELF_TEST_PATH,
     logs::{LOGS_PATH, LogsRequest},
-    sync::{KNOWN_ROUTES_PATH, LatestRoutes},
+    sync::{KNOWN_ROUTES_PATH, LatestRoutes, METRICS_PATH},
     updates::{STICK_UPDATE_PATH, UPDATE_PATH},
     versioned::{decode, encode},
 };
@@ -32,7 +32,10 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 use transport::{Hosts, Identity, PeerId};
 
-use crate::{control::supervisor::LocalController, http::forward};
+use crate::{
+    control::supervisor::LocalController,
+    http::{forward, metrics},
+};
 
 /// The maximum size of a request for logs.
 const MAX_LOGS_REQUEST_BYTES: usize = 4096;
@@ -106,6 +109,12 @@ impl NodePort {
         }
         if path.starts_with(api::apps::sync::NODE_PREFIX) {
             return Ok(Box::pin(self.apps.answer(peer, request)).await);
+        }
+        if path == METRICS_PATH {
+            return Ok(match self.gateway.routes().controllers.contains(&peer) {
+                true => metrics::current(&self.gateway, &self.local_controller),
+                false => empty(StatusCode::FORBIDDEN),
+            });
         }
         if path == LOGS_PATH {
             return Ok(self.answer_logs(peer, request).await);

@@ -33,6 +33,17 @@ fn each_node_counts_the_calls_it_received_and_the_leader_reports_the_rest() {
     assert!(of_leader.contains(desired), "{of_leader}");
     assert!(!of_other.contains("gateway_service_count"), "{of_other}");
 
+    for node in &up {
+        let path = format!("/api/v1/nodes/{}/metrics", name(node));
+        let through_api = nodes.ask(0, "GET", &path, &json!(null)).text();
+        assert_eq!(
+            through_api.contains(desired),
+            node["leader"] == true,
+            "{through_api}"
+        );
+        assert!(through_api.contains("gateway_function_invocation_started"));
+    }
+
     let targets = nodes
         .ask(0, "GET", "/api/v1/metrics/targets", &json!(null))
         .json();

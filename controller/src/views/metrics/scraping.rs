@@ -1,0 +1,94 @@
+//! The routes with which Prometheus finds the nodes, and reads those whose metrics port is closed.
+
+use std::time::Duration;
+
+use api::{message, sync::METRICS_PATH, text::metrics::CONTENT_TYPE};
+use axum::{
+    Json,
+    body::Body,
+    extract::{Path, State},
+    response::{IntoResponse as _, Response},
+};
+use cluster::access::permissions::Permission::ViewNodes;
+use http::{Request, header};
+use schemars::JsonSchema;
+use serde::Serialize;
+use tokio::time::timeout;
+use transport::Peer;
+
+use crate::{
+    http::{ApiError, Route, Tag, V1Error, get},
+    leader::Bramble,
+    nodes::node_by_name,
+    views::Views,
+};
+
+/// The port on which nodes serve Prometheus metrics without a password.
+pub const PORT: u16 = 8082;
+
+/// The time limit for a node's response. It is below Prometheus's default of ten seconds.
+const LIMIT: Duration = Duration::from_secs(8);
+
+pub(crate) fn routes() -> Vec<Route<Views>> {
+    vec![
+        get("/api/v1/metrics/targets", ViewNodes, targets).doc(
+            Tag::Nodes,
+            "List the metrics endpoints for Prometheus service discovery",
+        ),
+        get("/api/v1/nodes/{name}/metrics", ViewNodes, of_node)
+            .doc(Tag::Nodes, "Get a node's metrics in Prometheus's format")
+            .describe(|op| op.returns_text("text/plain")),
+    ]
+}
+
+async fn of_node(State(views): State<Views>, Path(name): Path<String>) -> Result<Response, V1Error> {
+    let id = node_by_name(&views.bramble.state(), &name)?;
+    let ask = async {
+        let address = views.bramble.address(id)?;
+        let request = Request::get(METRICS_PATH).body(transport::Body::empty()).ok()?;
+        let response = views.bulk.request(Peer { id, address }, request).await.ok()?;
+        response.status().is_success().then_some(response)
+    };
+    let response = timeout(LIMIT, ask).await.ok().flatten().ok_or_else(|| {
+        ApiError::conflict(message!(
+            "metrics.node-unavailable",
+            "{name} did not send its metrics; check that it is online and has version 0.7 or later",
+            name
+        ))
+    })?;
+    Ok((
+        [(header::CONTENT_TYPE, CONTENT_TYPE)],
+        Body::new(response.into_body()),
+    )
+        .into_response())
+}
+
+/// A target group for Prometheus HTTP service discovery.
+#[derive(Debug, Serialize, JsonSchema)]
+struct TargetGroup {
+    /// The address and port of the node's metrics endpoint.
+    targets: [String; 1],
+    labels: Labels,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct Labels {
+    /// The node's name, which Prometheus shows instead of the address.
+    instance: String,
+}
+
+async fn targets(State(bramble): State<Bramble>) -> Json<Vec<TargetGroup>> {
+    let state = bramble.state();
+    let nodes = state.nodes().values();
+    let groups = nodes.map(|node| {
+        let mut address = node.facts.address;
+        address.set_port(PORT);
+        TargetGroup {
+            targets: [address.to_string()],
+            labels: Labels {
+                instance: node.facts.name.clone(),
+            },
+        }
+    });
+    Json(groups.collect())
+}
