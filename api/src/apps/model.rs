@@ -9,8 +9,8 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::DEFAULT_SERVICE_MEMORY;
-use crate::{Cpu, Devices, Memory, Platform};
+use super::{DEFAULT_SERVICE_MEMORY, LINK_PORT};
+use crate::{Cpu, Devices, Memory, Message, Platform, message};
 
 /// Everything that a node needs to run an app.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,6 +124,37 @@ pub struct Port {
     /// The protocol.
     #[serde(default)]
     pub protocol: Protocol,
+}
+
+/// The ports that a node's own system may use: SSH, the portal, other nodes, metrics, DHCP, mDNS and LLMNR.
+const SYSTEM: [(u16, Protocol); 10] = [
+    (22, Protocol::Tcp),
+    (80, Protocol::Tcp),
+    (443, Protocol::Tcp),
+    (7443, Protocol::Tcp),
+    (8080, Protocol::Tcp),
+    (8082, Protocol::Tcp),
+    (LINK_PORT, Protocol::Tcp),
+    (68, Protocol::Udp),
+    (5353, Protocol::Udp),
+    (5355, Protocol::Udp),
+];
+
+impl Port {
+    /// Whether no app can publish it on any bramble.
+    pub fn is_reserved(self) -> bool {
+        SYSTEM.contains(&(self.published, self.protocol))
+    }
+
+    /// Returns the error for a port that the nodes need.
+    pub fn used_by_bramble(self) -> Message {
+        message!(
+            "apps.port-reserved",
+            "port {published}/{protocol} is used by Bramble itself; publish the service on another port",
+            published = self.published,
+            protocol = self.protocol
+        )
+    }
 }
 
 /// The protocol of a port.

@@ -4,25 +4,12 @@ use std::{collections::BTreeSet, net::Ipv4Addr, ops::RangeInclusive};
 
 use api::{
     Message,
-    apps::{LINK_PORT, Port, Protocol},
+    apps::{Port, Protocol},
     message,
 };
 
 use super::{App, Outline};
 use crate::state::State;
-
-/// The ports that a node's own system may use: SSH, the portal, metrics, DHCP, mDNS and LLMNR.
-const SYSTEM: [(u16, Protocol); 9] = [
-    (22, Protocol::Tcp),
-    (80, Protocol::Tcp),
-    (443, Protocol::Tcp),
-    (8080, Protocol::Tcp),
-    (8082, Protocol::Tcp),
-    (LINK_PORT, Protocol::Tcp),
-    (68, Protocol::Udp),
-    (5353, Protocol::Udp),
-    (5355, Protocol::Udp),
-];
 
 /// The ports for services that leave the choice to Bramble. They are below those that Linux picks for outgoing connections.
 const AUTOMATIC: RangeInclusive<u16> = 30000..=32767;
@@ -34,15 +21,8 @@ fn check_port(state: &State, name: &str, port: Port) -> Result<(), Message> {
     } = port;
     let between_nodes = state.nodes().values().map(|node| node.facts.address.port());
     let mut configured = between_nodes.chain(state.gateway().public_port);
-    if SYSTEM.contains(&(published, protocol))
-        || (protocol == Protocol::Tcp && configured.any(|own| own == published))
-    {
-        return Err(message!(
-            "apps.port-reserved",
-            "port {published}/{protocol} is used by Bramble itself; publish the service on another port",
-            published,
-            protocol
-        ));
+    if port.is_reserved() || (protocol == Protocol::Tcp && configured.any(|own| own == published)) {
+        return Err(port.used_by_bramble());
     }
     match owner(state, published, protocol).filter(|owner| *owner != name) {
         Some(owner) => Err(taken(published, protocol, owner)),

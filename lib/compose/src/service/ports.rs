@@ -43,7 +43,9 @@ pub(super) fn read(reader: &mut Reader, scope: &mut Scope, at: &Node) -> Vec<Por
             if scope.port_count > MAX_PORTS || ports.contains(&port) {
                 continue;
             }
-            if port.published != 0 && !scope.ports.insert((port.published, port.protocol)) {
+            if port.is_reserved() {
+                reader.refuse(item, port.used_by_bramble());
+            } else if port.published != 0 && !scope.ports.insert((port.published, port.protocol)) {
                 reader.refuse(
                     item,
                     message!(

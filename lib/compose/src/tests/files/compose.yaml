@@ -33,7 +33,7 @@ services:
   web:
     extends: base
     entrypoint: []
-    ports: ["8000-8002:80-82", "5353:53/udp", 9000, {target: 443, published: "8443"}]
+    ports: ["8000-8002:80-82", "5300:53/udp", 9000, {target: 443, published: "8443"}]
     environment: {A: 2}
     depends_on: {db: {condition: service_healthy}}
     volumes:
