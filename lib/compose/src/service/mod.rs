@@ -90,7 +90,7 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
             "deploy" => resources::deploy(reader, node, s),
             "scale" => resources::replicas(reader, node),
             "cpus" => s.cpus = reader.cpus(node),
-            "mem_limit" => s.memory_limit = reader.memory(node),
+            "mem_limit" => s.memory_limit = resources::memory_limit(reader, node),
             "mem_reservation" => s.memory_reservation = reader.memory(node),
             "shm_size" => s.shm_size = reader.memory(node),
             "pids_limit" => s.pids_limit = resources::pids(reader, node),

@@ -1,6 +1,6 @@
 //! `deploy`, and limits.
 
-use api::{apps::Service, message};
+use api::{Memory, apps::Service, message};
 
 use super::lifecycle;
 use crate::{reader::Reader, yaml::Node};
@@ -27,7 +27,7 @@ fn resources(reader: &mut Reader, at: &Node, service: &mut Service) {
         }
         for (key, node) in reader.settings(amounts) {
             match (kind, key) {
-                ("limits", "memory") => service.memory_limit = reader.memory(node),
+                ("limits", "memory") => service.memory_limit = memory_limit(reader, node),
                 ("limits", "cpus") => service.cpus = reader.cpus(node),
                 ("limits", "pids") => service.pids_limit = pids(reader, node),
                 ("reservations", "memory") => service.memory_reservation = reader.memory(node),
@@ -49,6 +49,21 @@ pub(super) fn replicas(reader: &mut Reader, at: &Node) {
             ),
         );
     }
+}
+
+/// Reads a memory limit, of which Docker requires at least 6 MiB.
+pub(super) fn memory_limit(reader: &mut Reader, at: &Node) -> Option<Memory> {
+    let limit = reader.memory(at)?;
+    if limit < Memory::from_mib(6) {
+        reader.refuse(
+            at,
+            message!(
+                "compose.memory-too-low",
+                "this memory limit is too low; use at least 6m"
+            ),
+        );
+    }
+    Some(limit)
 }
 
 /// Reads a limit on processes, where 0 and -1 mean none.

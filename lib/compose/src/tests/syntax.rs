@@ -64,6 +64,7 @@ fn each_problem_is_reported_on_its_line() {
                 "user: ${",
                 "user: ${A B}",
                 "mem_limit: 1e9999",
+                "mem_limit: 512",
                 "command: echo 'open",
                 "command: !reset []",
                 "secrets: [undeclared]",
