@@ -40,7 +40,13 @@ pub(super) fn volumes(reader: &mut Reader, scope: &mut Scope, name: &str, at: &N
 
 fn short(reader: &mut Reader, at: &Node, request: &mut Request) -> Option<()> {
     const EXAMPLE: &str = "./data:/data:ro";
-    let parts: Vec<_> = reader.parsed(at, EXAMPLE, Some)?.split(':').collect();
+    let text = reader.parsed(at, EXAMPLE, Some)?;
+    // A Windows path such as C:\data is a host folder like any other.
+    let text = match text.split_once(":\\") {
+        Some((drive, rest)) if drive.len() == 1 => format!("/{drive}/{}", rest.replace('\\', "/")),
+        _ => text.to_owned(),
+    };
+    let parts: Vec<_> = text.split(':').collect();
     let (source, target, options) = match parts[..] {
         [target] => (None, target, ""),
         [source, target] if !source.is_empty() => (Some(source), target, ""),

@@ -99,6 +99,7 @@ fn each_problem_is_reported_on_its_line() {
                 "ports: ['127.0.0.1:80:80']",
                 "ports: ['[::1]:80:80']",
                 "volumes: ['/srv/data:/data']",
+                r"volumes: ['C:\Users\me:/data']",
                 "volumes: ['/var/log/nginx:/logs']",
                 "networks: [undeclared]",
                 "devices: [/dev/i2c-1]",
