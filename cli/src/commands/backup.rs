@@ -172,6 +172,10 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
     let answer = api
         .open(Method::POST, "/api/v1/backup", headers, whole(body))
         .await?;
+    if answer.status() == StatusCode::CONFLICT {
+        let Failure { exit, words } = api.refusal(answer).await;
+        return Err(Failure::new(exit, format!("{words} (--skip-unavailable-apps)")));
+    }
     if !answer.status().is_success() {
         return Err(api.refusal(answer).await);
     }

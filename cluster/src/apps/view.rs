@@ -131,6 +131,19 @@ fn status(
                 ),
             );
         }
+        Some(its)
+            if its.phase == NodePhase::Down
+                && app.standby.as_ref().is_some_and(|standby| standby.copy.is_some()) =>
+        {
+            return (
+                AppPhase::Offline,
+                message!(
+                    "apps.status-offline-with-copy",
+                    "{node} is offline. Wait for it to return, or continue from the standby copy.",
+                    node
+                ),
+            );
+        }
         Some(its) if its.phase == NodePhase::Down => {
             return (
                 AppPhase::Offline,

@@ -234,7 +234,7 @@ fn stay(nodes: Nodes<'_>, needs: Needs<'_>, home: Place, wanted: &v1::AppPlace) 
     {
         return Err(ApiError::conflict(message!(
             "apps.volumes-elsewhere",
-            "the app's volumes are on {node}; deploy it without a place, then move it",
+            "the app's volumes are on {node}; deploy it without choosing a Pi or disk, then move it",
             node
         )));
     }

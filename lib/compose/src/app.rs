@@ -16,11 +16,17 @@ use crate::{
 };
 
 pub(crate) fn undefined(section: &str) -> Message {
-    message!(
-        "compose.undefined",
-        "this name is not defined under the top-level key `{section}`, or its profile is not active",
-        section
-    )
+    match section {
+        "services" => message!(
+            "compose.undefined-service",
+            "no service has this name, or its profile is not active"
+        ),
+        _ => message!(
+            "compose.undefined",
+            "this name is not defined; add it under the top-level key `{section}`",
+            section
+        ),
+    }
 }
 
 pub(crate) fn cycle() -> Message {

@@ -30,7 +30,7 @@ export function moveForm(path, refresh) {
   return ({ node, disk, targets, transfer }, disks) => {
     const places = placesOn([node, ...Object.keys(targets).filter((name) => !targets[name])], disks);
     offerPlaces(place, places.filter((it) => it.node !== node || (it.disk ?? null) !== disk));
-    const unfit = Object.entries(targets).flatMap(([name, reason]) => (reason ? t("apps.unfit", { node: name, reason: reason.text }) : []));
+    const unfit = Object.values(targets).flatMap((reason) => (reason ? t("apps.unfit", { reason: reason.text }) : []));
     draw(byId("unfit"), unfit, (text) => h("li", null, text));
     const move = transfer?.is_move ? transfer : undefined;
     byId("move-start").hidden = Boolean(move);

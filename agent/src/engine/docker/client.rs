@@ -232,6 +232,17 @@ pub(super) fn start_failed(image: &str, platform: &str, error: Error) -> EngineE
                 "limits.memory is too small for Docker: {error}",
                 error = said
             ))
+        } else if lower.contains("unable to find user") || lower.contains("unable to find group") {
+            Some(message!(
+                "engine.user-missing",
+                "image `{image}` does not have the user or group that it should run as; use a numeric id",
+                image
+            ))
+        } else if lower.contains("error setting rlimit") {
+            Some(message!(
+                "engine.ulimit-too-high",
+                "a value under `ulimits` is higher than this Pi allows; lower or remove it"
+            ))
         } else if lower.contains("no space left") {
             Some(message!("engine.card-full", "this Pi's card is full"))
         } else {
@@ -326,6 +337,22 @@ mod tests {
             text,
             "image `x` does not contain the program that it starts: \"nope\": executable file not found in $PATH"
         );
+        for (message, fix) in [
+            (
+                "unable to find user anna: no matching entries in passwd file",
+                "use a numeric id",
+            ),
+            (
+                "error setting rlimit type 8: operation not permitted: unknown",
+                "lower or remove it",
+            ),
+        ] {
+            assert!(
+                start_failed("x", "linux/arm64", refused(message))
+                    .message()
+                    .contains(fix)
+            );
+        }
         let text = start_failed("x", "linux/arm64", refused("something new")).message();
         assert!(
             text.starts_with("failed to start the container") && text.contains("something new"),
