@@ -238,7 +238,7 @@ fn deploying_again_replaces_sent_files_unless_the_service_has_changed_them() {
 }
 
 #[test]
-fn mariadb_from_the_store_starts() {
+fn mariadb_from_the_store_starts_and_stays_healthy_after_a_backup() {
     let Some(bramble) = start(1) else { return };
     let variables = json!({"MARIADB_PASSWORD": "one", "MARIADB_ROOT_PASSWORD": "two"});
     let request = json!({"compose": from_store(&bramble, "mariadb"), "variables": variables});
@@ -246,4 +246,15 @@ fn mariadb_from_the_store_starts() {
     bramble.wait_for_status("db", "running");
     let query = "mariadb -h 127.0.0.1 -u app -pone -Ne 'SELECT DATABASE()' app";
     assert_eq!(bramble.exec("db", query), "app");
+
+    // A backup pauses the service. Its health check must not seem to fail afterwards.
+    bramble.change(
+        "POST",
+        "/api/v1/backup",
+        &json!({"passphrase": "five random words are good"}),
+    );
+    for _ in 0..20 {
+        assert_eq!(bramble.app("db")["status"], "running");
+        std::thread::sleep(Duration::from_millis(100));
+    }
 }

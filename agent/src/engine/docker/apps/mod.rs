@@ -20,7 +20,7 @@ use api::{
 };
 use bollard::{
     errors::Error,
-    models::{ContainerInspectResponse, HealthStatusEnum, NetworkCreateRequest},
+    models::{self, ContainerInspectResponse, HealthStatusEnum, NetworkCreateRequest},
     query_parameters::{
         EventsOptionsBuilder, ListContainersOptionsBuilder, ListNetworksOptionsBuilder, StatsOptionsBuilder,
         StopContainerOptionsBuilder,
@@ -349,6 +349,20 @@ impl DockerEngine {
     }
 }
 
+fn health(found: models::Health) -> Health {
+    match found.status {
+        Some(HealthStatusEnum::STARTING) => Health::Starting,
+        Some(HealthStatusEnum::HEALTHY) => Health::Healthy,
+        Some(HealthStatusEnum::UNHEALTHY) if found.failing_streak > Some(0) => Health::Unhealthy,
+        // After a pause, Docker calls a container unhealthy until its next check.
+        Some(HealthStatusEnum::UNHEALTHY) => match found.log.and_then(|log| log.last()?.exit_code) {
+            Some(0) => Health::Healthy,
+            _ => Health::Starting,
+        },
+        _ => Health::Unchecked,
+    }
+}
+
 fn read(id: String, found: ContainerInspectResponse, bramble: &str) -> AppContainer {
     let config = found.config.unwrap_or_default();
     let labels = config.labels.unwrap_or_default();
@@ -367,12 +381,7 @@ fn read(id: String, found: ContainerInspectResponse, bramble: &str) -> AppContai
         fingerprint: label(labels::FINGERPRINT),
         state: match (state.paused, state.running) {
             (Some(true), _) => ContainerState::Paused,
-            (_, Some(true)) => ContainerState::Running(match state.health.and_then(|health| health.status) {
-                Some(HealthStatusEnum::STARTING) => Health::Starting,
-                Some(HealthStatusEnum::HEALTHY) => Health::Healthy,
-                Some(HealthStatusEnum::UNHEALTHY) => Health::Unhealthy,
-                _ => Health::Unchecked,
-            }),
+            (_, Some(true)) => ContainerState::Running(health(state.health.unwrap_or_default())),
             _ if started_at.starts_with("0001") => ContainerState::Created,
             _ => ContainerState::Exited {
                 code: state.exit_code.unwrap_or(-1),
