@@ -90,7 +90,8 @@ enum Obstacle {
 }
 
 /// Returns what keeps the task from being done, if anything.
-fn obstacle(shared: &Shared, storage: &Storage, task: Task) -> Option<Obstacle> {
+fn obstacle(shared: &Shared, storage: &Storage, order: &Order) -> Option<Obstacle> {
+    let task = order.task;
     if matches!(task, Task::Keep | Task::Run { .. })
         && let Err(message) = storage.intact_folder()
     {
@@ -112,9 +113,9 @@ impl Worker<'_> {
         while let Some(order) = shared.order(storage) {
             // An export pauses or stops the app, and relies on it staying that way.
             let gate = storage.gate.lock().await;
-            let found = obstacle(shared, storage, order.task);
+            let found = obstacle(shared, storage, &order);
             let disk_changes = async {
-                while obstacle(shared, storage, order.task) == found {
+                while obstacle(shared, storage, &order) == found {
                     tick::next(DISK_CHECK).await;
                 }
             };

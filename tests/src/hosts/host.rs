@@ -64,7 +64,7 @@ impl Host {
         &self.folder
     }
 
-    /// Returns the folder in which its node looks for USB devices, if it exists at power-on.
+    /// Returns the folder in which its node looks for devices, if it exists at power-on.
     pub fn root(&self) -> PathBuf {
         self.folder.join("root")
     }
@@ -93,7 +93,8 @@ impl Host {
             .arg(self.folder.join("state"))
             .arg("--settings")
             .arg(self.folder.join("bramble.toml"))
-            .args(["--virtual-board", &board.to_string()])
+            // A virtual board offers no devices.
+            .args((!self.root().join("dev").exists()).then(|| format!("--virtual-board={board}")))
             .args(more)
             .args(
                 self.root()

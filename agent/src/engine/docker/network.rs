@@ -278,7 +278,7 @@ impl Networks {
     }
 
     /// Returns the bridge address of the open network.
-    fn gateway(&self) -> Option<IpAddr> {
+    pub(super) fn gateway(&self) -> Option<IpAddr> {
         let configs = self.addresses.iter().flat_map(|ipam| &ipam.config).flatten();
         let mut gateways =
             configs.filter_map(|config| config.gateway.as_ref()?.split('/').next()?.parse().ok());

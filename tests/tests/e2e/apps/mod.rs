@@ -4,6 +4,7 @@ mod backup;
 mod guestbook;
 mod long;
 mod servers;
+mod surroundings;
 
 use serde_json::{Value, json};
 use tests::{apps::Bramble, hosts::PASSWORD};

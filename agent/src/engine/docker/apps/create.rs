@@ -108,7 +108,7 @@ impl Bind {
     }
 }
 
-/// Returns the request that creates `new` on `network`, where the node has the address `gateway`.
+/// Returns the request that creates `new` on `network`. Containers reach the node at `gateway`.
 pub(super) fn body(
     new: &NewContainer<'_>,
     network: &str,

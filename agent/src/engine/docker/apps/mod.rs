@@ -216,7 +216,8 @@ impl DockerEngine {
             new.copy,
             self.config.node.tail()
         );
-        let gateway = self.ensure_app_network(&prefix, new.copy).await?;
+        self.ensure_app_network(&prefix, new.copy).await?;
+        let gateway = self.networks.lock().await.gateway();
         let devices = super::devices::find(&self.config.root, &new.service.devices, &new.order.devices)?;
         let mut body = create::body(new, &prefix, gateway, &devices, &open.can)?;
         body.labels
@@ -228,30 +229,20 @@ impl DockerEngine {
         created.map_err(|error| start_failed(&new.service.image, &open.platform, error))
     }
 
-    /// Returns the node's address on the copy's network.
-    async fn ensure_app_network(&self, name: &str, copy: Generation) -> Result<Option<IpAddr>, EngineError> {
+    async fn ensure_app_network(&self, name: &str, copy: Generation) -> Result<(), EngineError> {
         let docker = self.opened()?.docker;
-        let mut found = docker.inspect_network(name, None).await;
-        if found.as_ref().is_err_and(|error| status(error) == Some(404)) {
-            let request = NetworkCreateRequest {
-                name: name.to_owned(),
-                labels: Some(self.copy_labels(copy)),
-                ..NetworkCreateRequest::default()
-            };
-            docker
-                .create_network(request)
-                .await
-                .map_err(|error| self.app_failed(error))?;
-            found = docker.inspect_network(name, None).await;
-        }
-        let configs = found
-            .map_err(|error| self.app_failed(error))?
-            .ipam
-            .and_then(|ipam| ipam.config);
-        Ok(configs
-            .into_iter()
-            .flatten()
-            .find_map(|config| config.gateway?.split('/').next()?.parse().ok()))
+        let ensured = match docker.inspect_network(name, None).await {
+            Err(error) if status(&error) == Some(404) => {
+                let request = NetworkCreateRequest {
+                    name: name.to_owned(),
+                    labels: Some(self.copy_labels(copy)),
+                    ..NetworkCreateRequest::default()
+                };
+                docker.create_network(request).await.map(drop)
+            }
+            found => found.map(drop),
+        };
+        ensured.map_err(|error| self.app_failed(error))
     }
 
     /// Starts a container that was created or has exited.
