@@ -222,7 +222,7 @@ impl Shared {
                 _ = timeout(RETRY, updates.changed()).await;
                 continue;
             }
-            if orders.copies.values().all(|order| order.disk.is_some()) {
+            if orders.copies.is_empty() {
                 self.reserve.release();
             }
             for (copy, order) in &orders.copies {

@@ -1,12 +1,12 @@
 //! Keeps apps from taking the space that the node and its controller need on the card.
 //!
-//! Apps are stopped when the free space falls below [`CARD_RESERVE`]. An app can take all the space between two checks,
-//! so part of the reserve is held by an allocated file, which is then deleted. Allocating it writes no data.
+//! Apps are stopped when the free space falls below [`CARD_RESERVE`]. Those on a USB disk can still write to the card outside
+//! their volumes, so they are stopped at half of it. An app can take all the space between two checks, so part of the reserve
+//! is held by an allocated file, which is then deleted. Allocating it writes no data.
 
 use std::{
     fs,
     path::{Path, PathBuf},
-    sync::atomic::{AtomicBool, Ordering},
 };
 
 use api::apps::sync::CARD_RESERVE;
@@ -18,12 +18,21 @@ const QUARTER: u64 = CARD_RESERVE / 4;
 /// The most that the file holds to make up for the space that only root may use. That is 1 % of a card.
 const MAX_ROOT_SHARE: u64 = 1300 << 20;
 
+/// Whether an app must stop, given the card's [room](Reserve::room) and the previous result.
+pub(super) fn is_reached(room: u64, is_on_card: bool, was_reached: bool) -> bool {
+    let needed = if is_on_card {
+        CARD_RESERVE
+    } else {
+        CARD_RESERVE / 2
+    };
+    room < needed + if was_reached { QUARTER } else { 0 }
+}
+
 /// The reserve on this node's card.
 #[derive(Debug)]
 pub(super) struct Reserve {
     card: PathBuf,
     file: PathBuf,
-    was_full: AtomicBool,
 }
 
 impl Reserve {
@@ -31,7 +40,6 @@ impl Reserve {
         Self {
             card: state_dir.to_owned(),
             file: state_dir.join("app-reserve"),
-            was_full: AtomicBool::new(false),
         }
     }
 
@@ -50,24 +58,13 @@ impl Reserve {
         self.file.metadata().is_ok_and(|file| file.len() >= QUARTER)
     }
 
-    /// Whether apps must stop writing to the card.
-    pub(super) fn is_reached(&self) -> bool {
-        let Some((free, root_share)) = self.space() else {
-            return false;
-        };
-        let needed = if self.is_held() {
-            CARD_RESERVE - QUARTER
-        } else {
-            CARD_RESERVE + root_share
-        };
-        let margin = if self.was_full.load(Ordering::Relaxed) {
-            QUARTER
-        } else {
-            0
-        };
-        let is_full = free < needed + margin;
-        self.was_full.store(is_full, Ordering::Relaxed);
-        is_full
+    /// Returns the free space, counting the file's part of the reserve but not its allowance for root.
+    pub(super) fn room(&self) -> Option<u64> {
+        let (free, root_share) = self.space()?;
+        Some(match self.is_held() {
+            true => free.saturating_add(QUARTER),
+            false => free.saturating_sub(root_share),
+        })
     }
 
     /// Allocates the file, if the file system supports that.
@@ -85,8 +82,24 @@ impl Reserve {
         self.space().is_some_and(|(free, _)| free < QUARTER)
     }
 
-    /// Deletes the file. No app may be running on the card.
+    /// Deletes the file. No app may be running.
     pub(super) fn release(&self) {
         _ = fs::remove_file(&self.file);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn apps_on_the_card_stop_first_and_all_need_a_margin_to_start_again() {
+        for (is_on_card, stops_below, starts_at) in [(true, 256, 320), (false, 128, 192)] {
+            let lowest = |was_reached| (0..).find(|mib| !is_reached(mib << 20, is_on_card, was_reached));
+            assert_eq!(
+                [lowest(false), lowest(true)],
+                [Some(stops_below), Some(starts_at)]
+            );
+        }
     }
 }

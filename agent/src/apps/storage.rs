@@ -8,14 +8,16 @@
 //! ```
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ffi::OsString,
-    fmt::Write as _,
-    fs::{self, DirBuilder, Permissions},
+    fs::{self, DirBuilder},
     io,
-    os::unix::fs::{DirBuilderExt as _, PermissionsExt as _},
+    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use api::{
@@ -70,6 +72,7 @@ pub(super) struct Storage {
     relative: PathBuf,
     memory: PathBuf,
     reserve: Arc<Reserve>,
+    was_card_full: AtomicBool,
 }
 
 impl Storage {
@@ -87,6 +90,7 @@ impl Storage {
                 .collect(),
             memory: in_memory(config.node).join("apps").join(copy.to_string()),
             reserve: shared.reserve.clone(),
+            was_card_full: AtomicBool::new(false),
         }
     }
 
@@ -147,9 +151,18 @@ impl Storage {
         Some(stats.f_bavail.saturating_mul(stats.f_frsize))
     }
 
+    /// Whether the card is too full for the app to run.
+    pub(super) fn is_card_full(&self) -> bool {
+        let was_full = self.was_card_full.load(Ordering::Relaxed);
+        let room = self.reserve.room();
+        let is_full = room.is_some_and(|room| reserve::is_reached(room, self.disk.is_none(), was_full));
+        self.was_card_full.store(is_full, Ordering::Relaxed);
+        is_full
+    }
+
     /// Whether the copy is on a card that has run into its reserve.
     pub(super) fn is_full(&self) -> bool {
-        self.disk.is_none() && self.reserve.is_reached()
+        self.disk.is_none() && self.is_card_full()
     }
 
     fn partial(&self) -> Result<PathBuf, EngineError> {

@@ -103,8 +103,19 @@ fn obstacle(shared: &Shared, storage: &Storage, order: &Order) -> Option<Obstacl
             "the app was stopped because its Pi lost contact with the leader"
         )));
     }
-    let is_full = matches!(task, Task::Run { .. }) && storage.is_full();
-    is_full.then(|| Obstacle::Blocked(message!("apps.card-full", "the app was stopped because its Pi's card is almost full; move it to a USB disk or another Pi, or free some space")))
+    let services = order.model.iter().flat_map(|model| model.services.values());
+    let mut refused = services.map(|service| service.devices.without(&order.devices));
+    if matches!(task, Task::Run { .. })
+        && let Some(devices) = refused.find(|devices| !devices.is_empty())
+    {
+        return Some(Obstacle::Blocked(message!(
+            "apps.devices-revoked",
+            "the app was stopped because its Pi no longer allows {devices}; allow that again, or change the app",
+            devices
+        )));
+    }
+    let is_full = matches!(task, Task::Run { .. }) && storage.is_card_full();
+    is_full.then(|| Obstacle::Blocked(message!("apps.card-full", "the app was stopped because its Pi's card is almost full; move apps from the card to a USB disk or another Pi, or free some space")))
 }
 
 impl Worker<'_> {
@@ -186,9 +197,7 @@ impl Worker<'_> {
         let (shared, storage) = (self.shared, self.storage);
         if matches!(order.task, Task::Run { .. }) && obstacle.is_none() {
             shared.update(storage, |report| report.phase = CopyPhase::Present);
-            if order.disk.is_none() {
-                shared.reserve.hold();
-            }
+            shared.reserve.hold();
             let pause = self.services.pass(shared, storage, order).await?;
             shared.update(storage, |report| report.reason = None);
             return Ok(Some(pause.unwrap_or(CHECK).min(CHECK)));
@@ -229,7 +238,7 @@ impl Worker<'_> {
         lock(&shared.addresses).remove(&storage.copy);
         services::stop(engine, &containers, is_urgent.then_some(URGENT_GRACE)).await?;
         self.services = Services::default();
-        if shared.reserve.is_needed() && !self.is_card_in_use().await? {
+        if shared.reserve.is_needed() && !self.is_any_app_running().await? {
             shared.reserve.release();
         }
         storage.remove_service_files();
@@ -243,15 +252,9 @@ impl Worker<'_> {
         Ok(())
     }
 
-    /// Whether any app is running on the card.
-    async fn is_card_in_use(&self) -> Result<bool, EngineError> {
-        let (containers, orders) = (
-            self.storage.engine.app_containers(None).await?,
-            self.shared.orders(),
-        );
-        let live = containers.iter().filter(|container| container.state.is_live());
-        let mut orders = live.filter_map(|container| orders.copies.get(&container.copy?));
-        Ok(orders.any(|order| order.disk.is_none()))
+    async fn is_any_app_running(&self) -> Result<bool, EngineError> {
+        let containers = self.storage.engine.app_containers(None).await?;
+        Ok(containers.iter().any(|container| container.state.is_live()))
     }
 
     async fn prepare(&self, order: &Order) -> Result<(), EngineError> {
