@@ -11,6 +11,7 @@
 //! | `worker` | carries out the task for one copy |
 //! | `services`, `steps` | starts and restarts containers; `steps` decides |
 //! | `storage`, `transfer`, `usage` | the copy's files: creating, sending, receiving and measuring them |
+//! | `sent_files` | the files that were sent with the Compose file |
 //! | `disks`, `reserve` | USB disks, and the space on the card that apps must leave free |
 //! | `ports`, `links`, `relay` | published ports, functions' connections, and their forwarding |
 //! | `node_port` | requests from other nodes |
@@ -21,6 +22,7 @@ mod node_port;
 mod ports;
 mod relay;
 mod reserve;
+mod sent_files;
 mod services;
 mod steps;
 mod storage;

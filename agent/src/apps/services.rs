@@ -143,7 +143,7 @@ impl Resolved {
     }
 }
 
-/// What a worker remembers while its app runs.
+/// A worker's state while its app runs.
 #[derive(Debug)]
 pub(super) struct Services {
     began: Instant,
@@ -242,8 +242,10 @@ impl Services {
                 };
                 ((*name).clone(), report)
             });
+            let skipped_files = storage.skipped_files(model);
             shared.update(storage, |report| {
-                (report.version, report.services) = (order.version, reports.collect())
+                (report.version, report.services) = (order.version, reports.collect());
+                report.skipped_files = skipped_files;
             });
 
             if !outdated.is_empty() {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! DISK/apps/BRAMBLE/APP-GENERATION/volumes/NAME   a volume
-//! DISK/apps/BRAMBLE/APP-GENERATION/created/NAME   proves that it was created, and has the hashes of the files sent for it
+//! DISK/apps/BRAMBLE/APP-GENERATION/created/NAME   its marker, which proves that it was created (see `sent_files`)
 //! DISK/apps/BRAMBLE/APP-GENERATION.part/          a copy that is being received or deleted
 //! MEMORY/apps/GENERATION/                         read-only files of services, and the pipes of tools
 //! ```
@@ -22,7 +22,7 @@ use std::{
 
 use api::{
     Generation, Message,
-    apps::{File, Files, Mount, MountSource, Volume, sync::Order},
+    apps::{Model, Mount, MountSource, Volume, sync::Order},
     message,
     text::hex,
 };
@@ -30,7 +30,12 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Mutex;
 
-use super::{Shared, disks::Disks, reserve::Reserve};
+use super::{
+    Shared,
+    disks::Disks,
+    reserve::{self, Reserve},
+    sent_files::{self, write_file, write_files},
+};
 use crate::{
     engine::{
         EngineError,
@@ -42,9 +47,6 @@ use crate::{
     },
     files::in_memory,
 };
-
-/// The owner of files that were sent for a volume without an owner: the first user of a typical computer.
-const SENDER: (u32, u32) = (1000, 1000);
 
 /// Returns a short hash of `value`.
 pub(super) fn fingerprint(value: &impl Serialize) -> String {
@@ -300,13 +302,12 @@ impl Storage {
         let (mut script, mut markers) = (String::new(), String::new());
         for (name, volume) in volumes {
             let marker = fs::read_to_string(folder.join("created").join(name)).ok();
-            let files = fingerprint(&(&volume.files, &volume.file));
-            if marker.as_ref().is_none_or(|marker| !marker.starts_with(&files)) {
-                script += &seed(name, volume, marker.is_some(), &scratch).map_err(io_failed)?;
-                _ = writeln!(
-                    markers,
-                    "{{ echo {files}; find /io/seed-{name} -type f -exec sha256sum {{}} +; }} | cut -c 1-64 >created/{name}"
-                );
+            if marker
+                .as_ref()
+                .is_none_or(|marker| !sent_files::is_current(volume, marker))
+            {
+                script += &sent_files::seed(name, volume, marker.is_some(), &scratch).map_err(io_failed)?;
+                markers += &sent_files::mark(name, volume);
             }
         }
         match script.is_empty() {
@@ -321,6 +322,18 @@ impl Storage {
                 .await
             }
         }
+    }
+
+    /// Returns the first few files whose new versions were not copied into their volumes, by their paths in the containers.
+    pub(super) fn skipped_files(&self, model: &Model) -> Vec<String> {
+        let (folder, mut files) = (self.folder(), BTreeSet::new());
+        for Mount { target, source } in model.services.values().flat_map(|service| &service.mounts) {
+            if let (MountSource::Volume { name, .. }, Ok(folder)) = (source, &folder) {
+                let marker = fs::read_to_string(folder.join("created").join(name)).unwrap_or_default();
+                files.extend(sent_files::skipped(&marker).map(|path| format!("{target}{path}")));
+            }
+        }
+        files.into_iter().take(5).collect()
     }
 
     fn service_files(&self, service: &str) -> PathBuf {
@@ -375,73 +388,6 @@ impl Storage {
     }
 }
 
-/// Writes the volume's files to `scratch`, and returns the commands that create the volume and copy them into it. If the
-/// volume `exists`, a file is replaced only if it still has the content that was sent, so no data of a service is lost.
-fn seed(name: &str, volume: &Volume, exists: bool, scratch: &Path) -> io::Result<String> {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
-    if !is_safe(name) || !name.chars().all(is_plain) {
-        return Err(io::ErrorKind::InvalidFilename.into());
-    }
-    let has_files = volume.file.is_some() || !volume.files.is_empty();
-    let (user, group) = volume.owner.unwrap_or(if has_files { SENDER } else { (0, 0) });
-    let (source, target) = (scratch.join(format!("seed-{name}")), format!("volumes/{name}"));
-    let is_as_sent =
-        format!(r#"[ -f "$old" ] && grep -qxF "$(sha256sum <"$old" | cut -c 1-64)" created/{name}"#);
-    if let Some(file) = &volume.file {
-        write_file(&source, file)?;
-        let may_replace = if exists { &is_as_sent } else { "true" };
-        return Ok(format!(
-            "old={target}; if {may_replace}; then cp -T /io/seed-{name} {target}; chown {user}:{group} {target}; fi\n"
-        ));
-    }
-    write_files(&source, &volume.files)?;
-    let (prepare, keep) = match exists {
-        true => (
-            format!(
-                r#"find /io/seed-{name} -type f -printf '{target}/%P\0' | xargs -0 sh -ec 'for old; do if {is_as_sent}; then rm "$old"; fi; done' sh"#
-            ),
-            "--skip-old-files",
-        ),
-        false => (
-            format!("[ -e {target} ] || install -d -o {user} -g {group} {target}"),
-            "--no-overwrite-dir",
-        ),
-    };
-    Ok(format!(
-        "{prepare}
-        tar -C /io/seed-{name} --owner=+{user} --group=+{group} -cf - . | tar -C {target} --numeric-owner {keep} -xpf -\n"
-    ))
-}
-
-/// Whether `path` stays inside its folder. A model from a backup has not been checked by this bramble.
-fn is_safe(path: &str) -> bool {
-    path.split('/').all(|part| !matches!(part, "" | "." | ".."))
-}
-
 fn private_folder(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
-}
-
-/// Writes a file that every user of a container can read. On the node, its private parent folder protects it.
-fn write_file(path: &Path, file: &File) -> io::Result<()> {
-    fs::write(path, &file.content)?;
-    fs::set_permissions(
-        path,
-        Permissions::from_mode(if file.executable { 0o755 } else { 0o644 }),
-    )
-}
-
-fn write_files(folder: &Path, files: &Files) -> io::Result<()> {
-    open_folder(folder)?;
-    for (path, file) in files {
-        if !is_safe(path) {
-            return Err(io::ErrorKind::InvalidFilename.into());
-        }
-        Path::new(path)
-            .ancestors()
-            .skip(1)
-            .try_for_each(|parent| open_folder(&folder.join(parent)))?;
-        write_file(&folder.join(path), file)?;
-    }
-    Ok(())
 }

@@ -213,9 +213,9 @@ pub struct Volume {
     pub owner: Option<(u32, u32)>,
     /// Whether it starts without the content and owner that the image has at its mount point.
     pub no_copy: bool,
-    /// Files that are copied into it when it is created, and again whenever they change.
+    /// Files that are copied into it when it is created, and again when they change, unless a service has modified them.
     pub files: Files,
-    /// Makes it a single writable file instead of a folder. It is rewritten whenever this value changes.
+    /// Makes it a single writable file instead of a folder. It is updated like `files`.
     pub file: Option<File>,
 }
 

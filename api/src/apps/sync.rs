@@ -84,6 +84,9 @@ pub struct CopyReport {
     pub volumes: BTreeMap<String, VolumeUsage>,
     /// The bytes received so far.
     pub received_bytes: u64,
+    /// Some of the files whose new versions were not copied into their volumes, because a service had modified them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub skipped_files: Vec<String>,
 }
 
 /// How far a node has got with a copy.

@@ -235,6 +235,10 @@ fn deploying_again_replaces_sent_files_unless_the_service_has_changed_them() {
     deploy_with("new ");
     let content = bramble.exec("files", "cat /data/app.db /log.txt '/data/my settings' /app.ini");
     assert_eq!(content, "live live new new");
+    let owners = bramble.exec("files", "stat -c %u:%g /data /data/* /log.txt /app.ini | sort -u");
+    assert_eq!(owners, "1000:1000");
+    let warning = bramble.app("files")["warnings"][0]["text"].to_string();
+    assert!(warning.contains("them: /data/app.db, /log.txt. "), "{warning}");
 }
 
 #[test]
