@@ -2,7 +2,11 @@
 //!
 //! The kernel counts writes per container. They are divided among the container's volumes that have changed.
 
-use std::{collections::BTreeMap, fs, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    time::Duration,
+};
 
 use api::apps::sync::{Task, VolumeUsage};
 use tokio::time::{Instant, sleep};
@@ -28,13 +32,15 @@ type Sizes = BTreeMap<String, (u64, String)>;
 struct Meter {
     sizes: Sizes,
     written: BTreeMap<String, u64>,
+    /// The volumes that have changed while the kernel did not count their writes.
+    uncounted: BTreeSet<String>,
     /// The period that `written` covers.
     period: Duration,
 }
 
 impl Meter {
     /// Adds a measurement. `writes` has the bytes that each container wrote during `elapsed`, with its volumes.
-    fn add(&mut self, sizes: Sizes, writes: &[(u64, Vec<String>)], elapsed: Duration) {
+    fn add(&mut self, sizes: Sizes, writes: &[(Option<u64>, Vec<String>)], elapsed: Duration) {
         let mut shares: BTreeMap<&String, u64> = BTreeMap::new();
         for (bytes, volumes) in writes {
             let changed: Vec<_> = volumes
@@ -42,7 +48,10 @@ impl Meter {
                 .filter(|name| sizes.get(*name) != self.sizes.get(*name))
                 .collect();
             for name in &changed {
-                *shares.entry(name).or_default() += bytes / changed.len() as u64;
+                match bytes {
+                    Some(bytes) => *shares.entry(name).or_default() += bytes / changed.len() as u64,
+                    None => _ = self.uncounted.insert((*name).clone()),
+                }
             }
         }
         for (name, (bytes, _)) in &sizes {
@@ -64,7 +73,8 @@ impl Meter {
     fn usage(&self) -> BTreeMap<String, VolumeUsage> {
         let daily = |name: &String| {
             self.written
-                .get(name)?
+                .get(name)
+                .filter(|bytes| **bytes > 0 || !self.uncounted.contains(name))?
                 .saturating_mul(DAY.as_secs())
                 .checked_div(self.period.as_secs())
         };
@@ -95,26 +105,22 @@ pub(super) async fn run(shared: &Shared, storage: &Storage) {
         if !is_running && (task != Some(Task::Keep) || free.is_some()) {
             continue;
         }
-        let (mut writes, mut now_counters) = (Vec::new(), BTreeMap::new());
+        let (mut writes, mut now_counters, mut is_uncounted) = (Vec::new(), BTreeMap::new(), false);
         for container in storage
             .engine
             .app_containers(Some(storage.copy))
             .await
             .unwrap_or_default()
         {
-            let total = storage
-                .engine
-                .written_bytes(&container.id)
-                .await
-                .unwrap_or_default();
+            let total = storage.engine.written_bytes(&container.id).await;
+            is_uncounted |= total.is_none() && container.state.is_live();
             let run = (container.id, container.started_at);
-            writes.push((
-                total.saturating_sub(counters.get(&run).copied().unwrap_or_default()),
-                container.volumes,
-            ));
+            let before = counters.get(&run).copied().flatten().unwrap_or_default();
+            writes.push((total.map(|total| total.saturating_sub(before)), container.volumes));
             now_counters.insert(run, total);
         }
-        let has_changed = now_counters != counters
+        let has_changed = is_uncounted
+            || now_counters != counters
             || free
                 .zip(storage.free_bytes())
                 .is_none_or(|(before, now): (u64, u64)| before.abs_diff(now) >= NOTICEABLE_BYTES);
@@ -184,9 +190,18 @@ mod tests {
                 daily_write_bytes: None
             }
         );
-        let writes = [(1000, vec!["data".to_owned(), "config".to_owned()])];
+        let writes = [(Some(1000), vec!["data".to_owned(), "config".to_owned()])];
         meter.add(sizes((500, "2"), (30, "2")), &writes, DAY / 24);
         let daily = ["data", "log", "config"].map(|name| meter.usage()[name].daily_write_bytes);
         assert_eq!(daily, [Some(24_000), Some(720), Some(0)]);
+
+        let mut meter = Meter {
+            sizes: sizes((500, "1"), (0, "1")),
+            ..Meter::default()
+        };
+        let uncounted = [(None, ["data", "log", "config"].map(str::to_owned).into())];
+        meter.add(sizes((500, "2"), (30, "2")), &uncounted, DAY / 24);
+        let daily = ["data", "log", "config"].map(|name| meter.usage()[name].daily_write_bytes);
+        assert_eq!(daily, [None, Some(720), Some(0)]);
     }
 }
