@@ -56,7 +56,9 @@ pub(super) async fn run(shared: &Shared) {
             _ = async { tokio::join!(sleep(PAUSE), reports.changed()) }, if !must_renew => continue,
         };
         let Some(answer) = answer else {
-            sleep(RETRY / 4).await;
+            // Without apps, there are only disks to report, and the leader may be too old to know this path.
+            let has_apps = shared.members.gateway().routes().apps;
+            sleep(if has_apps { RETRY / 4 } else { MAX_WAIT }).await;
             continue;
         };
         renewed = Some(began);
