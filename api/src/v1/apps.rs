@@ -49,7 +49,7 @@ pub struct App {
     pub warnings: Vec<Reason>,
     /// The move or standby copy that is in progress.
     pub transfer: Option<AppTransfer>,
-    /// Why the last move or standby copy failed.
+    /// Why the last standby copy failed, or a move in the last ten minutes.
     pub transfer_error: Option<Reason>,
     /// Its standby copy, if it should have one.
     pub standby: Option<AppStandby>,
@@ -130,6 +130,8 @@ pub struct AppTransfer {
 pub struct AppStandby {
     /// The node that keeps it.
     pub node: String,
+    /// The USB disk that holds it, or none for the card.
+    pub disk: Option<String>,
     /// The time between copies.
     pub every_minutes: u32,
     /// When the latest copy was started, in RFC 3339. None until the first is complete.

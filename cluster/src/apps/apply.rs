@@ -1,6 +1,9 @@
 //! State transitions of apps.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use api::{
     Generation, Message, NodeId, ToMessage,
@@ -79,6 +82,7 @@ impl Change<'_> {
                     number: (1..=u8::MAX).find(is_free).unwrap_or_default(),
                     definition,
                     outline,
+                    dropped_volumes: BTreeSet::new(),
                     images,
                     namespaces,
                     stopped,
@@ -142,6 +146,7 @@ impl Change<'_> {
             Some(old) => App {
                 version: new.version,
                 definition: new.definition,
+                dropped_volumes: &old.outline.volumes - &new.outline.volumes,
                 outline: new.outline,
                 images: new.images,
                 namespaces: new.namespaces,
@@ -496,6 +501,28 @@ impl Change<'_> {
     /// Repeats the leader's check, because a move can finish while a node's removal is on its way.
     pub(crate) fn check_no_volumes_on(&self, node: NodeId) -> Result<(), Refusal> {
         plan::check_removal(self.state, node).map_err(refused)
+    }
+
+    /// Assigns the copies on a Pi's USB disks to the node that runs from its new card.
+    pub(crate) fn hand_over_disks(&mut self, old: NodeId, new: NodeId) {
+        let hand_over = |node: &mut NodeId, disk: &Option<String>| {
+            if *node == old && disk.is_some() {
+                *node = new;
+            }
+        };
+        let apps = &mut self.state.apps;
+        for app in apps.apps.values_mut().map(Arc::make_mut) {
+            hand_over(&mut app.home.node, &app.home.disk);
+            if let Some(Standby { place, copy, .. }) = &mut app.standby {
+                hand_over(&mut place.node, &place.disk);
+                if let Some((copy, _)) = copy {
+                    hand_over(&mut copy.node, &copy.disk);
+                }
+            }
+        }
+        for UnusedCopy { location, .. } in apps.unused.values_mut() {
+            hand_over(&mut location.node, &location.disk);
+        }
     }
 
     /// Ends the standby copies on a node that has left the bramble, so that nobody relies on them.

@@ -125,6 +125,9 @@ pub struct App {
     pub definition: Sealed,
     /// The part of its definition that the leader needs.
     pub outline: Outline,
+    /// The volumes that its previous version used, and this one does not.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub dropped_volumes: BTreeSet<String>,
     /// The images that have been found, by name.
     pub images: Images,
     /// The namespaces whose functions may connect to it.
@@ -160,7 +163,7 @@ impl App {
 /// The results of looking up images, by name.
 pub type Images = BTreeMap<String, Arc<ImageFacts>>;
 
-/// What placement and routing need to know about an app. It contains nothing confidential.
+/// The summary of an app that placement and routing use. It contains nothing confidential.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Outline {
     /// Its services.
@@ -313,11 +316,11 @@ pub struct UnusedCopy {
     pub app: String,
     /// The copy.
     pub location: Location,
-    /// What happens to it.
+    /// Whether it is kept or deleted.
     pub fate: Fate,
 }
 
-/// What happens to an [`UnusedCopy`].
+/// Whether an [`UnusedCopy`] is kept or deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fate {

@@ -11,7 +11,7 @@ use crate::{
     state::{State, versions::Release},
 };
 
-/// What an app needs from a node.
+/// An app's requirements for its node.
 #[derive(Clone, Copy, Debug)]
 pub struct Needs<'a> {
     /// Its services and devices.

@@ -12,7 +12,7 @@ use super::{App, AppAction, AppChange, Content, Fate, Place, Step, Transfer, ord
 use crate::{nodes::NodePhase, state::State, time::Moment, updates};
 
 /// The pause before a failed transfer is retried automatically.
-const RETRY_AFTER: Duration = Duration::from_secs(600);
+pub(super) const RETRY_AFTER: Duration = Duration::from_secs(600);
 
 /// How long a node must have been silent before its apps may continue elsewhere. By then, its lease has ended and it has
 /// killed their containers, even if its process was restarted just before that.
@@ -92,7 +92,7 @@ fn next(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Option<AppChange> {
 }
 
 /// Whether `wait` has passed since `then`. A clock that was set back counts too, so that it cannot delay anything for years.
-fn has_passed(then: Timestamp, wait: Duration, now: Timestamp) -> bool {
+pub(super) fn has_passed(then: Timestamp, wait: Duration, now: Timestamp) -> bool {
     now.since(then).max(then.since(now)) >= wait
 }
 

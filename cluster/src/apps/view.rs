@@ -69,11 +69,17 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         let at = standby.copy.as_ref().map(|(_, at)| *at);
         v1::AppStandby {
             node: state.node_name(standby.place.node),
+            disk: standby.place.disk.clone(),
             every_minutes: standby.every_minutes,
             copied_at: at.map(Timestamp::to_rfc3339),
             age_seconds: at.map(|at| now.since(at).as_secs()),
         }
     });
+    // A failed move leaves nothing to fix, and stays in the activity list.
+    let failure = app
+        .failure
+        .as_ref()
+        .filter(|failure| !failure.is_move || !plan::has_passed(failure.at, plan::RETRY_AFTER, now));
     v1::App {
         name: name.to_owned(),
         status,
@@ -86,7 +92,7 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         warnings: warnings(nodes, name, app, &volumes),
         volumes,
         transfer: app.transfer.as_ref().map(|its| transfer(nodes, app, its)),
-        transfer_error: app.failure.as_ref().map(|failure| failure.reason.clone()),
+        transfer_error: failure.map(|failure| failure.reason.clone()),
         standby,
         targets: targets(nodes, app),
     }
@@ -236,6 +242,24 @@ fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) 
             "apps.card-wear",
             "This app writes about {gigabytes} GiB a day, which wears out the SD card. Move it to a USB disk.",
             gigabytes = writes >> 30
+        ));
+    }
+    if !app.dropped_volumes.is_empty() {
+        warnings.push(message!(
+            "apps.volumes-dropped",
+            "The last deployment stopped using these volumes: {names}. Their data is kept. If that was a mistake, deploy the app with its previous names, paths and variables.",
+            names = Vec::from_iter(app.dropped_volumes.iter().map(String::as_str)).join(", ")
+        ));
+    }
+    if let Some(report) = nodes
+        .apps
+        .copy(&app.home)
+        .filter(|report| !report.skipped_files.is_empty())
+    {
+        warnings.push(message!(
+            "apps.files-skipped",
+            "These files were not updated, because a service has modified them: {files}. To always use your version, mount it read-only.",
+            files = report.skipped_files.join(", ")
         ));
     }
     if let Some(Err(reason)) = plan::drain(nodes, app).filter(|_| app.moving().is_none()) {

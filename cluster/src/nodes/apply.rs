@@ -259,13 +259,14 @@ impl Change<'_> {
     }
 
     /// Carries over what users set for the old node: its name, its preference as a controller, whether it is
-    /// cordoned, which of its devices functions may use.
+    /// cordoned, which of its devices functions may use, and the apps on its USB disks.
     pub(crate) fn replace_node(&mut self, id: NodeId, old: NodeId) -> Result<(), Refusal> {
         self.node(id)?;
         let was = self.node(old)?.clone();
         if id == old || was.phase == NodePhase::Up {
             return Err(Refusal::StillThere(was.facts.name));
         }
+        self.hand_over_disks(old, id);
         self.delete_node(old);
         let revision = self.revision;
         let node = self.node(id)?;

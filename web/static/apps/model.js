@@ -8,7 +8,7 @@ import { t } from "../texts.js";
 /** @typedef {{ name: string, image: string, host: string, ports: Port[], status: string, reason?: Reason, restarts: number }} Service */
 /** @typedef {{ name: string, bytes: number | null, daily_write_bytes: number | null }} Volume */
 /** @typedef {{ to: string, is_move: boolean, sentence: Reason, done_bytes: number, total_bytes: number }} Transfer */
-/** @typedef {{ node: string, every_minutes: number, age_seconds: number | null }} Standby */
+/** @typedef {{ node: string, disk: string | null, every_minutes: number, age_seconds: number | null }} Standby */
 /**
  * @typedef {{ name: string, status: string, sentence: Reason, node: string, disk: string | null, namespaces: string[], services: Service[],
  *   volumes: Volume[], warnings: Reason[], transfer?: Transfer, transfer_error?: Reason, standby?: Standby,

@@ -52,13 +52,13 @@ export function standbyForm(path, refresh) {
   });
 
   /** @type {string | undefined} */
-  let keeper;
+  let shown;
   return ({ node, status, targets, standby, transfer }, disks) => {
     const nodes = Object.keys(targets).filter((name) => !targets[name] || name === standby?.node);
     offerPlaces(place, placesOn(nodes, disks).filter((it) => it.node !== node));
-    // The API does not say whether the copy is on the card or on a disk.
-    if (standby && standby.node !== keeper && !disks[standby.node]) place.value = JSON.stringify({ node: standby.node });
-    keeper = standby?.node;
+    const current = standby && JSON.stringify({ node: standby.node, disk: standby.disk ?? undefined });
+    if (current && current !== shown) place.value = current;
+    shown = current;
     if (standby) interval.hear(String(standby.every_minutes));
     say(byId("standby-state"), `${describe(standby)} ${transfer?.is_move === false ? transfer.sentence.text : ""}`);
     say(byId("rescue-age"), describe(standby));

@@ -1,28 +1,25 @@
-//! The leader's decisions about apps, with Pis that do as they are told.
+//! The leader's decisions about apps.
 
 use std::sync::Arc;
 
 use api::{
-    FunctionSpec, Memory, Message, NodeFacts, NodeVitals, Timestamp,
+    FunctionSpec, Memory, Message, NodeFacts, Timestamp,
     apps::{
         HOSTS_LABEL, Port, Protocol,
-        sync::{CopyPhase, CopyReport, Report, ServiceReport, Task},
+        sync::{CopyReport, Report, Task, VolumeUsage},
     },
     gateway::GatewaySettings,
     images::{ImageFacts, ImageSource, ImageVariant},
     node::EngineKind,
     power::PowerAction,
-    sync::SyncRequest,
     updates::Architecture,
 };
 use cluster::{
     AccessAction, Action, AppAction, FunctionAction, NodeAction, SettingsAction, UpdateAction,
     access::namespaces::Namespace,
     apps::{
-        App, AppChange, Content, Fate, Images, Outline, Place, Step,
-        orders::{digest, orders},
-        place::Needs,
-        plan, ports, view,
+        AppChange, Content, Fate, Images, Outline, Place, Step, orders::orders, place::Needs, plan, ports,
+        view,
     },
     leader::sync::desired,
     nodes::NodePhase,
@@ -30,144 +27,7 @@ use cluster::{
     updates::UpdateChange,
 };
 
-use super::{Leader, card, facts, outline, pi};
-
-impl Leader {
-    /// Admits a Pi with this much free space on its card. Pi 1 is the controller.
-    fn admit(&mut self, number: u128, facts: NodeFacts, free_mib: u64) {
-        let vitals = NodeVitals {
-            disk_total_bytes: 8 << 30,
-            disk_free_bytes: free_mib << 20,
-            ..NodeVitals::default()
-        };
-        let request = SyncRequest {
-            vitals,
-            ..fixtures::report(facts.clone())
-        };
-        self.does(NodeAction::AdmitNode {
-            id: pi(number),
-            facts: Box::new(facts),
-            controller: number == 1,
-            awaited: false,
-        });
-        self.hear(pi(number), &request).unwrap();
-    }
-
-    /// Three Pis, with the app `shop` running on the second.
-    fn with_shop() -> Self {
-        let mut leader = Self::new();
-        (1..=3).for_each(|number| leader.admit(number, facts(number), 4000));
-        leader.does(leader.put("shop", outline(64), card(2)));
-        leader.settle();
-        leader
-    }
-
-    /// The same, with a standby copy on the third.
-    fn with_standby() -> Self {
-        let mut leader = Self::with_shop();
-        leader.change(AppChange::Standby {
-            place: card(3),
-            every_minutes: 60,
-        });
-        leader.settle();
-        leader
-    }
-
-    fn shop(&self) -> &App {
-        self.state.apps().get("shop").unwrap()
-    }
-
-    #[track_caller]
-    fn change(&mut self, change: AppChange) {
-        self.does(AppAction::change("shop", change));
-    }
-
-    #[track_caller]
-    fn refusal(&mut self, action: impl Into<Action>) -> String {
-        self.apply(action).into_result().unwrap_err().to_string()
-    }
-
-    fn mark(&mut self, number: u128, phase: NodePhase) {
-        self.does(NodeAction::MarkNode {
-            id: pi(number),
-            phase,
-        });
-    }
-
-    fn tasks(&self, number: u128) -> Vec<Task> {
-        orders(&self.state, pi(number))
-            .copies
-            .values()
-            .map(|order| order.task)
-            .collect()
-    }
-
-    fn planned(&self) -> Vec<AppAction> {
-        plan::plan(self.nodes(), self.wall())
-    }
-
-    /// Lets every Pi that is up report that it has carried out its orders.
-    fn obey(&mut self) {
-        for (id, _) in self
-            .state
-            .nodes()
-            .iter()
-            .filter(|(_, node)| node.phase == NodePhase::Up)
-        {
-            let orders = orders(&self.state, *id);
-            let mut report = Report {
-                digest: digest(&orders),
-                ..Report::default()
-            };
-            for (copy, order) in orders.copies {
-                let phase = match order.task {
-                    Task::Await => CopyPhase::Pending,
-                    Task::Prepare => CopyPhase::Prepared,
-                    Task::Discard => CopyPhase::Gone,
-                    _ => CopyPhase::Present,
-                };
-                let service = matches!(order.task, Task::Run { .. })
-                    .then(|| ("db".to_owned(), ServiceReport::default()));
-                report.copies.insert(
-                    copy,
-                    CopyReport {
-                        phase,
-                        services: service.into_iter().collect(),
-                        ..CopyReport::default()
-                    },
-                );
-            }
-            self.memory.apps.record(&self.state, *id, report);
-        }
-    }
-
-    /// Takes the next steps, and returns whether there were any.
-    fn step(&mut self) -> bool {
-        self.obey();
-        let actions = self.planned();
-        actions.iter().for_each(|action| self.does(action.clone()));
-        !actions.is_empty()
-    }
-
-    fn settle(&mut self) {
-        assert!((0..20).any(|_| !self.step()), "the plan never ends");
-    }
-
-    fn warnings(&self) -> String {
-        let warnings = view::app(self.nodes(), "shop", self.shop(), self.wall()).warnings;
-        warnings.into_iter().map(|warning| warning.text).collect()
-    }
-
-    fn recover(&self) -> Result<AppChange, Message> {
-        plan::recover(self.nodes(), self.shop(), self.now())
-    }
-}
-
-#[track_caller]
-fn assert_says(text: impl ToString, part: &str) {
-    let text = text.to_string();
-    assert!(text.contains(part), "{text}");
-}
+use super::{Leader, card, facts, obedient::assert_says, outline, pi};
 
 /// An image of 100 MiB for 64-bit Pis.
 fn images() -> Images {
@@ -406,6 +266,86 @@ fn a_drain_moves_an_app_unless_it_uses_a_usb_disk() {
 }
 
 #[test]
+fn volumes_on_a_usb_disk_survive_a_new_card_and_those_on_the_old_card_are_reported_lost() {
+    let disk = |number| Place {
+        disk: Some("usb".to_owned()),
+        ..card(number)
+    };
+    let mut leader = Leader::with_shop();
+    leader.does(leader.put("cache", outline(64), card(2)));
+    leader.change(AppChange::Move(disk(2)));
+    leader.settle();
+    leader.change(AppChange::Standby {
+        place: disk(3),
+        every_minutes: 60,
+    });
+    leader.settle();
+    for (old, new) in [(2, 4), (3, 5)] {
+        leader.mark(old, NodePhase::Down);
+        leader.admit(new, facts(new), 4000);
+        leader.does(NodeAction::ReplaceNode {
+            id: pi(new),
+            old: pi(old),
+        });
+    }
+    assert_eq!(
+        [leader.tasks(4), leader.tasks(5)],
+        [[Task::Run { leased: true }], [Task::Keep]]
+    );
+    let cache = view::list(leader.nodes(), leader.wall()).apps.remove(0);
+    assert_says(cache.sentence.text, "restore a backup");
+}
+
+#[test]
+fn heavy_writes_cause_a_warning_only_on_a_card() {
+    for (disk, daily_mib, warns) in [(None, 511, false), (None, 512, true), (Some("usb"), 9000, false)] {
+        let mut leader = Leader::with_shop();
+        leader.change(AppChange::Move(Place {
+            disk: disk.map(str::to_owned),
+            ..card(3)
+        }));
+        leader.settle();
+        let usage = VolumeUsage {
+            bytes: 1,
+            daily_write_bytes: Some(daily_mib << 20),
+        };
+        let copy = CopyReport {
+            volumes: ["data", "log"].map(|name| (name.to_owned(), usage)).into(),
+            ..CopyReport::default()
+        };
+        let report = Report {
+            copies: [(leader.shop().home.generation, copy)].into(),
+            ..Report::default()
+        };
+        leader.memory.apps.record(&leader.state, pi(3), report);
+        assert_eq!(
+            leader.warnings().contains("wears out"),
+            warns,
+            "{disk:?}, {daily_mib} MiB"
+        );
+    }
+}
+
+#[test]
+fn a_deployment_that_stops_using_a_volume_causes_a_warning_until_the_next_one() {
+    let mut leader = Leader::with_shop();
+    let warnings = ["data", "typo", "typo"].map(|name| {
+        let volumes = [name.to_owned(), "logs".to_owned()].into();
+        leader.does(leader.put(
+            "shop",
+            Outline {
+                volumes,
+                ..outline(64)
+            },
+            card(2),
+        ));
+        leader.warnings()
+    });
+    assert_says(&warnings[1], "these volumes: data.");
+    assert_eq!([&warnings[0], &warnings[2]], [""; 2]);
+}
+
+#[test]
 fn a_drain_pauses_after_a_failed_move_but_not_after_a_failed_standby_copy() {
     let cancel = |leader: &mut Leader| {
         let to = leader.shop().transfer.as_ref().unwrap().to.generation;
@@ -423,7 +363,11 @@ fn a_drain_pauses_after_a_failed_move_but_not_after_a_failed_standby_copy() {
     cancel(&mut leader);
     leader.settle();
     assert_eq!(leader.shop().home.node, pi(2));
+    let shown =
+        |leader: &Leader| view::app(leader.nodes(), "shop", leader.shop(), leader.wall()).transfer_error;
+    assert_says(shown(&leader).unwrap().text, "no space");
     leader.second += 600;
+    assert_eq!(shown(&leader), None);
     leader.settle();
     assert_eq!(leader.shop().home.node, pi(1));
 }

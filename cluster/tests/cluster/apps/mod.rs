@@ -1,6 +1,7 @@
 //! Apps: single decisions, and simulated histories.
 
 mod decisions;
+mod obedient;
 mod simulation;
 
 use std::time::Duration;

@@ -123,9 +123,17 @@ fn a_pasted_compose_file_becomes_an_app_that_is_moved_and_cannot_use_the_portals
     browser.click("#tab-logs");
     says(browser, "#lines", "start 2 with blackberry");
 
+    browser.click("#tab-options");
+    browser.click("#standby button");
+    says(browser, "#standby-state", "was made");
+    assert_eq!(
+        browser.typed("#standby [name=place]"),
+        json!({"node": first}).to_string()
+    );
+    assert_eq!(admin.send("DELETE", "/api/v1/apps/diary/standby", "").status, 204);
+
     browser.click("#power");
     says(browser, "#status", "Stopped");
-    browser.click("#tab-options");
     is_accessible(browser);
     browser.click("#remove");
     browser.click("dialog .bad");

@@ -20,7 +20,7 @@ pub(super) struct Data {
     pub(super) last_write: u64,
 }
 
-/// What the bramble has promised to keep.
+/// The data that the bramble has promised to keep.
 #[derive(Default)]
 pub(super) struct Ledger {
     /// The origin of each app's data, until an admin deletes it.

@@ -1,0 +1,155 @@
+//! Helpers for a leader whose Pis do as they are told.
+
+use api::{
+    Message, NodeFacts, NodeVitals,
+    apps::sync::{CopyPhase, CopyReport, Report, ServiceReport, Task},
+    sync::SyncRequest,
+};
+use cluster::{
+    Action, AppAction, NodeAction,
+    apps::{
+        App, AppChange,
+        orders::{digest, orders},
+        plan, view,
+    },
+    nodes::NodePhase,
+};
+
+use super::{Leader, card, facts, outline, pi};
+
+impl Leader {
+    /// Admits a Pi with this much free space on its card. Pi 1 is the controller.
+    pub(super) fn admit(&mut self, number: u128, facts: NodeFacts, free_mib: u64) {
+        let vitals = NodeVitals {
+            disk_total_bytes: 8 << 30,
+            disk_free_bytes: free_mib << 20,
+            ..NodeVitals::default()
+        };
+        let request = SyncRequest {
+            vitals,
+            ..fixtures::report(facts.clone())
+        };
+        self.does(NodeAction::AdmitNode {
+            id: pi(number),
+            facts: Box::new(facts),
+            controller: number == 1,
+            awaited: false,
+        });
+        self.hear(pi(number), &request).unwrap();
+    }
+
+    /// Three Pis, with the app `shop` running on the second.
+    pub(super) fn with_shop() -> Self {
+        let mut leader = Self::new();
+        (1..=3).for_each(|number| leader.admit(number, facts(number), 4000));
+        leader.does(leader.put("shop", outline(64), card(2)));
+        leader.settle();
+        leader
+    }
+
+    /// The same, with a standby copy on the third.
+    pub(super) fn with_standby() -> Self {
+        let mut leader = Self::with_shop();
+        leader.change(AppChange::Standby {
+            place: card(3),
+            every_minutes: 60,
+        });
+        leader.settle();
+        leader
+    }
+
+    pub(super) fn shop(&self) -> &App {
+        self.state.apps().get("shop").unwrap()
+    }
+
+    #[track_caller]
+    pub(super) fn change(&mut self, change: AppChange) {
+        self.does(AppAction::change("shop", change));
+    }
+
+    #[track_caller]
+    pub(super) fn refusal(&mut self, action: impl Into<Action>) -> String {
+        self.apply(action).into_result().unwrap_err().to_string()
+    }
+
+    pub(super) fn mark(&mut self, number: u128, phase: NodePhase) {
+        self.does(NodeAction::MarkNode {
+            id: pi(number),
+            phase,
+        });
+    }
+
+    pub(super) fn tasks(&self, number: u128) -> Vec<Task> {
+        orders(&self.state, pi(number))
+            .copies
+            .values()
+            .map(|order| order.task)
+            .collect()
+    }
+
+    pub(super) fn planned(&self) -> Vec<AppAction> {
+        plan::plan(self.nodes(), self.wall())
+    }
+
+    /// Lets every Pi that is up report that it has carried out its orders.
+    pub(super) fn obey(&mut self) {
+        for (id, _) in self
+            .state
+            .nodes()
+            .iter()
+            .filter(|(_, node)| node.phase == NodePhase::Up)
+        {
+            let orders = orders(&self.state, *id);
+            let mut report = Report {
+                digest: digest(&orders),
+                ..Report::default()
+            };
+            for (copy, order) in orders.copies {
+                let phase = match order.task {
+                    Task::Await => CopyPhase::Pending,
+                    Task::Prepare => CopyPhase::Prepared,
+                    Task::Discard => CopyPhase::Gone,
+                    _ => CopyPhase::Present,
+                };
+                let service = matches!(order.task, Task::Run { .. })
+                    .then(|| ("db".to_owned(), ServiceReport::default()));
+                report.copies.insert(
+                    copy,
+                    CopyReport {
+                        phase,
+                        services: service.into_iter().collect(),
+                        ..CopyReport::default()
+                    },
+                );
+            }
+            self.memory.apps.record(&self.state, *id, report);
+        }
+    }
+
+    /// Takes the next steps, and returns whether there were any.
+    pub(super) fn step(&mut self) -> bool {
+        self.obey();
+        let actions = self.planned();
+        actions.iter().for_each(|action| self.does(action.clone()));
+        !actions.is_empty()
+    }
+
+    pub(super) fn settle(&mut self) {
+        assert!((0..20).any(|_| !self.step()), "the plan never ends");
+    }
+
+    pub(super) fn warnings(&self) -> String {
+        let warnings = view::app(self.nodes(), "shop", self.shop(), self.wall()).warnings;
+        warnings.into_iter().map(|warning| warning.text).collect()
+    }
+
+    pub(super) fn recover(&self) -> Result<AppChange, Message> {
+        plan::recover(self.nodes(), self.shop(), self.now())
+    }
+}
+
+#[track_caller]
+pub(super) fn assert_says(text: impl ToString, part: &str) {
+    let text = text.to_string();
+    assert!(text.contains(part), "{text}");
+}
