@@ -201,7 +201,10 @@ async fn set_standby(State(apps): State<Apps>, user: User, Path(name): Path<Stri
             // Another place discards the current copy, which must not be the only one.
             plan::check_source(nodes, app).map_err(ApiError::conflict)?;
         }
-        match choose(nodes, nodes.needs(app), &place, Some(app.home.node))? {
+        // The old copy stays until the next one is complete.
+        let mut needs = nodes.needs(app);
+        needs.bytes = needs.bytes.saturating_mul(2);
+        match choose(nodes, needs, &place, Some(app.home.node))? {
             place if place.node == app.home.node => Err(ApiError::conflict(message!(
                 "apps.standby-at-home",
                 "the standby copy must be on another Pi than the app"
