@@ -64,7 +64,8 @@ export function start() {
   let app;
   const refresh = poll(look, byId("problem"));
   const logs = logView(path);
-  const parts = [show, logs.show, moveForm(path, refresh), standbyForm(path, refresh), brokerForm(path)];
+  const broker = brokerForm(path);
+  const parts = [show, logs.show, moveForm(path, refresh), standbyForm(path, refresh), broker.show];
 
   async function look() {
     /** @type {import("./model.js").Apps} */
@@ -89,8 +90,13 @@ export function start() {
     notify(t("settings.saved"));
     await refresh();
   });
-  const removal = { title: t("apps.remove_named", { name }), text: t("apps.remove_hint"), action: t("apps.remove"), checkbox: t("apps.remove_volumes") };
-  byId("remove").addEventListener("click", () => confirmFirst(removal, async (volumes) => {
+  const removal = () => ({
+    title: t("apps.remove_named", { name }),
+    text: broker.isInUse() ? `${t("apps.remove_broker")} ${t("apps.remove_hint")}` : t("apps.remove_hint"),
+    action: t("apps.remove"),
+    checkbox: t("apps.remove_volumes"),
+  });
+  byId("remove").addEventListener("click", () => confirmFirst(removal(), async (volumes) => {
     await send("DELETE", `${path}?volumes=${volumes}`);
     location.assign("/ui/apps");
   }));

@@ -251,6 +251,9 @@ fn mosquitto_from_the_store_becomes_the_brambles_broker() {
     visit.demo.wait("the connection", || {
         (visit.demo.client().get("/api/v1/mqtt").json()["is_connected"] == true).then_some(())
     });
+    browser.click("#tab-options");
+    browser.click("#remove");
+    says(browser, "dialog", "MQTT triggers will stop working");
 
     visit.open("/ui/new-app?store=grafana");
     says(browser, "#variables", "BRAMBLE_LOGIN");
