@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Mosquitto with a volume larger than the memory: a move to a second Pi's USB disk, a backup, a restore and a power cut.
+# Mosquitto with a volume larger than the memory: a move to a second Pi's USB disk, a backup, a restore, a power cut and a reboot.
 # shellcheck disable=SC2154 # scripts/boot-test sets these variables.
 
 # app_runs_on NODE DISK: whether Mosquitto is running there. DISK is empty for the card.
@@ -16,6 +16,11 @@ in_app() { on "$1" "docker exec \$(docker ps -q --filter label=bramble.app=mosqu
 # large_file NAME: prints the checksum, size, owner and mode of the large file in the volume.
 large_file() { in_app "$1" 'cksum /data/large; stat -c "%u:%g %a" /data/large'; }
 
+# counts_writes NAME: whether Docker reports at least 100 MB of writes by Mosquitto's container, as the wear estimate needs.
+counts_writes() {
+  on "$1" "docker stats --no-stream --format '{{.BlockIO}}' \$(docker ps -q --filter label=bramble.app=mosquitto)" | grep -E '/ [0-9]{3}MB'
+}
+
 # has_no_volumes NAME FOLDER: whether that folder on the Pi holds no copy of Mosquitto's volumes.
 has_no_volumes() { on "$1" "! ls -d $2/apps/*/mosquitto-*"; }
 
@@ -31,8 +36,8 @@ print($2)
 PYTHON
 }
 
-# keeps_message NAME: whether the broker returns the retained message through that Pi.
-keeps_message() { [ "$(mqtt "$1" 'subscribe.simple("kept", **broker).payload.decode()')" = raspberry ]; }
+# keeps_message NAME TEXT: whether the broker returns this retained message through that Pi.
+keeps_message() { [ "$(mqtt "$1" 'subscribe.simple("kept", **broker).payload.decode()')" = "$2" ]; }
 
 # transfer PATH CURL_ARGUMENT…: sends a slow POST request to the first Pi.
 transfer() {
@@ -57,7 +62,7 @@ part_apps() {
   local cable=$((30000 + RANDOM % 2000)) mebibytes=520 passphrase="green otter paper violet" backup=$work/apps.bramble
   local far=(far $((cable + 1)) "$cable" -device qemu-xhci -device "usb-storage,drive=disk"
     -drive "file=$work/disk.img,if=none,id=disk,format=raw,cache=unsafe")
-  local name first second app disk wanted began
+  local name first second app disk wanted began boot boot_id=/proc/sys/kernel/random/boot_id
   cut_power one
   for name in near far; do
     flash "$name" --bramble apps --join-key "$passphrase" --first-visit-code "$code"
@@ -83,6 +88,8 @@ part_apps() {
   until_it "$patience" "a message through the other Pi" mqtt far 'publish.single("kept", "raspberry", qos=1, retain=True, **broker)'
   in_app near "umask 077; head -c ${mebibytes}M /dev/urandom >/data/large"
   wanted=$(large_file near)
+
+  until_it "$patience" "a count of the writes" counts_writes near
 
   until_it "$patience" "the USB disk" disk_id "$second" true
   ask near POST "/api/v1/nodes/$second/disks/$(disk_id "$second" true)/format" '{"confirm":"erase"}' ||
@@ -114,9 +121,16 @@ part_apps() {
   cut_power far
   power_on_cabled "${far[@]}"
   comes_up far
-  until_it "$patience" "the retained message" keeps_message near
+  until_it "$patience" "the retained message" keeps_message near raspberry
   [ "$(large_file far)" = "$wanted" ] || fail "the backup and restore changed the file"
   check_system far
+
+  # Mosquitto saves this message only if it is stopped cleanly.
+  mqtt near 'publish.single("kept", "blackberry", qos=1, retain=True, **broker)'
+  boot=$(on far "cat $boot_id")
+  ask near POST "/api/v1/nodes/$second/power" '{"action":"reboot"}'
+  until_it "$patience" "the reboot" on far "! grep -q $boot $boot_id"
+  until_it "$patience" "the message from before the reboot" keeps_message near blackberry
   cut_power near
   cut_power far
   rm "$backup"
