@@ -16,7 +16,7 @@ const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_se
 /// A run of at least this length resets the pause.
 const STABLE: Duration = Duration::from_secs(60);
 
-/// What this process knows about a service's runs. Times count from an arbitrary start.
+/// A service's runs since this process started. Times count from an arbitrary start.
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
     /// When its container was last started, or first seen running.

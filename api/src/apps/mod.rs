@@ -80,9 +80,9 @@ impl fmt::Debug for Project {
 /// a running app.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Definition {
-    /// What the user sent.
+    /// The files and variables that the user sent.
     pub project: Project,
-    /// What it means.
+    /// The services and volumes that they describe.
     pub model: Model,
 }
 

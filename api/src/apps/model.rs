@@ -182,11 +182,11 @@ impl fmt::Display for Protocol {
 pub struct Mount {
     /// The absolute path in the container.
     pub target: String,
-    /// What is mounted.
+    /// The volume, file or folder.
     pub source: MountSource,
 }
 
-/// What a [`Mount`] shows.
+/// The source of a [`Mount`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MountSource {

@@ -137,7 +137,7 @@ impl ToMessage for Reason {
 pub struct ServiceReport {
     /// Its phase.
     pub phase: ServicePhase,
-    /// What it is waiting for, or why it is failing.
+    /// The reason why it is waiting or failing.
     pub reason: Option<Reason>,
     /// How often it has been restarted.
     pub restarts: u32,
@@ -219,7 +219,7 @@ pub struct Order {
     pub app: String,
     /// The USB disk that holds the copy, or `None` for the card.
     pub disk: Option<String>,
-    /// What to do.
+    /// The task.
     pub task: Task,
     /// The version of the app's definition if this is its home copy, and otherwise 0.
     pub version: u64,
@@ -233,7 +233,7 @@ pub struct Order {
     pub reader: Option<(NodeId, Generation)>,
 }
 
-/// What a node does with a copy.
+/// A node's task for a copy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Task {

@@ -93,7 +93,7 @@ pub struct AppService {
     pub ports: Vec<Port>,
     /// Its phase.
     pub status: ServicePhase,
-    /// What it is waiting for, or why it is failing.
+    /// The reason why it is waiting or failing.
     pub reason: Option<Reason>,
     /// How often it has been restarted.
     pub restarts: u32,
@@ -207,7 +207,7 @@ pub struct FormatDisk {
     pub confirm: String,
 }
 
-/// Response to POST `/api/v1/app-check`: what Bramble makes of a project.
+/// Response to POST `/api/v1/app-check`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AppCheck {
     /// Whether it can be deployed as it is.
@@ -242,7 +242,7 @@ pub struct Finding {
     pub reason: Reason,
 }
 
-/// What Bramble does with a part of a Compose file.
+/// Bramble's treatment of a part of a Compose file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
@@ -279,7 +279,7 @@ pub struct StoreApp {
     pub name: String,
     /// The product's name.
     pub title: String,
-    /// What it is for, and how to connect to it.
+    /// Its purpose, and how to connect to it.
     pub description: Reason,
     /// Its Compose file and other files.
     pub project: Project,

@@ -21,7 +21,7 @@ pub(crate) fn invalid_name() -> Message {
     )
 }
 
-/// What a service asks to mount.
+/// A mount that a service asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     Named(String),

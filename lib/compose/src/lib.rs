@@ -38,7 +38,7 @@ use api::{
 /// The result of reading a project.
 #[derive(Debug, Default)]
 pub struct Reading {
-    /// What users are told.
+    /// The findings for users.
     pub check: AppCheck,
     /// The app, if `check.accepted`.
     pub model: Option<Model>,

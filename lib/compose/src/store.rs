@@ -13,7 +13,7 @@ pub struct Entry {
     pub name: &'static str,
     /// The product's name.
     pub title: &'static str,
-    /// What it is for.
+    /// Its purpose.
     pub description: Message,
     /// Its files.
     pub project: Project,

@@ -23,7 +23,7 @@ use crate::{
     yaml::{Node, Value},
 };
 
-/// What the services of an app share while they are read.
+/// The state that an app's services share while they are read.
 pub(crate) struct Scope<'a> {
     pub(crate) app: &'a str,
     pub(crate) root: &'a Node,

@@ -1,4 +1,4 @@
-//! What host folders and files become.
+//! The conversion of host folders and files.
 
 use api::apps::MountSource;
 
