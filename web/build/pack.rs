@@ -1,5 +1,5 @@
 //! Builds the table of static files: each one plain and gzipped, plus one hash over all of them. A Pi therefore never compresses
-//! anything, and browsers never request an unchanged file twice.
+//! them, and browsers never request an unchanged file twice.
 
 use std::{
     fmt::Write as _,

@@ -8,9 +8,9 @@ use axum::{
     extract::{Path, Request},
     response::{IntoResponse, Response},
 };
-use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http::{HeaderValue, StatusCode, header};
 
-use crate::texts::Language;
+use crate::{compression::accepts_gzip, texts::Language};
 
 mod packed {
     use super::File;
@@ -91,19 +91,6 @@ pub(crate) async fn serve(Path((version, path)): Path<(String, String)>, request
     answer
 }
 
-fn accepts_gzip(headers: &HeaderMap) -> bool {
-    let is_gzip = |coding: &str| {
-        let mut parts = coding.split(';').map(str::trim);
-        let refused = |part: &str| part.strip_prefix("q=").is_some_and(|q| q.parse() == Ok(0.0));
-        parts.next() == Some("gzip") && !parts.any(refused)
-    };
-    let values = headers.get_all(header::ACCEPT_ENCODING).iter();
-    values
-        .filter_map(|value| value.to_str().ok())
-        .flat_map(|value| value.split(','))
-        .any(is_gzip)
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -178,20 +165,6 @@ mod tests {
             assert!(sum < MAX_PAGE_BYTES, "{}: {all:#?}", page.path);
             assert!(editor < MAX_EDITOR_BYTES, "{editor}");
         }
-    }
-
-    #[test]
-    fn gzip_goes_to_those_who_take_it() {
-        let accepts = |value: &str| {
-            let mut headers = HeaderMap::new();
-            headers.insert(header::ACCEPT_ENCODING, value.parse().unwrap());
-            accepts_gzip(&headers)
-        };
-        assert!(accepts("gzip, deflate, br"));
-        assert!(accepts("br;q=1.0, gzip;q=0.8"));
-        assert!(!accepts("identity"));
-        assert!(!accepts("gzip;q=0, br"));
-        assert!(!accepts_gzip(&HeaderMap::new()));
     }
 
     #[test]

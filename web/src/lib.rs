@@ -2,15 +2,16 @@
 //!
 //! Pages (`pages`) are empty askama templates. Their scripts (`assets`) fill them from the public management API and keep them up
 //! to date through its event stream. The other modules cover permissions (`rights`), the content security policy (`policy`),
-//! signing in (`session`, `first_visit`), `apps`, lessons (`join`, `qr`, `plans`), the projector (`show`, `race`), languages (`texts`), the
-//! guides (`help`), templates for new functions (`examples`), the frame for HTML responses (`preview`) and the pages of a node without
-//! a controller (`meanwhile`).
+//! `compression`, signing in (`session`, `first_visit`), `apps`, lessons (`join`, `qr`, `plans`), the projector (`show`, `race`),
+//! languages (`texts`), the guides (`help`), templates for new functions (`examples`), the frame for HTML responses (`preview`) and the
+//! pages of a node without a controller (`meanwhile`).
 //!
 //! This crate changes state only through the [`Controller`]'s sign-in and first-visit methods. API responses belong in
 //! `controller::http`.
 
 mod apps;
 mod assets;
+mod compression;
 mod examples;
 mod first_visit;
 mod help;
@@ -71,6 +72,7 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/sign-out", post(session::sign_out))
         .route("/ui/{*other}", get(pages::nothing_here))
         .layer(from_fn(policy::guard))
+        .layer(from_fn(compression::compress_pages))
         .route("/ui/static/{version}/{*file}", get(assets::serve))
         .route("/ui/examples.json", get(examples::list))
         .route("/ui/preview", get(preview::frame))
