@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use api::{
     Generation, Message, NodeId, NodeVitals,
     images::Holdings,
-    sync::{BRIEF_WAIT, Orders, Phase, SYNC_PATH, SyncAnswer, SyncRequest},
+    sync::{BRIEF_WAIT, Orders, Phase, SILENCE, SYNC_PATH, SyncAnswer, SyncRequest},
     totals::Totals,
     updates::UpdateOrder,
     versioned,
@@ -39,11 +39,15 @@ use crate::{
 };
 
 /// The time limit for a response, which the leader delays by up to a second. It must leave time to reach another leader
-/// before [`SILENCE`](api::sync::SILENCE) expires and this node is marked as down.
+/// before [`SILENCE`] expires and this node is marked as down.
 const ANSWER_LIMIT: Duration = Duration::from_millis(2500);
 
 /// The initial and maximum delay before trying the next controller. The delay doubles each time.
 const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+
+/// How long a controller that failed to respond is skipped: long enough for the others to elect a leader. It must be
+/// retried eventually, because the others may never learn of one. A removed node's own controller does not.
+const SKIP_FOR: Duration = SILENCE;
 
 /// The first change replaces a request at once. Each further replacement without a response waits longer by the first
 /// duration, up to the second, so that responses arrive even during constant changes.
@@ -69,8 +73,8 @@ pub(crate) struct Sync {
     informed: Option<NodeId>,
     /// Until when requests to that controller may be brief.
     brief_until: Instant,
-    /// The controller that last failed to respond. Others are tried first.
-    missed: Option<NodeId>,
+    /// The controller that last failed to respond, and when. It is skipped for [`SKIP_FOR`].
+    missed: Option<(NodeId, Instant)>,
     /// The first-visit code that is currently displayed.
     shown_code: Option<String>,
     next_controller: usize,
@@ -216,7 +220,7 @@ impl Sync {
                     peer,
                     "the controller still leads the bramble from before the recovery",
                 );
-                self.missed = Some(peer.id);
+                self.missed = Some((peer.id, Instant::now()));
                 self.try_next()
             }
             Ok(SyncAnswer::Orders(orders)) => {
@@ -278,7 +282,7 @@ impl Sync {
             }
             Err(error) => {
                 self.complain(peer, &api::text::with_causes(&error));
-                self.missed = Some(peer.id);
+                self.missed = Some((peer.id, Instant::now()));
                 self.try_next()
             }
         }
@@ -292,8 +296,11 @@ impl Sync {
     /// Returns the controller to try next.
     fn controller(&self) -> Option<Peer> {
         let mut all = self.members.controllers();
-        if all.len() > 1 {
-            all.retain(|(id, _)| Some(*id) != self.missed);
+        if let Some((missed, at)) = self.missed
+            && at.elapsed() < SKIP_FOR
+            && all.len() > 1
+        {
+            all.retain(|(id, _)| *id != missed);
         }
         let (id, address) = *all.get(self.next_controller % all.len().max(1))?;
         Some(Peer { id, address })

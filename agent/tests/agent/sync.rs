@@ -1,350 +1,27 @@
 //! Tests an agent against a scripted leader, over real mutual TLS and with a simulated engine.
 
+mod leader;
+mod world;
+
 use std::{
     collections::BTreeMap,
-    convert::Infallible,
-    net::SocketAddr,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
-    },
+    sync::atomic::Ordering,
     time::{Duration, Instant},
 };
 
-use agent::{
-    Agent, AgentConfig, Counts, EngineConfig, Heartbeat, LeaveHandle, Members,
-    engine::{
-        Ending,
-        fake::{FakeEngine, SharedFakeEngine},
-    },
-};
+use agent::engine::Ending;
 use api::{
-    FunctionSpec, Generation, NodeId, ReplicaId,
-    light::Light,
+    Generation, NodeId, ReplicaId,
     namespaces::Egress,
-    openfaas::FunctionDeployment,
-    sync::{DesiredReplica, MAX_WAIT, Orders, Phase, Routes, SYNC_PATH, SyncAnswer, SyncRequest},
+    sync::{MAX_WAIT, Phase, SILENCE, SyncAnswer, SyncRequest},
     totals::{FunctionTotals, Totals},
-    versioned,
 };
-use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use gateway::{Gateway, GatewayConfig};
-use http::{Request, Response};
-use http_body_util::{BodyExt, Full};
-use hyper::{body::Incoming, service::service_fn};
-use tempfile::TempDir;
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpListener,
-    sync::watch,
-    time::{sleep, timeout},
-};
-use tokio_util::sync::{CancellationToken, DropGuard};
-use transport::{Authority, Client, Identity, PeerId, PeerStatus};
+use tokio::time::{sleep, timeout};
+use transport::PeerStatus;
+
+use self::{leader::Leader, world::World};
 
 const R1: ReplicaId = ReplicaId(1);
-
-/// A scripted controller that follows the protocol and records its requests.
-#[derive(Clone)]
-struct Leader {
-    id: NodeId,
-    address: SocketAddr,
-    answer: watch::Sender<SyncAnswer>,
-    heard: Arc<Mutex<Vec<(Instant, SyncRequest)>>>,
-    /// Whether it tells every node that it was removed.
-    removes: Arc<AtomicBool>,
-    _stop: Arc<DropGuard>,
-}
-
-impl Leader {
-    async fn start(authority: &Authority) -> Self {
-        let identity = Arc::new(Identity::issued_by(authority).unwrap());
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let stop = CancellationToken::new();
-        let leader = Self {
-            id: identity.id(),
-            address: listener.local_addr().unwrap(),
-            answer: watch::Sender::new(SyncAnswer::NotAdmitted),
-            heard: Arc::default(),
-            removes: Arc::default(),
-            _stop: Arc::new(stop.clone().drop_guard()),
-        };
-        let (answer, heard) = (leader.answer.clone(), leader.heard.clone());
-        let service = service_fn(move |request: Request<Incoming>| {
-            let (mut answer, heard) = (answer.subscribe(), heard.clone());
-            async move {
-                assert_eq!(request.uri().path(), SYNC_PATH);
-                let peer = *request.extensions().get::<PeerId>().unwrap();
-                let body = request.into_body().collect().await.unwrap().to_bytes();
-                let request: SyncRequest = versioned::decode(&body).unwrap();
-                assert_ne!(peer.0, NodeId::default());
-                heard.lock().unwrap().push((Instant::now(), request.clone()));
-                // Holds the request open until something changes for this node.
-                let is_news = |answer: &SyncAnswer| match answer {
-                    SyncAnswer::Orders(orders) => request.generation != Some(orders.generation),
-                    _ => true,
-                };
-                _ = timeout(MAX_WAIT, answer.wait_for(is_news)).await;
-                let mut answer = answer.borrow().clone();
-                if let SyncAnswer::Orders(orders) = &mut answer {
-                    orders
-                        .desired
-                        .take_if(|_| request.generation == Some(orders.generation));
-                    let known = request.routes;
-                    orders.routes.take_if(|routes| known == Some(routes.revision));
-                }
-                Ok::<_, Infallible>(Response::new(Full::new(Bytes::from(versioned::encode(&answer)))))
-            }
-        });
-        let removes = leader.removes.clone();
-        let admitted = move |_| match removes.load(Ordering::Relaxed) {
-            true => PeerStatus::Removed,
-            false => PeerStatus::Member,
-        };
-        tokio::spawn(transport::serve(listener, identity, admitted, service, stop));
-        leader
-    }
-
-    /// Makes it respond that it is not the leader and knows no leader.
-    fn steps_down(&self) {
-        self.answer.send_replace(SyncAnswer::NotLeader { leader: None });
-    }
-
-    /// Orders these replicas from now on.
-    fn order(&self, number: u64, replicas: &[ReplicaId]) {
-        let generation = Generation { epoch: 1, number };
-        let written = FunctionDeployment {
-            service: "env".to_owned(),
-            image: "bramble/env:latest".to_owned(),
-            ..FunctionDeployment::default()
-        };
-        let desired = DesiredReplica {
-            version: 1,
-            spec: FunctionSpec::check(&written, "").unwrap(),
-            image: None,
-            secrets: Default::default(),
-            devices: Default::default(),
-            source: None,
-            egress: None,
-        };
-        self.answer.send_replace(SyncAnswer::Orders(Orders {
-            urgent: Default::default(),
-            pools: Vec::new(),
-            generation,
-            desired: Some(
-                replicas
-                    .iter()
-                    .map(|replica| (*replica, desired.clone()))
-                    .collect(),
-            ),
-            routes: Some(Routes {
-                revision: generation,
-                nodes: [(self.id, self.address)].into(),
-                controllers: [self.id].into(),
-                leader: Some(self.id),
-                ..Routes::default()
-            }),
-            route_changes: None,
-            job_callers: [].into(),
-            accepts_brief: false,
-            brief: false,
-            light: Light::default(),
-            holdings: None,
-            holders: BTreeMap::new(),
-            first_visit_code: None,
-            modified_by_user: false,
-            dissolved: None,
-            power: None,
-            name: None,
-            update: None,
-            totals: Default::default(),
-        }));
-    }
-
-    fn last(&self) -> Option<SyncRequest> {
-        self.heard
-            .lock()
-            .unwrap()
-            .last()
-            .map(|(_, request)| request.clone())
-    }
-
-    /// Waits for a request for which `is_it` holds.
-    async fn hears(&self, what: &str, is_it: impl Fn(&SyncRequest) -> bool) -> SyncRequest {
-        let began = Instant::now();
-        loop {
-            match self.last() {
-                Some(request) if is_it(&request) => return request,
-                last => assert!(
-                    began.elapsed() < Duration::from_secs(10),
-                    "timed out waiting until {what}; last request: {last:?}"
-                ),
-            }
-            sleep(Duration::from_millis(5)).await;
-        }
-    }
-
-    /// Waits for a request after the first `known` that satisfies `is_it`. Later requests may contain less.
-    async fn hears_after(&self, known: usize, what: &str, is_it: impl Fn(&SyncRequest) -> bool) {
-        let began = Instant::now();
-        let is_heard = || {
-            let heard = self.heard.lock().unwrap();
-            heard[known..].iter().any(|(_, request)| is_it(request))
-        };
-        while !is_heard() {
-            assert!(
-                began.elapsed() < Duration::from_secs(10),
-                "timed out waiting until {what}"
-            );
-            sleep(Duration::from_millis(5)).await;
-        }
-    }
-
-    async fn hears_phase(&self, replica: ReplicaId, phase: Phase) -> SyncRequest {
-        let is_it = |request: &SyncRequest| {
-            request
-                .replicas
-                .as_ref()
-                .is_some_and(|all| all.get(&replica).is_some_and(|one| one.phase == phase))
-        };
-        self.hears(&format!("{replica} is {phase}"), is_it).await
-    }
-}
-
-struct World {
-    leader: Leader,
-    engine: SharedFakeEngine,
-    gateway: Gateway,
-    authority: Authority,
-    state: TempDir,
-    identity: Arc<Identity>,
-    /// The number of the agent's heartbeats.
-    beats: Arc<AtomicUsize>,
-    stop: CancellationToken,
-    counts: Option<Counts>,
-    /// The handle for leaving, and a future that completes when no replicas are left.
-    leave: Option<(LeaveHandle, BoxFuture<'static, ()>)>,
-}
-
-impl Drop for World {
-    fn drop(&mut self) {
-        self.stop.cancel();
-    }
-}
-
-/// Responds to every request with 200, on behalf of the fake engine's replicas.
-async fn healthy() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    tokio::spawn(async move {
-        while let Ok((mut stream, _)) = listener.accept().await {
-            tokio::spawn(async move {
-                let mut request = [0; 1024];
-                _ = stream.read(&mut request).await;
-                _ = stream
-                    .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
-                    .await;
-            });
-        }
-    });
-    address
-}
-
-impl World {
-    /// A node without its agent.
-    async fn without_agent() -> Self {
-        let authority = Authority::create().unwrap();
-        let identity = Arc::new(Identity::issued_by(&authority).unwrap());
-        let config = GatewayConfig {
-            node: identity.id(),
-            name: "pi".to_owned(),
-            version: "test".to_owned(),
-            ..GatewayConfig::default()
-        };
-        Self {
-            leader: Leader::start(&authority).await,
-            engine: SharedFakeEngine::new(FakeEngine::answering_at(healthy().await)),
-            gateway: Gateway::new(config, Client::new(identity.clone())),
-            authority,
-            state: tempfile::tempdir().unwrap(),
-            identity,
-            beats: Arc::default(),
-            stop: CancellationToken::new(),
-            counts: None,
-            leave: None,
-        }
-    }
-
-    fn start_agent(&mut self, controllers: Vec<(NodeId, SocketAddr)>) {
-        self.stop.cancel();
-        self.stop = CancellationToken::new();
-        let config = AgentConfig {
-            node: self.identity.id(),
-            name: "pi-3b-7f2a".to_owned(),
-            bramble: "test".to_owned(),
-            version: "0.1.0".to_owned(),
-            address: agent::OwnAddress::Fixed("127.0.0.1:7443".parse().unwrap()),
-            state_dir: self.state.path().to_owned(),
-            root: "/".into(),
-            builtin_dir: "/nonexistent".into(),
-            engine: EngineConfig::Docker { place: None },
-            rejected_peers: agent::RejectedPeers::default(),
-            virtual_board: None,
-        };
-        let before = agent::BeforeStart {
-            controllers,
-            members: None,
-        };
-        let members = Members::new(
-            config.node,
-            config.address.clone(),
-            before,
-            self.gateway.clone(),
-            None,
-        );
-        let agent = Agent::new(
-            config,
-            members,
-            Client::new(self.identity.clone()),
-            Client::bulk(self.identity.clone()),
-        )
-        .unwrap();
-        let beats = self.beats.clone();
-        let agent = agent.with_heartbeat(Heartbeat::new(move || _ = beats.fetch_add(1, Ordering::Relaxed)));
-        self.counts = Some(agent.counts());
-        self.leave = Some((agent.leave(), Box::pin(agent.is_empty())));
-        tokio::spawn(agent.run_with(self.engine.clone(), self.stop.clone()));
-    }
-
-    async fn new() -> Self {
-        let mut world = Self::without_agent().await;
-        world.leader.order(1, &[]);
-        world.start_agent(vec![(world.leader.id, world.leader.address)]);
-        world
-    }
-
-    /// A world whose replica R1 is ready.
-    async fn with_r1() -> Self {
-        let world = Self::new().await;
-        world.leader.order(2, &[R1]);
-        world.leader.hears_phase(R1, Phase::Ready).await;
-        world
-    }
-
-    /// Creates a world with R1 in which the agent knows a second controller.
-    async fn with_r1_and_another_controller() -> (Self, Leader) {
-        let mut world = Self::without_agent().await;
-        let other = Leader::start(&world.authority).await;
-        world.leader.order(1, &[R1]);
-        world.start_agent(vec![
-            (world.leader.id, world.leader.address),
-            (other.id, other.address),
-        ]);
-        world.leader.hears_phase(R1, Phase::Ready).await;
-        (world, other)
-    }
-}
 
 #[tokio::test]
 async fn a_node_warns_if_it_cannot_enforce_network_restrictions() {
@@ -516,6 +193,20 @@ async fn a_disconnected_node_keeps_its_replicas_and_tries_the_next_controller() 
 }
 
 #[tokio::test]
+async fn a_leader_that_failed_once_is_retried_while_no_other_controller_knows_a_leader() {
+    let (world, other) = World::with_r1_and_another_controller().await;
+    other.steps_down();
+    world.leader.treats_nodes_as(PeerStatus::Unknown);
+    other.hears("the other controller is contacted", |_| true).await;
+
+    world.leader.treats_nodes_as(PeerStatus::Member);
+    world.leader.order(2, &[R1, ReplicaId(2)]);
+    // The node skips the leader for this long.
+    sleep(SILENCE).await;
+    world.leader.hears_phase(ReplicaId(2), Phase::Ready).await;
+}
+
+#[tokio::test]
 async fn totals_are_sent_to_the_next_leader_once_and_survive_a_planned_stop() {
     let (mut world, other) = World::with_r1_and_another_controller().await;
     let mut its = FunctionTotals::default();
@@ -605,7 +296,7 @@ async fn a_restarted_agent_adopts_running_replicas() {
 #[tokio::test]
 async fn a_removed_node_stops_its_replicas_and_stops_syncing() {
     let world = World::with_r1().await;
-    world.leader.removes.store(true, Ordering::Relaxed);
+    world.leader.treats_nodes_as(PeerStatus::Removed);
     let began = Instant::now();
     while !world.engine.lock().list().is_empty() {
         assert!(
@@ -614,7 +305,7 @@ async fn a_removed_node_stops_its_replicas_and_stops_syncing() {
         );
         sleep(Duration::from_millis(20)).await;
     }
-    world.leader.removes.store(false, Ordering::Relaxed);
+    world.leader.treats_nodes_as(PeerStatus::Member);
     let before = world.leader.heard.lock().unwrap().len();
     sleep(Duration::from_millis(1_500)).await;
     assert_eq!(world.leader.heard.lock().unwrap().len(), before, "it has left");
@@ -624,7 +315,7 @@ async fn a_removed_node_stops_its_replicas_and_stops_syncing() {
 async fn a_non_member_cannot_make_a_node_leave() {
     let (world, liar) = World::with_r1_and_another_controller().await;
     // This controller was itself removed, but still has its certificate.
-    liar.removes.store(true, Ordering::Relaxed);
+    liar.treats_nodes_as(PeerStatus::Removed);
     // Makes the node try other controllers.
     world.leader.steps_down();
     sleep(Duration::from_secs(3)).await;

@@ -1,0 +1,196 @@
+//! A scripted leader for an agent to sync with.
+
+use std::{
+    collections::BTreeMap,
+    convert::Infallible,
+    net::SocketAddr,
+    sync::{Arc, Mutex},
+    time::{Duration, Instant},
+};
+
+use api::{
+    FunctionSpec, Generation, NodeId, ReplicaId,
+    light::Light,
+    openfaas::FunctionDeployment,
+    sync::{DesiredReplica, MAX_WAIT, Orders, Phase, Routes, SYNC_PATH, SyncAnswer, SyncRequest},
+    versioned,
+};
+use bytes::Bytes;
+use http::{Request, Response};
+use http_body_util::{BodyExt, Full};
+use hyper::{body::Incoming, service::service_fn};
+use tokio::{
+    net::TcpListener,
+    sync::watch,
+    time::{sleep, timeout},
+};
+use tokio_util::sync::{CancellationToken, DropGuard};
+use transport::{Authority, Identity, PeerId, PeerStatus};
+
+/// A scripted controller that follows the protocol and records its requests.
+#[derive(Clone)]
+pub(super) struct Leader {
+    pub(super) id: NodeId,
+    pub(super) address: SocketAddr,
+    pub(super) answer: watch::Sender<SyncAnswer>,
+    pub(super) heard: Arc<Mutex<Vec<(Instant, SyncRequest)>>>,
+    /// How it treats every node.
+    pub(super) status: Arc<Mutex<PeerStatus>>,
+    _stop: Arc<DropGuard>,
+}
+
+impl Leader {
+    pub(super) async fn start(authority: &Authority) -> Self {
+        let identity = Arc::new(Identity::issued_by(authority).unwrap());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stop = CancellationToken::new();
+        let leader = Self {
+            id: identity.id(),
+            address: listener.local_addr().unwrap(),
+            answer: watch::Sender::new(SyncAnswer::NotAdmitted),
+            heard: Arc::default(),
+            status: Arc::new(Mutex::new(PeerStatus::Member)),
+            _stop: Arc::new(stop.clone().drop_guard()),
+        };
+        let (answer, heard) = (leader.answer.clone(), leader.heard.clone());
+        let service = service_fn(move |request: Request<Incoming>| {
+            let (mut answer, heard) = (answer.subscribe(), heard.clone());
+            async move {
+                assert_eq!(request.uri().path(), SYNC_PATH);
+                let peer = *request.extensions().get::<PeerId>().unwrap();
+                let body = request.into_body().collect().await.unwrap().to_bytes();
+                let request: SyncRequest = versioned::decode(&body).unwrap();
+                assert_ne!(peer.0, NodeId::default());
+                heard.lock().unwrap().push((Instant::now(), request.clone()));
+                // Holds the request open until something changes for this node.
+                let is_news = |answer: &SyncAnswer| match answer {
+                    SyncAnswer::Orders(orders) => request.generation != Some(orders.generation),
+                    _ => true,
+                };
+                _ = timeout(MAX_WAIT, answer.wait_for(is_news)).await;
+                let mut answer = answer.borrow().clone();
+                if let SyncAnswer::Orders(orders) = &mut answer {
+                    orders
+                        .desired
+                        .take_if(|_| request.generation == Some(orders.generation));
+                    let known = request.routes;
+                    orders.routes.take_if(|routes| known == Some(routes.revision));
+                }
+                Ok::<_, Infallible>(Response::new(Full::new(Bytes::from(versioned::encode(&answer)))))
+            }
+        });
+        let status = leader.status.clone();
+        let admitted = move |_| *status.lock().unwrap();
+        tokio::spawn(transport::serve(listener, identity, admitted, service, stop));
+        leader
+    }
+
+    pub(super) fn treats_nodes_as(&self, status: PeerStatus) {
+        *self.status.lock().unwrap() = status;
+    }
+
+    /// Makes it respond that it is not the leader and knows no leader.
+    pub(super) fn steps_down(&self) {
+        self.answer.send_replace(SyncAnswer::NotLeader { leader: None });
+    }
+
+    /// Orders these replicas from now on.
+    pub(super) fn order(&self, number: u64, replicas: &[ReplicaId]) {
+        let generation = Generation { epoch: 1, number };
+        let written = FunctionDeployment {
+            service: "env".to_owned(),
+            image: "bramble/env:latest".to_owned(),
+            ..FunctionDeployment::default()
+        };
+        let desired = DesiredReplica {
+            version: 1,
+            spec: FunctionSpec::check(&written, "").unwrap(),
+            image: None,
+            secrets: Default::default(),
+            devices: Default::default(),
+            source: None,
+            egress: None,
+        };
+        self.answer.send_replace(SyncAnswer::Orders(Orders {
+            urgent: Default::default(),
+            pools: Vec::new(),
+            generation,
+            desired: Some(
+                replicas
+                    .iter()
+                    .map(|replica| (*replica, desired.clone()))
+                    .collect(),
+            ),
+            routes: Some(Routes {
+                revision: generation,
+                nodes: [(self.id, self.address)].into(),
+                controllers: [self.id].into(),
+                leader: Some(self.id),
+                ..Routes::default()
+            }),
+            route_changes: None,
+            job_callers: [].into(),
+            accepts_brief: false,
+            brief: false,
+            light: Light::default(),
+            holdings: None,
+            holders: BTreeMap::new(),
+            first_visit_code: None,
+            modified_by_user: false,
+            dissolved: None,
+            power: None,
+            name: None,
+            update: None,
+            totals: Default::default(),
+        }));
+    }
+
+    pub(super) fn last(&self) -> Option<SyncRequest> {
+        self.heard
+            .lock()
+            .unwrap()
+            .last()
+            .map(|(_, request)| request.clone())
+    }
+
+    /// Waits for a request for which `is_it` holds.
+    pub(super) async fn hears(&self, what: &str, is_it: impl Fn(&SyncRequest) -> bool) -> SyncRequest {
+        let began = Instant::now();
+        loop {
+            match self.last() {
+                Some(request) if is_it(&request) => return request,
+                last => assert!(
+                    began.elapsed() < Duration::from_secs(10),
+                    "timed out waiting until {what}; last request: {last:?}"
+                ),
+            }
+            sleep(Duration::from_millis(5)).await;
+        }
+    }
+
+    /// Waits for a request after the first `known` that satisfies `is_it`. Later requests may contain less.
+    pub(super) async fn hears_after(&self, known: usize, what: &str, is_it: impl Fn(&SyncRequest) -> bool) {
+        let began = Instant::now();
+        let is_heard = || {
+            let heard = self.heard.lock().unwrap();
+            heard[known..].iter().any(|(_, request)| is_it(request))
+        };
+        while !is_heard() {
+            assert!(
+                began.elapsed() < Duration::from_secs(10),
+                "timed out waiting until {what}"
+            );
+            sleep(Duration::from_millis(5)).await;
+        }
+    }
+
+    pub(super) async fn hears_phase(&self, replica: ReplicaId, phase: Phase) -> SyncRequest {
+        let is_it = |request: &SyncRequest| {
+            request
+                .replicas
+                .as_ref()
+                .is_some_and(|all| all.get(&replica).is_some_and(|one| one.phase == phase))
+        };
+        self.hears(&format!("{replica} is {phase}"), is_it).await
+    }
+}
