@@ -26,6 +26,19 @@ use crate::{polling::Deadline, preload};
 /// How long a page may take for anything.
 const PATIENCE: Duration = Duration::from_secs(30);
 
+/// Scrolls an element clear of the sticky bars, and records whether the next click misses it because it has moved.
+/// The driver does not notice when the page shifts after it has aimed, as forms do when a check responds.
+const PREPARE_CLICK: &str = "
+    const [element] = arguments;
+    element.scrollIntoView({ block: 'center', inline: 'center' });
+    const place = () => JSON.stringify(element.getBoundingClientRect());
+    const before = place();
+    const attempt = window.lastClick = { missed: false };
+    addEventListener('click', (event) => {
+        attempt.missed = element.isConnected && !event.composedPath().includes(element) && place() !== before;
+    }, { capture: true, once: true });
+";
+
 /// A name that leads to this computer, and that the browser does not trust as it trusts `localhost`: just as
 /// `http://bramble.local` is to the browsers of its users.
 pub const UNTRUSTED_HOST: &str = "bramble.test";
@@ -366,18 +379,23 @@ impl Browser {
         let deadline = Deadline::after(PATIENCE);
         loop {
             let element = self.find(selector);
-            // Bars stay at the edges of the screen: what is below them is brought to the middle first, as a person does.
-            let script = "arguments[0].scrollIntoView({ block: 'center', inline: 'center' });";
             let argument = serde_json::to_value(&element).expect("elements are values");
             let click = async {
-                self.client.execute(script, vec![argument]).await?;
-                element.click().await
+                self.client.execute(PREPARE_CLICK, vec![argument]).await?;
+                element.click().await?;
+                // This can fail if the click left the page, in which case it did not miss.
+                let missed = self
+                    .client
+                    .execute("return window.lastClick?.missed;", Vec::new());
+                Ok::<_, CmdError>(missed.await.is_ok_and(|missed| missed == true))
             };
-            match self.runtime.block_on(click) {
-                Ok(()) => break,
-                // It was replaced or covered between the look and the click.
-                Err(error) => assert!(!deadline.has_passed(), "{selector}: {error}\n{}", self.story()),
-            }
+            let problem = match self.runtime.block_on(click) {
+                Ok(false) => break,
+                Ok(true) => "it moved during the click".to_owned(),
+                // It was replaced or covered after it was found.
+                Err(error) => error.to_string(),
+            };
+            assert!(!deadline.has_passed(), "{selector}: {problem}\n{}", self.story());
             deadline.pause();
         }
         self.clicks.set(self.clicks.get() + 1);

@@ -39,3 +39,22 @@ fn the_browser_drops_no_request_when_its_computer_gets_another_address() {
         assert_eq!(browser.value("dropped"), 0);
     });
 }
+
+#[test]
+fn a_button_is_pressed_exactly_once_whether_or_not_it_moves_during_the_click() {
+    let browser = Browser::start();
+    browser.open("about:blank");
+    let page = "
+        const button = document.body.appendChild(document.createElement('button'));
+        button.textContent = 'Deploy';
+        window.presses = 0;
+        button.addEventListener('click', () => presses++);
+        button.addEventListener('mousedown', () => button.style.marginTop = '200px');
+    ";
+    browser.run(page, Vec::new());
+
+    browser.click("button");
+    assert_eq!(browser.value("presses"), 1, "the first attempt missed");
+    browser.click("button");
+    assert_eq!(browser.value("presses"), 2, "the button stayed in place");
+}
