@@ -205,13 +205,14 @@ fn the_page_is_translated_and_read_only_for_viewers(visit: &Visit) {
     let viewer = json!({"name": "vera", "role": "viewer", "password": "a long password"});
     let response = visit.demo.client().post_json("/api/v1/users", &viewer);
     assert!(response.status.is_success(), "{}", response.text());
+    // The admin's page must be closed first, or it would keep sending requests that a viewer may not make.
+    visit.open("/ui/help");
     let sign_in = "const body = new URLSearchParams({ user: 'vera', password: 'a long password' });
         return fetch('/ui/sign-in', { method: 'POST', body }).then(() => true);";
     browser.run(sign_in, Vec::new());
     browser.speak("de");
     browser.screen(Screen::phone(true));
     visit.open(&format!("{PAGE}#triggers"));
-    browser.reload();
     says(browser, "#schedule-words", "Läuft täglich um 07:30 Uhr.");
     says(browser, "#triggers > .control-note", "nicht ändern");
     let editable = "document.querySelectorAll('[data-setting]:enabled, #spec input:enabled').length";
