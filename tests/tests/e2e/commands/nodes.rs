@@ -320,6 +320,8 @@ fn a_pi_with_a_reflashed_card_is_recognised_by_its_board() {
 
     // It has the join key, so it is in.
     table.pis[1].flash();
+    // Otherwise three nodes seem to be up, and the dead one can become a controller.
+    up(&table.pis[0], 1);
     table.pis[1].power_on();
     let offered = wait_for("the offer", || {
         let nodes = table.pis[0].nodes();
