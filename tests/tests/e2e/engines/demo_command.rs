@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tests::demo::{Demo, engine, program};
 
 fn is_alive(pid: i32) -> bool {
@@ -24,6 +24,21 @@ fn processes_of(folder: &std::path::Path) -> Vec<String> {
     found
 }
 
+/// Lists the containers of these nodes only, because other tests share the Docker Engine.
+fn containers_of(nodes: &[Value]) -> String {
+    let mut containers = String::new();
+    for node in nodes {
+        let filter = format!("--filter=label=bramble.node={}", node["id"].as_str().unwrap());
+        let list = Command::new("docker")
+            .args(["ps", "--all", "--format={{.Names}}", &filter])
+            .output()
+            .unwrap();
+        assert!(list.status.success(), "{list:?}");
+        containers.push_str(&String::from_utf8_lossy(&list.stdout));
+    }
+    containers
+}
+
 #[test]
 fn a_second_start_restores_all_state_and_stopping_leaves_nothing_running() {
     let folder = tempfile::tempdir().unwrap();
@@ -31,25 +46,17 @@ fn a_second_start_restores_all_state_and_stopping_leaves_nothing_running() {
     demo.deploy(json!({"service": "env", "image": "bramble/env:latest"}));
     let (names, password) = (demo.node_names(), demo.password.clone());
     assert!(demo.engine.starts_with(engine()), "{}", demo.engine);
+    let nodes = demo.nodes();
+    let is_docker = engine() == "docker";
+    assert!(!is_docker || !containers_of(&nodes).is_empty());
     assert_eq!(demo.end(), Some(0));
     assert_eq!(
         processes_of(folder.path()),
         Vec::<String>::new(),
         "Ctrl-C leaves no process"
     );
-    if engine() == "docker" {
-        let list = Command::new("docker")
-            .args(["ps", "--all", "--format", "{{.Labels}}"])
-            .output()
-            .unwrap();
-        let labels = String::from_utf8_lossy(&list.stdout).into_owned();
-        for name in &names {
-            let tail = name.rsplit('-').next().unwrap();
-            assert!(
-                !labels.contains(&format!("{tail},")),
-                "Ctrl-C leaves no container: {labels}"
-            );
-        }
+    if is_docker {
+        assert_eq!(containers_of(&nodes), "", "Ctrl-C leaves no container");
     }
 
     let demo = Demo::builder().data(folder.path()).nodes(2).start();
