@@ -166,6 +166,14 @@ impl LeaderMemory {
         self.totals.merge(state, &totals);
     }
 
+    /// Records whether quorum is lost at `now`.
+    pub fn set_standstill(&mut self, is_on: bool, now: Moment) {
+        self.standstill = is_on;
+        if is_on {
+            self.liveness.record_standstill(now);
+        }
+    }
+
     /// Stores the report of `from`.
     pub(crate) fn record_report(&mut self, state: &State, from: NodeId, request: &SyncRequest, now: Moment) {
         let is_same_start = self.reports.incarnation(from) == Some(request.incarnation);

@@ -24,6 +24,8 @@ pub struct Liveness {
     listening_since: Moment,
     /// When the leader was last seen to be awake.
     awake: Moment,
+    /// When the bramble was last without a quorum.
+    standstill: Moment,
 }
 
 impl Liveness {
@@ -34,6 +36,7 @@ impl Liveness {
             elected: now,
             listening_since: now,
             awake: now,
+            standstill: now,
         }
     }
 
@@ -41,6 +44,11 @@ impl Liveness {
     pub fn record_contact(&mut self, node: NodeId, now: Moment) {
         self.note_awake(now);
         self.heard.insert(node, now);
+    }
+
+    /// Records that quorum is lost. Agents may be trying the lost controllers, so each node gets a full timeout afterwards.
+    pub fn record_standstill(&mut self, now: Moment) {
+        self.standstill = now;
     }
 
     /// Reports show that the leader is awake, just as checks do. Checks wait for the leader's card, which may stall
@@ -72,7 +80,7 @@ impl Liveness {
             .iter()
             .filter(|(_, node)| node.phase == NodePhase::Up);
         up.map(|(id, _)| *id)
-            .filter(|id| self.silence(*id, now) > SILENCE)
+            .filter(|id| self.silence(*id, now).min(now.since(self.standstill)) > SILENCE)
             .collect()
     }
 
@@ -118,6 +126,16 @@ mod tests {
             overdue = liveness.overdue(state, at(ms));
         }
         overdue
+    }
+
+    #[test]
+    fn everyone_gets_a_full_timeout_after_a_standstill() {
+        let state = bramble().nodes(2).build();
+        let mut liveness = Liveness::new(at(0));
+        look(&mut liveness, &state, 0, 60_000, &[]);
+        liveness.record_standstill(at(60_000));
+        assert_eq!(look(&mut liveness, &state, 60_000, 64_500, &[]), []);
+        assert_eq!(look(&mut liveness, &state, 65_000, 65_000, &[pi(1)]), [pi(2)]);
     }
 
     #[test]

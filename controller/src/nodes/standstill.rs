@@ -73,7 +73,8 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
         .is_some()
     {
         let noticed = check(bramble, &mut watch);
-        bramble.memory().standstill = noticed.is_some();
+        let now = bramble.clock.now();
+        bramble.memory().set_standstill(noticed.is_some(), now);
         bramble.standstill.publish(noticed);
     }
 }

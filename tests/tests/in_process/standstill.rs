@@ -141,6 +141,29 @@ fn a_leader_that_loses_its_majority_right_after_its_election_shows_the_remaining
 }
 
 #[test]
+fn nodes_have_time_to_report_again_when_quorum_returns() {
+    let mut nodes = four_at_work();
+    let (leader, [returning, lost], simple) = roles(&mut nodes);
+    nodes.unplug(returning);
+    nodes.unplug(lost);
+    // This has the same effect as an agent that is still trying the lost controllers.
+    nodes.freeze(simple, true);
+    nodes.pass(2 * SOON);
+    nodes.power_on(returning);
+    nodes.wait("quorum", |nodes| {
+        let answer = get(nodes, leader, "/api/v1/nodes");
+        answer.header(STALE).is_empty().then_some(())
+    });
+    nodes.pass(Duration::from_secs(1));
+    nodes.freeze(simple, false);
+
+    let up = nodes.wait_for_up(leader, 3);
+    assert!(up.iter().all(|node| nodes.number(node) != lost), "{up:#?}");
+    let logs = [leader, returning].map(|node| nodes.log(node)).concat();
+    assert_eq!(logs.matches(" as down").count(), 1, "{logs}");
+}
+
+#[test]
 fn a_node_that_reaches_no_controller_reports_its_own_view() {
     let mut nodes = four_at_work();
     let (leader, others, simple) = roles(&mut nodes);
