@@ -8,12 +8,12 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use wait::{Check, Wait};
 
 use crate::{
     demo::Answer,
     docker::DockerEngine,
     hosts::{Host, Lan},
-    polling::Deadline,
 };
 
 /// The time limit for any wait. Several engines share a busy disk.
@@ -172,19 +172,13 @@ impl Bramble {
         self.lan.hosts.iter().enumerate().flat_map(of).collect()
     }
 
-    /// Waits until `look` finds something. A failure shows the state of the apps.
-    pub fn wait<T>(&self, what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-        let deadline = Deadline::after(LIMIT);
-        loop {
-            if let Some(found) = look() {
-                return found;
-            }
-            if deadline.has_passed() {
-                let mut hosts = self.lan.hosts.iter();
-                let apps = hosts.find_map(|host| host.client().try_send("GET", "/api/v1/apps", ""));
-                panic!("timed out waiting for {what}: {:?}", apps.map(|apps| apps.text()));
-            }
-            deadline.pause();
-        }
+    /// Waits until `check` succeeds. A timeout shows the state of the apps.
+    #[track_caller]
+    pub fn wait<C: Check>(&self, what: &str, check: impl FnMut() -> C) -> C::Value {
+        Wait::up_to(LIMIT).until_or_explain(what, check, || {
+            let mut hosts = self.lan.hosts.iter();
+            let apps = hosts.find_map(|host| host.client().try_send("GET", "/api/v1/apps", ""));
+            apps.map(|apps| apps.text()).unwrap_or_default()
+        })
     }
 }

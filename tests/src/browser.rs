@@ -20,22 +20,22 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use serde_json::{Value, json};
 use tempfile::TempPath;
 use tokio::runtime::{Builder, Runtime};
+use wait::{Check, Wait};
 
-use crate::{polling::Deadline, preload};
+use crate::preload;
 
-/// How long a page may take for anything.
-const PATIENCE: Duration = Duration::from_secs(30);
-
-/// Scrolls an element clear of the sticky bars, and records whether the next click misses it because it has moved.
-/// The driver does not notice when the page shifts after it has aimed, as forms do when a check responds.
+/// Scrolls an element clear of the sticky bars, and records whether the next click misses it. The driver does not notice
+/// when the page shifts after it has aimed.
 const PREPARE_CLICK: &str = "
     const [element] = arguments;
     element.scrollIntoView({ block: 'center', inline: 'center' });
     const place = () => JSON.stringify(element.getBoundingClientRect());
     const before = place();
-    const attempt = window.lastClick = { missed: false };
+    const attempt = window.lastClick = {};
     addEventListener('click', (event) => {
-        attempt.missed = element.isConnected && !event.composedPath().includes(element) && place() !== before;
+        if (element.isConnected && !event.composedPath().includes(element) && place() !== before) {
+            attempt.missed = `it moved from ${before} to ${place()}`;
+        }
     }, { capture: true, once: true });
 ";
 
@@ -135,6 +135,8 @@ pub struct Browser {
     runtime: Runtime,
     driver: Child,
     clicks: Cell<u32>,
+    /// The time limit for any step of a page.
+    pub patience: Duration,
     _steady_network: TempPath,
 }
 
@@ -215,6 +217,7 @@ impl Browser {
             runtime,
             driver,
             clicks: Cell::new(0),
+            patience: wait::LIMIT,
             _steady_network: steady_network,
         };
         browser.cdp("Network.setCacheDisabled", json!({"cacheDisabled": false}));
@@ -321,26 +324,23 @@ impl Browser {
 
     /// Waits until an expression in the page is true as JavaScript sees it, which an empty text and 0 are not; returns its value.
     pub fn wait(&self, for_what: &str, expression: &str) -> Value {
-        self.wait_up_to(PATIENCE, for_what, expression)
+        self.wait_up_to(self.patience, for_what, expression)
     }
 
     /// Like [`Self::wait`], with another time limit.
     pub fn wait_up_to(&self, patience: Duration, for_what: &str, expression: &str) -> Value {
-        let deadline = Deadline::after(patience);
         let script = format!("return ({expression}) || null;");
-        loop {
-            // While a page is left for another there is nothing to ask.
-            let now = self.runtime.block_on(self.client.execute(&script, Vec::new()));
-            match now {
-                Ok(value) if !value.is_null() => return value,
-                last => assert!(
-                    !deadline.has_passed(),
-                    "waited in vain for {for_what} ({last:?})\n{}",
-                    self.story()
-                ),
-            }
-            deadline.pause();
-        }
+        // Scripts fail while the browser is between two pages.
+        let check = || match self.runtime.block_on(self.client.execute(&script, Vec::new())) {
+            Ok(value) if !value.is_null() => Ok(value),
+            status => Err(status),
+        };
+        Wait::up_to(patience).until_or_explain(for_what, check, || self.story())
+    }
+
+    /// Waits until `check` succeeds. A timeout describes the page.
+    fn until<C: Check>(&self, what: &str, check: impl FnMut() -> C) -> C::Value {
+        Wait::up_to(self.patience).until_or_explain(what, check, || self.story())
     }
 
     /// Describes the browser's address, page content and console messages.
@@ -356,8 +356,7 @@ impl Browser {
 
     /// The first visible element of a CSS selector, waiting for it.
     fn find(&self, selector: &str) -> Element {
-        let deadline = Deadline::after(PATIENCE);
-        loop {
+        self.until(&format!("{selector} to be visible"), || {
             let found = self.runtime.block_on(async {
                 for element in self.client.find_all(Locator::Css(selector)).await? {
                     if element.is_displayed().await? {
@@ -366,37 +365,28 @@ impl Browser {
                 }
                 Ok(None)
             });
-            if let Ok(Some(element)) = found {
-                return element;
-            }
-            assert!(!deadline.has_passed(), "no {selector} is seen\n{}", self.story());
-            deadline.pause();
-        }
+            found.ok().flatten()
+        })
     }
 
-    /// Clicks on what a person would see.
+    /// Clicks a visible element once. If the element moves away from the pointer, the test fails, because a person would
+    /// miss it too.
     pub fn click(&self, selector: &str) {
-        let deadline = Deadline::after(PATIENCE);
-        loop {
+        // The driver sends no click to an element that is covered or has been replaced.
+        self.until(&format!("{selector} to be clickable"), || {
             let element = self.find(selector);
             let argument = serde_json::to_value(&element).expect("elements are values");
-            let click = async {
+            self.runtime.block_on(async {
                 self.client.execute(PREPARE_CLICK, vec![argument]).await?;
-                element.click().await?;
-                // This can fail if the click left the page, in which case it did not miss.
-                let missed = self
-                    .client
-                    .execute("return window.lastClick?.missed;", Vec::new());
-                Ok::<_, CmdError>(missed.await.is_ok_and(|missed| missed == true))
-            };
-            let problem = match self.runtime.block_on(click) {
-                Ok(false) => break,
-                Ok(true) => "it moved during the click".to_owned(),
-                // It was replaced or covered after it was found.
-                Err(error) => error.to_string(),
-            };
-            assert!(!deadline.has_passed(), "{selector}: {problem}\n{}", self.story());
-            deadline.pause();
+                element.click().await
+            })
+        });
+        // This can fail if the click left the page, in which case it did not miss.
+        let missed = self
+            .client
+            .execute("return window.lastClick?.missed;", Vec::new());
+        if let Ok(Value::String(reason)) = self.runtime.block_on(missed) {
+            panic!("the click missed {selector}: {reason}\n{}", self.story());
         }
         self.clicks.set(self.clicks.get() + 1);
     }

@@ -3,11 +3,9 @@
 use std::{process::Command, thread, time::Duration};
 
 use serde_json::{Value, json};
+use wait::Wait;
 
-use crate::{
-    demo::{Client, Demo, PATIENCE},
-    polling::Deadline,
-};
+use crate::demo::{Client, Demo, PATIENCE};
 
 /// Runs the `docker` command, and returns its output.
 pub fn docker(arguments: &[&str]) -> String {
@@ -80,18 +78,15 @@ impl Demo {
     /// Waits until every node has exactly `count` unused sandboxes, and returns their ids.
     pub fn wait_for_sandboxes(&self, count: usize) -> Vec<String> {
         // The runtime's image comes first, and the sandboxes start one at a time.
-        let deadline = Deadline::after(5 * PATIENCE);
-        loop {
-            // Listing them competes with starting them.
-            thread::sleep(Duration::from_secs(1));
+        // Listing them competes with starting them.
+        let wait = Wait::up_to(3 * PATIENCE).every(Duration::from_secs(2));
+        wait.until(&format!("{count} sandboxes on each node"), || {
             let nodes = self.containers("sandbox-");
             if nodes.iter().all(|ids| ids.len() == count) {
-                return nodes.concat();
+                Ok(nodes.concat())
+            } else {
+                Err(nodes)
             }
-            assert!(
-                !deadline.has_passed(),
-                "expected {count} sandboxes on each node: {nodes:?}"
-            );
-        }
+        })
     }
 }

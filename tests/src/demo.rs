@@ -14,12 +14,12 @@ use std::{
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use wait::{Check, Wait};
 
 pub use crate::http_client::{Answer, Client};
-use crate::polling::Deadline;
 
-/// How long a bramble may take for anything before a test gives up; generous, since machines are shared.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+/// The time limit for any step of a bramble.
+pub const PATIENCE: Duration = wait::LIMIT;
 
 /// The engine that the tests of this run use: process where they run with no Docker reachable.
 pub fn engine() -> &'static str {
@@ -349,20 +349,10 @@ impl Demo {
         assert!(status.success(), "bramble demo {what} {node}: {status}");
     }
 
-    /// Waits until `look` finds something. On a timeout, prints the demo's output.
-    pub fn wait<T>(&self, for_what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-        let deadline = Deadline::after(PATIENCE);
-        loop {
-            if let Some(found) = look() {
-                return found;
-            }
-            assert!(
-                !deadline.has_passed(),
-                "waited in vain for {for_what}\n{}",
-                self.story()
-            );
-            deadline.pause();
-        }
+    /// Waits until `check` succeeds. On a timeout, prints the demo's output.
+    #[track_caller]
+    pub fn wait<C: Check>(&self, what: &str, check: impl FnMut() -> C) -> C::Value {
+        Wait::up_to(PATIENCE).until_or_explain(what, check, || self.story())
     }
 
     /// Ends it as Ctrl-C does; answers its exit code.
@@ -389,14 +379,10 @@ impl Drop for Demo {
     }
 }
 
-/// Waits until `look` finds something. It polls at a short, fixed interval, so that it also sees brief states.
-pub fn wait_for<T>(for_what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "waited in vain for {for_what}");
-        thread::sleep(Duration::from_millis(20));
-    }
+/// Waits until `check` succeeds. It polls at short intervals, so that it also sees brief states.
+#[track_caller]
+pub fn wait_for<C: Check>(what: &str, check: impl FnMut() -> C) -> C::Value {
+    Wait::up_to(PATIENCE)
+        .every(Duration::from_millis(30))
+        .until(what, check)
 }

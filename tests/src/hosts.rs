@@ -24,10 +24,11 @@ use std::{
     net::Ipv4Addr,
     sync::{Arc, Mutex},
     thread::sleep,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use serde_json::Value;
+use wait::{Check, Wait};
 
 pub use blocked_start::BlockedStart;
 pub use host::Host;
@@ -169,16 +170,10 @@ impl Lan {
         self.laptop.machine.inside(work)
     }
 
-    /// Waits until `look` finds something.
-    pub fn wait<T>(&self, what: &str, within: Duration, mut look: impl FnMut(&Self) -> Option<T>) -> T {
-        let deadline = Instant::now() + within;
-        loop {
-            if let Some(found) = look(self) {
-                return found;
-            }
-            assert!(Instant::now() < deadline, "waited in vain for {what}");
-            sleep(Duration::from_millis(100));
-        }
+    /// Waits until `check` succeeds.
+    #[track_caller]
+    pub fn wait<C: Check>(&self, what: &str, limit: Duration, mut check: impl FnMut(&Self) -> C) -> C::Value {
+        Wait::up_to(limit).until(what, || check(self))
     }
 
     /// Waits until all hosts that are switched on are one bramble and say so: all are up, at the addresses that they

@@ -9,7 +9,6 @@
 //! - [`browser`], [`portal`]: Chromium, and the list of the portal's pages
 //! - [`docker`]: a Docker Engine for one test
 //! - [`reserved`]: addresses for the programs that a test starts
-//! - [`polling`]: time limits and intervals for waiting
 //! - [`preload`]: replacements for system calls
 //! - [`rogue`]: a server that impersonates a bramble
 //! - [`linearizable`]: clients of the key-value store, and a check of their results
@@ -32,7 +31,6 @@ pub mod in_process;
 pub mod linearizable;
 pub mod loops;
 pub mod plot;
-pub mod polling;
 pub mod portal;
 pub mod preload;
 pub mod process_usage;

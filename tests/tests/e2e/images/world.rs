@@ -13,10 +13,10 @@ use serde_json::{Value, json};
 use tests::{
     demo::{Answer, Client, program},
     docker::DockerEngine,
-    polling::Deadline,
     reserved::Reserved,
 };
 use transport::NodeKey;
+use wait::Wait;
 
 const PASSWORD: &str = "correct horse";
 
@@ -223,19 +223,8 @@ impl World {
     }
 
     pub(crate) fn wait<T>(&self, what: &str, mut look: impl FnMut(&Self) -> Option<T>) -> T {
-        // Only for what never comes: large images take minutes where several engines share a busy disk.
-        let deadline = Deadline::after(Duration::from_secs(300));
-        loop {
-            if let Some(found) = look(self) {
-                return found;
-            }
-            assert!(
-                !deadline.has_passed(),
-                "waited in vain for {what}\n{}",
-                self.story()
-            );
-            deadline.pause();
-        }
+        // Large images take minutes when several engines share a busy disk.
+        Wait::up_to(Duration::from_secs(300)).until_or_explain(what, || look(self), || self.story())
     }
 
     fn story(&self) -> String {
