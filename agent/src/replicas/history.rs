@@ -45,6 +45,8 @@ pub(super) struct History {
     run: String,
     run_since: Now,
     ready_since: Option<Now>,
+    /// Whether this run has been ready at any time.
+    was_ready: bool,
     /// Consecutive readiness probe successes while the replica is not ready.
     successes: u32,
     /// Consecutive failures of each probe.
@@ -90,8 +92,7 @@ impl History {
             true => 0,
             false => self.outages.saturating_add(1),
         };
-        // Resets the count, but not to zero, which would mean that liveness checks have not started.
-        self.liveness_failures = self.liveness_failures.min(1);
+        self.liveness_failures = 0;
         self.unready = 0;
         actual.must_restart = false;
         if self.outages > EXCUSED_OUTAGES {
@@ -182,6 +183,7 @@ impl History {
 
     fn silent(&mut self) {
         self.ready_since = None;
+        self.was_ready = false;
         self.successes = 0;
         self.unready = 0;
         self.liveness_failures = 0;
@@ -253,13 +255,13 @@ impl History {
             }
             Err(miss) => {
                 self.last_miss = miss;
-                let was_ready = self.ready_since.is_some();
+                self.was_ready |= self.is_ready();
                 if question != Question::Alive {
                     self.successes = 0;
                     self.unready = self.unready.saturating_add(1);
                 }
                 // Liveness checks apply only after the first readiness, so that a slow start is not a failure.
-                if question != Question::Ready && (was_ready || self.liveness_failures > 0) {
+                if question != Question::Ready && self.was_ready {
                     self.liveness_failures = self.liveness_failures.saturating_add(1);
                 }
                 if self.unready >= ready.failures {

@@ -1,6 +1,6 @@
 //! Probes one running replica repeatedly, and reports changes to the reconciler.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use api::{ReplicaId, spec::Probe};
 use tokio::{
@@ -12,7 +12,7 @@ use crate::{
     engine::Engine,
     replicas::{
         Question,
-        probe::{ask, judge, pause_before_ready},
+        probe::{Answer, judge, pause_before_ready},
         reconciler::TaskEvent,
     },
 };
@@ -22,12 +22,12 @@ use crate::{
 const WARM_UP: Duration = Duration::from_millis(500);
 
 /// Probes until the task is aborted. Reports later failures, but only as many successes as readiness requires, so a
-/// healthy replica costs only one small request per period.
-pub(crate) async fn run<E: Engine>(
+/// healthy replica costs only one small request per period. `ask` sends one probe.
+pub(crate) async fn run<E: Engine, F: Future<Output = Answer>>(
     engine: Arc<E>,
     events: mpsc::Sender<TaskEvent>,
     replica: ReplicaId,
-    address: SocketAddr,
+    ask: impl Fn(Probe) -> F + Copy,
     run: String,
     ready: Probe,
     alive: Probe,
@@ -38,11 +38,11 @@ pub(crate) async fn run<E: Engine>(
             if probe.initial_delay_ms > 0 {
                 sleep(Duration::from_millis(probe.initial_delay_ms)).await;
             }
-            let (mut successes, mut was_ever_well) = (0_u32, false);
+            let (mut successes, mut has_succeeded) = (0_u32, false);
             let began = Instant::now();
             loop {
-                let answer = ask(address, &probe).await;
-                let is_warm = was_ever_well || successes > 0 || began.elapsed() >= WARM_UP;
+                let answer = ask(probe.clone()).await;
+                let is_warm = has_succeeded || began.elapsed() >= WARM_UP;
                 let answer = judge(answer, &probe, async {
                     is_warm && engine.has_lock_file(replica).await
                 })
@@ -63,8 +63,8 @@ pub(crate) async fn run<E: Engine>(
                         return;
                     }
                 }
-                was_ever_well |= successes >= probe.successes.max(1);
-                let waits_for_first = !was_ever_well && question != Question::Alive;
+                has_succeeded |= successes > 0;
+                let waits_for_first = !has_succeeded && question != Question::Alive;
                 sleep(if waits_for_first {
                     pause_before_ready(began.elapsed(), &probe)
                 } else {

@@ -29,6 +29,7 @@ use crate::{
         Question,
         handles::{Report, SharedReplicas},
         plan::Step,
+        probe::ask,
         prober,
     },
 };
@@ -312,7 +313,7 @@ impl<E: Engine> Reconciler<E> {
                     self.engine.clone(),
                     self.event_sender.clone(),
                     replica,
-                    address,
+                    move |probe| async move { ask(address, &probe).await },
                     run,
                     ready,
                     alive,

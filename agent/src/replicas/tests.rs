@@ -2,6 +2,7 @@
 
 mod admission;
 mod outages;
+mod probes;
 mod unloading;
 
 use super::*;

@@ -1,0 +1,178 @@
+//! Tests the effect of the probe annotations, with the real prober on a paused clock.
+
+use std::{future::ready, sync::Arc};
+
+use tokio::{
+    io::{AsyncBufReadExt, BufReader},
+    net::TcpListener,
+    sync::mpsc,
+    time::{Instant, timeout_at},
+};
+
+use super::*;
+use crate::{
+    engine::fake::SharedFakeEngine,
+    replicas::{
+        probe::{Answer, ask},
+        prober,
+        reconciler::TaskEvent,
+    },
+};
+
+/// When the replica starts to fail its probes. No probe is sent at exactly this time.
+const FAILS_AFTER: Duration = Duration::from_millis(10_500);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Change {
+    Ready,
+    Unready,
+    Restarted,
+}
+
+use Change::{Ready, Restarted, Unready};
+
+/// Returns a function with these annotations, whose keys lack the prefix `com.openfaas.`.
+fn annotated(annotations: &[(&str, &str)]) -> DesiredReplica {
+    let annotation = |(key, value): &(&str, &str)| format!(r#""com.openfaas.{key}":"{value}""#);
+    let annotations: Vec<_> = annotations.iter().map(annotation).collect();
+    function(&format!(r#","annotations":{{{}}}"#, annotations.join(",")))
+}
+
+/// Probes a replica for a minute, and returns each change with its time in seconds. After [`FAILS_AFTER`], the replica
+/// fails the probes of `broken_path`, or all probes if that is `None`.
+async fn changes(annotations: &[(&str, &str)], broken_path: Option<&'static str>) -> Vec<(Change, u64)> {
+    let mut world = World::new();
+    world.order(&[(R1, annotated(annotations))]);
+    world.pass();
+    let (_, run) = world.replicas.running().remove(&R1).unwrap();
+    let (readiness, liveness) = world.replicas.probes(R1);
+    let start = Instant::now();
+    let respond = move |probe: Probe| {
+        let is_broken = broken_path.is_none() || broken_path == probe.path.as_deref();
+        let fails = is_broken && start.elapsed() > FAILS_AFTER;
+        ready(Answer::Status(if fails { 500 } else { 200 }))
+    };
+    let (sender, mut events) = mpsc::channel(1);
+    let engine = Arc::new(SharedFakeEngine::default());
+    let prober = tokio::spawn(prober::run(engine, sender, R1, respond, run, readiness, liveness));
+
+    let (mut changes, mut was_ready) = (Vec::new(), false);
+    while let Ok(Some(TaskEvent::Answered {
+        run,
+        question,
+        answer,
+        ..
+    })) = timeout_at(start + s(60), events.recv()).await
+    {
+        world.now = start.elapsed();
+        world.replicas.answered(R1, &run, question, answer, world.now);
+        if matches!(world.pass()[..], [Step::Stop { .. }]) {
+            changes.push((Restarted, world.now.as_secs()));
+            break;
+        }
+        let is_ready = world.phase(R1) == Phase::Ready;
+        if is_ready != was_ready {
+            changes.push((if is_ready { Ready } else { Unready }, world.now.as_secs()));
+        }
+        was_ready = is_ready;
+    }
+    prober.abort();
+    changes
+}
+
+#[tokio::test(start_paused = true)]
+async fn probe_annotations_set_when_a_replica_is_ready_and_restarted() {
+    assert_eq!(changes(&[], None).await, [(Ready, 0), (Restarted, 16)]);
+    for (key, value, expected) in [
+        (
+            "ready.http.initialDelaySeconds",
+            "5",
+            &[(Ready, 5), (Unready, 15), (Restarted, 16)][..],
+        ),
+        (
+            "ready.http.initialDelay",
+            "5s",
+            &[(Ready, 5), (Unready, 15), (Restarted, 16)],
+        ),
+        (
+            "ready.http.periodSeconds",
+            "1",
+            &[(Ready, 0), (Unready, 13), (Restarted, 16)],
+        ),
+        (
+            "ready.http.failureThreshold",
+            "1",
+            &[(Ready, 0), (Unready, 12), (Restarted, 16)],
+        ),
+        // The first failure after the delay is not counted, because the prober is still warming up.
+        (
+            "health.http.initialDelaySeconds",
+            "21",
+            &[(Ready, 0), (Unready, 16), (Restarted, 27)],
+        ),
+        (
+            "health.http.initialDelay",
+            "21s",
+            &[(Ready, 0), (Unready, 16), (Restarted, 27)],
+        ),
+        ("health.http.periodSeconds", "1", &[(Ready, 0), (Restarted, 13)]),
+        (
+            "health.http.periodSeconds",
+            "10",
+            &[(Ready, 0), (Unready, 16), (Restarted, 40)],
+        ),
+        (
+            "health.http.failureThreshold",
+            "5",
+            &[(Ready, 0), (Unready, 16), (Restarted, 20)],
+        ),
+    ] {
+        assert_eq!(changes(&[(key, value)], None).await, expected, "{key}={value}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn successes_before_readiness_are_one_period_apart() {
+    let annotations = [
+        ("ready.http.successThreshold", "3"),
+        ("ready.http.periodSeconds", "4"),
+    ];
+    assert_eq!(changes(&annotations, None).await[0], (Ready, 8));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_liveness_path_causes_a_restart() {
+    for (key, expected) in [("ready.http.path", Unready), ("health.http.path", Restarted)] {
+        let changes = changes(&[(key, "/check")], Some("/check")).await;
+        assert_eq!(changes, [(Ready, 0), (expected, 16)], "{key}");
+    }
+}
+
+#[tokio::test]
+async fn probes_use_the_annotated_path_and_timeout() {
+    let spec = annotated(&[
+        ("ready.http.path", "/ready"),
+        ("ready.http.timeoutSeconds", "20ms"),
+        ("health.http.path", "/alive"),
+        ("health.http.timeoutSeconds", "30ms"),
+    ])
+    .spec;
+    for (probe, path, limit) in [(spec.readiness(), "/ready", 20), (spec.liveness(), "/alive", 30)] {
+        let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let expected = format!("no response to GET {path} within {limit} ms");
+        let answer = ask(silent.local_addr().unwrap(), &probe).await;
+        assert_eq!(answer, Answer::Silence(expected.as_str().into()));
+
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let patient = Probe {
+            timeout_ms: 120_000,
+            ..probe
+        };
+        let request_line = async {
+            let (stream, _) = listener.accept().await.unwrap();
+            BufReader::new(stream).lines().next_line().await.unwrap().unwrap()
+        };
+        let (_, line) = tokio::join!(ask(listener.local_addr().unwrap(), &patient), request_line);
+        assert_eq!(line, format!("GET {path} HTTP/1.1"));
+    }
+}
