@@ -59,12 +59,13 @@ impl RetryPolicy {
             let codes = text.split(',').filter_map(|code| code.trim().parse().ok());
             codes.collect::<BTreeSet<u16>>()
         });
-        let min_wait = wait("min_wait").unwrap_or(MIN_WAIT);
+        let max_wait = wait("max_wait").unwrap_or(MAX_WAIT);
+        let min_wait = wait("min_wait").unwrap_or(MIN_WAIT.min(max_wait));
         Self {
             attempts: attempts.unwrap_or(ATTEMPTS).max(1),
             codes: codes.unwrap_or_else(|| CODES.into()),
             min_wait,
-            max_wait: wait("max_wait").unwrap_or(MAX_WAIT).max(min_wait),
+            max_wait: max_wait.max(min_wait),
         }
     }
 

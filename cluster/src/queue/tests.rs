@@ -371,3 +371,25 @@ fn calls_of_a_misspelt_or_noisy_function_do_not_displace_those_of_its_neighbours
         assert!(world.state.queue().call(0).is_some(), "{noisy}");
     }
 }
+
+#[test]
+fn retry_delays_stay_between_min_wait_and_max_wait() {
+    for (waits, expected) in [
+        (&[][..], [10, 20, 40, 80, 120]),
+        (&[("max_wait", "30s")], [10, 20, 30, 30, 30]),
+        (&[("max_wait", "2s")], [2; 5]),
+        (&[("min_wait", "5m")], [300; 5]),
+        (&[("min_wait", "1s"), ("max_wait", "5s")], [1, 2, 4, 5, 5]),
+        (&[("min_wait", "8s"), ("max_wait", "5s")], [8; 5]),
+    ] {
+        let annotation = |(key, value): &(&str, &str)| format!(r#""com.openfaas.retry.{key}":"{value}""#);
+        let annotations: Vec<_> = waits.iter().map(annotation).collect();
+        let spec = spec(&format!(r#"env,"annotations":{{{}}}"#, annotations.join(",")));
+        let policy = RetryPolicy::of(Some(&spec));
+        assert_eq!(
+            [1, 2, 3, 4, 5].map(|attempt| policy.judge(BUSY, attempt)),
+            expected.map(|seconds| Verdict::Again(Duration::from_secs(seconds))),
+            "{waits:?}"
+        );
+    }
+}
