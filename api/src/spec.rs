@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use text::duration;
 
 use crate::{
+    Message,
     devices::{self, Devices},
     gateway::{LONGEST, PUBLIC},
     ids::FunctionName,
@@ -318,9 +319,9 @@ impl FunctionSpec {
         self.scale_label("min")
     }
 
-    /// Maximum number of replicas, if its labels set one.
+    /// Maximum number of replicas, if its labels set one. Zero means no maximum.
     pub fn scale_max(&self) -> Option<u32> {
-        self.scale_label("max")
+        self.scale_label("max").filter(|max| *max > 0)
     }
 
     /// Returns how long the function must be idle before it sleeps, or `None` if it never sleeps. `unlabelled` applies
@@ -363,6 +364,11 @@ impl FunctionSpec {
     /// The user that its program runs as, in place of its image's own.
     pub fn user(&self) -> Option<u32> {
         self.annotations.get(USER)?.trim().parse().ok()
+    }
+
+    /// Returns warnings about labels and annotations that look like settings but have no effect.
+    pub fn ignored_settings(&self) -> Vec<Message> {
+        settings::ignored(&self.labels, &self.annotations)
     }
 
     /// Whether it is served at the port for public functions, if there is one.

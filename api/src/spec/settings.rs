@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use text::duration;
 
 use super::{MAX_INFLIGHT, MAX_REPLICAS, SpecError, USER, ZERO_DURATION};
-use crate::{Message, gateway::PUBLIC, message, schedule::MISSED_RUNS};
+use crate::{
+    Message, devices, gateway::PUBLIC, message, namespaces, schedule::MISSED_RUNS, suggest::nearest,
+};
 
 /// The expected format of a setting.
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +45,9 @@ const ANNOTATIONS: [(&str, Form); 6] = [
     ("com.openfaas.retry.min_wait", Form::Duration),
     ("com.openfaas.retry.max_wait", Form::Duration),
 ];
+
+/// The prefix of Bramble's own labels and annotations.
+const OWN_PREFIX: &str = "bramble.";
 
 impl Form {
     fn fits(self, text: &str) -> bool {
@@ -115,6 +120,60 @@ fn first_invalid(
         let text = values.get(*key).filter(|text| !form.fits(text))?;
         Some(((*key).to_owned(), text.clone(), Box::new(form.description())))
     })
+}
+
+/// Returns a warning for each unknown `bramble.*` key, and for each setting that is a label instead of an annotation or
+/// the reverse. They are not errors, because releases accepted them.
+pub(super) fn ignored(
+    labels: &BTreeMap<String, String>,
+    annotations: &BTreeMap<String, String>,
+) -> Vec<Message> {
+    let label_keys = LABELS.iter().map(|(key, _)| *key);
+    let label_keys: Vec<_> = label_keys.chain(["com.openfaas.scale.type"]).collect();
+    let annotation_keys = ANNOTATIONS.iter().map(|(key, _)| *key);
+    let annotation_keys: Vec<_> = annotation_keys
+        .chain([devices::ANNOTATION, namespaces::ANNOTATION])
+        .collect();
+    let known = [label_keys.as_slice(), &annotation_keys].concat();
+
+    let mut warnings = Vec::new();
+    for key in labels.keys().chain(annotations.keys()).map(String::as_str) {
+        if annotation_keys.contains(&key) && !annotations.contains_key(key) {
+            warnings.push(message!(
+                "spec.label-is-annotation",
+                "The label {key} has no effect: set it as an annotation instead.",
+                key
+            ));
+        } else if label_keys.contains(&key) && !labels.contains_key(key) {
+            warnings.push(message!(
+                "spec.annotation-is-label",
+                "The annotation {key} has no effect: set it as a label instead.",
+                key
+            ));
+        } else if key.starts_with(OWN_PREFIX) && !known.contains(&key) {
+            warnings.push(unknown(key, &known));
+        }
+    }
+    warnings
+}
+
+fn unknown(key: &str, known: &[&str]) -> Message {
+    // The shared prefix would make all short keys look alike.
+    let names = known.iter().filter_map(|key| key.strip_prefix(OWN_PREFIX));
+    let names: Vec<_> = names.map(str::to_owned).collect();
+    match nearest(&key[OWN_PREFIX.len()..].to_lowercase(), &names) {
+        Some(name) => message!(
+            "spec.misspelt-key",
+            "The setting {key} is unknown and has no effect. Did you mean {meant}?",
+            key,
+            meant = format!("{OWN_PREFIX}{name}")
+        ),
+        None => message!(
+            "spec.unknown-key",
+            "The setting {key} is unknown and has no effect: correct or remove it.",
+            key
+        ),
+    }
 }
 
 #[cfg(test)]

@@ -258,6 +258,9 @@ pub fn problem(
     Some(Message::join(" ", sentences(state, memory, name)))
 }
 
+/// The number of ignored settings that a function's status mentions.
+const MOST_WARNINGS: usize = 5;
+
 /// The status of the function `name`, in sentences for users.
 pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Vec<Message> {
     let Some(function) = state.function(name) else {
@@ -358,6 +361,8 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
             "No replica can be placed, because the bramble has no Pis."
         ));
     }
+    // These come last, because a summary shows only the first problem.
+    sentences.extend(function.spec.ignored_settings().into_iter().take(MOST_WARNINGS));
     sentences
 }
 

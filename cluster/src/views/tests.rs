@@ -378,3 +378,47 @@ fn every_sentence_reason_and_event_of_a_function_has_an_id() {
     let facts = about(&nodes(&world.state, &memory)[0]);
     assert!(facts.iter().all(|fact| fact.title_i18n.is_some()));
 }
+
+#[test]
+fn misspelt_and_misplaced_settings_are_reported() {
+    for (fields, expected) in [
+        (
+            r#""annotations":{"bramble.egres":"none"}"#,
+            &["The setting bramble.egres is unknown and has no effect. Did you mean bramble.egress?"][..],
+        ),
+        (
+            r#""labels":{"bramble.max_inflight":"1"}"#,
+            &[
+                "The setting bramble.max_inflight is unknown and has no effect. Did you mean bramble.max-inflight?",
+            ],
+        ),
+        (
+            r#""labels":{"bramble.colour":"red"}"#,
+            &["The setting bramble.colour is unknown and has no effect: correct or remove it."],
+        ),
+        (
+            r#""labels":{"bramble.egress":"none"}"#,
+            &["The label bramble.egress has no effect: set it as an annotation instead."],
+        ),
+        (
+            r#""annotations":{"com.openfaas.scale.max":"2"}"#,
+            &["The annotation com.openfaas.scale.max has no effect: set it as a label instead."],
+        ),
+        (
+            r#""labels":{"bramble.public":"true"},"annotations":{"bramble.public":"true"}"#,
+            &[],
+        ),
+        (
+            r#""labels":{"team":"a"},"annotations":{"bramble.egress":"none","com.openfaas.profile":"a"}"#,
+            &[],
+        ),
+    ] {
+        let world = bramble()
+            .current_node(1)
+            .deployed(&format!("env,{fields}"))
+            .settled();
+        let sentences = sentences(&world.state, &heard(&world), &name("env"));
+        let warnings: Vec<_> = sentences[1..].iter().map(ToString::to_string).collect();
+        assert_eq!(warnings, expected, "{fields}");
+    }
+}
