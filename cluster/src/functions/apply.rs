@@ -209,10 +209,9 @@ fn has_version(state: &State, name: &FunctionName, version: u64) -> bool {
         .any(|(_, replica)| replica.version == version && !replica.is_draining())
 }
 
-/// Ignores a maximum of zero, because the function could never be woken.
 fn clamp(spec: &FunctionSpec, replicas: u32) -> u32 {
     replicas
-        .min(spec.scale_max().filter(|max| *max > 0).unwrap_or(MAX_REPLICAS))
+        .min(spec.scale_max().unwrap_or(MAX_REPLICAS))
         .min(MAX_REPLICAS)
 }
 

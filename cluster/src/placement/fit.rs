@@ -198,7 +198,7 @@ impl Trial<'_> {
             .iter()
             .fold(0, |sum: u32, node| sum.saturating_add(node.most));
         let by_quota = most(|replicas| self.state.exceeded(spec, replicas).is_none());
-        let by_label = spec.scale_max().filter(|max| *max > 0).unwrap_or(MAX_REPLICAS);
+        let by_label = spec.scale_max().unwrap_or(MAX_REPLICAS);
         let (most, limit) = (on_nodes.min(MAX_REPLICAS), RoomLimit::Nodes)
             .min((by_quota, RoomLimit::Quota))
             .min((by_label, RoomLimit::Maximum));

@@ -36,7 +36,7 @@ impl Workers {
 
 /// Returns the maximum number of replicas that jobs may give `function`.
 pub(crate) fn most_workers(function: &Function) -> u32 {
-    let explicit = function.spec.scale_max().filter(|max| *max > 0);
+    let explicit = function.spec.scale_max();
     explicit.unwrap_or(match Mobility::of(&function.spec) {
         Mobility::Free => u32::MAX,
         Mobility::DeviceBound => function.wanted.max(1),

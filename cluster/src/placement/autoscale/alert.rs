@@ -1,6 +1,6 @@
 //! Scales on alerts from Prometheus Alertmanager, for compatibility with OpenFaaS Community Edition.
 
-use super::policy::MAX;
+use super::policy::most_replicas;
 use crate::functions::Function;
 
 /// The default percentage of the maximum that each alert adds.
@@ -10,7 +10,7 @@ const FACTOR: u32 = 10;
 pub fn after_alert(function: &Function, fires: bool) -> u32 {
     let spec = &function.spec;
     let min = spec.scale_min().unwrap_or(1).max(1);
-    let max = spec.scale_max().filter(|max| *max > 0).unwrap_or(MAX);
+    let max = most_replicas(spec).unwrap_or(function.wanted);
     let factor = spec.labels.get("com.openfaas.scale.factor");
     let factor = factor.and_then(|text| text.trim().parse().ok()).unwrap_or(FACTOR);
     let step = max.saturating_mul(factor.min(100)).div_ceil(100);

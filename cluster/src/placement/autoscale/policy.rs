@@ -8,7 +8,7 @@ use super::Load;
 use crate::functions::Mobility;
 
 /// The default maximum.
-pub(super) const MAX: u32 = 20;
+const MAX: u32 = 20;
 
 /// The default time for which fewer replicas must have been enough before any are removed.
 const WINDOW: Duration = Duration::from_secs(30);
@@ -65,6 +65,15 @@ pub struct Policy {
     pub window: Duration,
 }
 
+/// Returns the maximum for automatic scaling, or `None` if only users may add replicas.
+pub(super) fn most_replicas(spec: &FunctionSpec) -> Option<u32> {
+    match Mobility::of(spec) {
+        Mobility::Free => spec.scale_max().or(Some(MAX)),
+        // A second replica may find the device busy, so scaling needs an explicit maximum.
+        Mobility::DeviceBound => spec.scale_max(),
+    }
+}
+
 impl Policy {
     /// The policy of a function; `None` where its number of replicas does not depend on the load.
     pub fn of(spec: &FunctionSpec) -> Option<Self> {
@@ -72,13 +81,8 @@ impl Policy {
         let number = |key: &str| label(key).and_then(|text| text.trim().parse::<f64>().ok());
         let positive = |key: &str, usual: f64| number(key).filter(|number| *number > 0.0).unwrap_or(usual);
         let min = spec.scale_min().unwrap_or(1).max(1);
-        let max = spec.scale_max().filter(|max| *max > 0).unwrap_or(MAX);
-        let is_bound = match Mobility::of(spec) {
-            Mobility::Free => false,
-            // A second replica may find the device busy, so scaling needs an explicit maximum.
-            Mobility::DeviceBound => spec.scale_max().is_none(),
-        };
-        if max <= min || is_bound || number("factor") == Some(0.0) {
+        let max = most_replicas(spec)?;
+        if max <= min || number("factor") == Some(0.0) {
             return None;
         }
         let measure = match label("type").map(|text| text.trim()) {

@@ -281,3 +281,51 @@ proptest! {
         }
     }
 }
+
+/// Deploys `env` with these `com.openfaas.scale.*` labels.
+fn with_scale_labels(labels: &[(&str, &str)]) -> Scaled {
+    let label = |(key, value): &(&str, &str)| format!(r#""com.openfaas.scale.{key}":"{value}""#);
+    let labels: Vec<_> = labels.iter().map(label).collect();
+    Scaled::deployed(&format!(r#"env,"labels":{{{}}}"#, labels.join(",")))
+}
+
+#[test]
+fn scaling_labels_change_the_number_of_replicas() {
+    // The replicas under load, and after 40 s without load.
+    for (labels, expected) in [
+        (&[][..], (6, 1)),
+        (&[("min", "2")], (6, 2)),
+        (&[("max", "3")], (3, 1)),
+        (&[("max", "0")], (6, 1)),
+        (&[("type", "capacity")], (1, 1)),
+        (&[("type", "capacity"), ("target", "5")], (3, 1)),
+        (&[("type", "rps"), ("target", "5")], (7, 1)),
+        (
+            &[("type", "rps"), ("target", "20"), ("target-proportion", "0.5")],
+            (3, 1),
+        ),
+        (&[("down.window", "1m")], (6, 6)),
+        (&[("factor", "0")], (1, 1)),
+    ] {
+        let mut env = with_scale_labels(labels);
+        let busy = env.under(12, 30.0, 3).replicas();
+        let idle = env.under(0, 0.0, 40).replicas();
+        assert_eq!((busy, idle), expected, "{labels:?}");
+    }
+}
+
+#[test]
+fn a_function_with_devices_scales_automatically_only_with_a_maximum() {
+    for (labels, scales) in [
+        ("", false),
+        (r#""com.openfaas.scale.max":"0""#, false),
+        (r#""com.openfaas.scale.max":"3""#, true),
+    ] {
+        let world = bramble().deployed(&format!(
+            r#"env,"labels":{{{labels}}},"annotations":{{"bramble.devices":"gpio"}}"#
+        ));
+        let function = world.state.function(&name("env")).unwrap();
+        assert_eq!(Policy::of(&function.spec).is_some(), scales, "{labels}");
+        assert_eq!(after_alert(function, true) > 1, scales, "{labels}");
+    }
+}
