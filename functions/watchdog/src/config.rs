@@ -16,7 +16,7 @@ use hyper::header::HeaderValue;
 use hyper::http::uri::PathAndQuery;
 
 use crate::upstream::Upstream;
-use crate::variables::Variables;
+use crate::variables::{Kind, Variables};
 
 /// Variable of ours: end when standard input ends. Hidden from the function's environment.
 pub(crate) const EXIT_WITH_STDIN: &str = "bramble_exit_with_stdin";
@@ -30,12 +30,21 @@ const DEFAULT_LINE: usize = 64 * 1024;
 /// Upstream's default for all three timeouts.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Variables that are durations.
-const DURATIONS: [&str; 4] = [
-    "read_timeout",
-    "write_timeout",
-    "exec_timeout",
-    "healthcheck_interval",
+/// Variables whose invalid values are logged and replaced by the default. Upstream also starts with such values.
+const LENIENT: [(&str, Kind); 13] = [
+    ("read_timeout", Kind::Duration),
+    ("write_timeout", Kind::Duration),
+    ("exec_timeout", Kind::Duration),
+    ("healthcheck_interval", Kind::Duration),
+    ("max_inflight", Kind::Count),
+    ("log_buffer_size", Kind::Bytes),
+    ("suppress_lock", Kind::Flag),
+    ("http_buffer_req_body", Kind::Flag),
+    ("buffer_http", Kind::Flag),
+    (EXIT_WITH_STDIN, Kind::Flag),
+    ("prefix_logs", Kind::GoBool),
+    ("log_callid", Kind::GoBool),
+    ("jwt_auth", Kind::GoBool),
 ];
 
 /// The complete, checked configuration of one watchdog.
@@ -184,14 +193,14 @@ impl Config {
     ///
     /// # Errors
     /// When the function cannot be run with these settings; the message names the variable and the cure.
-    /// Durations that cannot be read fall back to their defaults, as upstream's do, and are among the doubts.
+    /// Invalid values of the [`LENIENT`] variables are only listed in `doubts`.
     pub(crate) fn from_env(
         variables: impl IntoIterator<Item = (OsString, OsString)>,
         temp_dir: PathBuf,
     ) -> Result<Self, ConfigError> {
         let variables = Variables::new(variables);
         // A function that requires its callers to be authenticated must not run open to everybody.
-        if variables.flag("jwt_auth") {
+        if variables.means_true("jwt_auth") {
             return Err(ConfigError::Tokens);
         }
         let write_timeout = variables.duration("write_timeout", DEFAULT_TIMEOUT);
@@ -231,9 +240,9 @@ impl Config {
             ready_path: variables.parsed("ready_path", "path")?,
             lock_path: temp_dir.join(".lock"),
             exit_with_stdin: variables.flag(EXIT_WITH_STDIN),
-            doubts: DURATIONS
+            doubts: LENIENT
                 .iter()
-                .filter_map(|name| variables.doubt(name))
+                .filter_map(|(name, kind)| variables.doubt(name, *kind))
                 .collect(),
         })
     }

@@ -11,6 +11,19 @@ use text::duration;
 
 use crate::config::ConfigError;
 
+/// The kind of value that a variable expects.
+#[derive(Clone, Copy)]
+pub(crate) enum Kind {
+    Duration,
+    Count,
+    /// A size, which may be negative.
+    Bytes,
+    /// See [`Variables::flag`].
+    Flag,
+    /// See [`Variables::go_bool`].
+    GoBool,
+}
+
 /// The variables of one process.
 pub(crate) struct Variables(HashMap<String, String>);
 
@@ -36,12 +49,20 @@ impl Variables {
         self.get(name).and_then(duration::parse).unwrap_or(default)
     }
 
-    /// The warning about a duration that cannot be read.
-    pub(crate) fn doubt(&self, name: &str) -> Option<String> {
-        let text = self.get(name).filter(|text| duration::parse(text).is_none())?;
-        Some(format!(
-            "`{name}` is `{text}`, which is not a duration such as 30s or 1m30s; using the default"
-        ))
+    /// Returns a warning if the variable is ignored because its value is not of this `kind`.
+    pub(crate) fn doubt(&self, name: &str, kind: Kind) -> Option<String> {
+        let text = self.get(name)?;
+        let (is_valid, expected) = match kind {
+            Kind::Duration => (duration::parse(text).is_some(), "a duration such as 30s or 1m30s"),
+            Kind::Count => (text.parse::<usize>().is_ok(), "a number such as 4"),
+            Kind::Bytes => (text.parse::<i64>().is_ok(), "a number of bytes such as 65536"),
+            Kind::Flag => (
+                self.flag(name) || self.go_bool(name) == Some(false),
+                "`true` or `false`",
+            ),
+            Kind::GoBool => (self.go_bool(name).is_some(), "`true` or `false`"),
+        };
+        (!is_valid).then(|| format!("`{name}` is `{text}`, which is not {expected}; using the default"))
     }
 
     /// A duration that limits something; 0 is no limit.
@@ -52,6 +73,14 @@ impl Variables {
     /// Off unless it says `true` or `1`.
     pub(crate) fn flag(&self, name: &str) -> bool {
         matches!(self.get(name), Some("true" | "1"))
+    }
+
+    /// Whether the value is any common spelling of true, including YAML's.
+    pub(crate) fn means_true(&self, name: &str) -> bool {
+        let text = self.get(name).unwrap_or_default().trim();
+        ["1", "t", "true", "y", "yes", "on"]
+            .iter()
+            .any(|word| text.eq_ignore_ascii_case(word))
     }
 
     /// Any of Go's spellings of a bool.

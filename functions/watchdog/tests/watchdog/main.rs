@@ -11,6 +11,7 @@ mod metrics;
 mod names;
 mod serializing;
 mod servers;
+mod settings;
 mod slow_reader;
 mod stale;
 mod streaming;
