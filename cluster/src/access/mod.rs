@@ -7,6 +7,8 @@ pub mod permissions;
 pub(crate) mod quota;
 pub mod sessions;
 pub mod shares;
+#[cfg(test)]
+mod tests;
 pub mod tokens;
 pub mod users;
 
