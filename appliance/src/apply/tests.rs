@@ -361,3 +361,56 @@ fn a_password_cannot_add_lines_to_the_wifi_settings() {
     assert!(!applied.files.contains_key("run/bramble/wpa_supplicant.conf"));
     assert_eq!(applied.complaints.len(), 1);
 }
+
+#[test]
+fn card_settings_reach_the_system_files() {
+    const WIFI: &str = "run/bramble/wpa_supplicant.conf";
+    let enterprise = |field: &str| {
+        format!(
+            "[card]\nwifi = {{ ssid = 'A', identity = 'pi', password = 'secret', ca = 'system', server_name = 'a.example', {field} }}"
+        )
+    };
+    let keys = format!("[card]\nssh_keys = ['{A_KEY}']");
+    for (settings, path, expected) in [
+        ("node_name = 'window'", "run/bramble/hostname", "window\n"),
+        (
+            "bramble = 'a'\nportal = 'b'\n[card]\naccess_point = { ssid = 'A', password = 'long enough' }",
+            "run/bramble/hosts",
+            "10.86.0.1 b.local b\n",
+        ),
+        (
+            "[card]\nwifi = { ssid = 'A' }",
+            WIFI,
+            "ssid=41\n  key_mgmt=NONE\n",
+        ),
+        (
+            "[card]\nwifi = { ssid = 'A', hidden = true }",
+            WIFI,
+            "scan_ssid=1\n",
+        ),
+        (
+            "[card]\nwifi = { ssid = 'A' }\ncountry = 'DE'",
+            WIFI,
+            "country=DE\n",
+        ),
+        (
+            &enterprise("anonymous_identity = 'B'"),
+            WIFI,
+            "anonymous_identity=42\n",
+        ),
+        (&enterprise("method = 'peap'"), WIFI, "eap=PEAP\n"),
+        (&enterprise("method = 'ttls'"), WIFI, "eap=TTLS\n"),
+        (&enterprise("method = 'ttls-pap'"), WIFI, "auth=PAP "),
+        (&keys, "run/bramble/authorized_keys", A_KEY),
+        (
+            "[card]\ncontainer_addresses = '10.99.0.0/16'",
+            "run/bramble/daemon.json",
+            "\"10.99.0.1/24\"",
+        ),
+    ] {
+        let applied = card(&[("bramble.toml", settings.as_bytes())]);
+        assert_eq!(applied.complaints, [""; 0], "{settings}");
+        let text = content(&applied, path);
+        assert!(text.contains(expected), "{settings}: {text}");
+    }
+}

@@ -26,7 +26,7 @@ const NAME: &str = "bramble.local";
 
 /// A client that reaches a node by name and trusts one certificate.
 #[derive(Clone)]
-struct Visitor {
+pub(crate) struct Visitor {
     port: u16,
     name: &'static str,
     trusts: String,
@@ -66,13 +66,13 @@ impl Visitor {
     }
 
     /// The status of the answer.
-    fn status(&self, nodes: &mut Nodes, method: &str, path: &str, body: &str) -> u16 {
+    pub(crate) fn status(&self, nodes: &mut Nodes, method: &str, path: &str, body: &str) -> u16 {
         self.send(nodes, method, path, body).unwrap()[9..12]
             .parse()
             .unwrap()
     }
 
-    fn called(&self, name: &'static str) -> Self {
+    pub(crate) fn called(&self, name: &'static str) -> Self {
         Self { name, ..self.clone() }
     }
 
@@ -86,7 +86,7 @@ impl Visitor {
 }
 
 /// Nodes without power, each with a port for HTTPS.
-fn with_ports(count: usize) -> (Nodes, Vec<Reserved>) {
+pub(crate) fn with_ports(count: usize) -> (Nodes, Vec<Reserved>) {
     let mut nodes = Nodes::set(count, KEY);
     let ports: Vec<_> = (0..count).map(|_| Reserved::new()).collect();
     for (node, port) in ports.iter().enumerate() {
@@ -98,7 +98,7 @@ fn with_ports(count: usize) -> (Nodes, Vec<Reserved>) {
 }
 
 /// Founds the bramble, with the function `env`.
-fn start(nodes: &mut Nodes, count: usize) {
+pub(crate) fn start(nodes: &mut Nodes, count: usize) {
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, count);
@@ -109,7 +109,7 @@ fn start(nodes: &mut Nodes, count: usize) {
 }
 
 /// The admin at this port, on a device that trusts the bramble's authority.
-fn admin(nodes: &mut Nodes, port: &Reserved) -> Visitor {
+pub(crate) fn admin(nodes: &mut Nodes, port: &Reserved) -> Visitor {
     let anybody = nodes.visitor(0);
     let authority = nodes.answer(&anybody, "GET", "/api/v1/https/authority", &Value::Null);
     Visitor {

@@ -11,6 +11,7 @@ mod admission;
 mod alerts;
 mod backup;
 mod building;
+mod card_settings;
 mod cards;
 mod clocks;
 mod deploying;

@@ -1,0 +1,48 @@
+//! The effects of the names and the first-visit code in `bramble.toml`.
+
+use serde_json::json;
+use tests::{
+    in_process::Nodes,
+    table::{KEY, PASSWORD},
+};
+
+use crate::https::{admin, start, with_ports};
+
+#[test]
+fn a_node_serves_the_names_on_its_card() {
+    for (settings, host) in [
+        ("bramble = 'class-4b'", "class-4b.local"),
+        ("bramble = 'class-4b'\nportal = 'lab'", "lab.local"),
+        ("node_name = 'window'", "window.local"),
+    ] {
+        let (mut nodes, ports) = with_ports(1);
+        nodes.rewrite(0, |card| format!("{settings}\n{card}"));
+        start(&mut nodes, 1);
+
+        // The client checks that the node's certificate is valid for this name.
+        let client = admin(&mut nodes, &ports[0]).called(host);
+        assert_eq!(
+            client.status(&mut nodes, "GET", "/ui/sign-in", ""),
+            200,
+            "{settings}"
+        );
+    }
+}
+
+#[test]
+fn the_first_visit_needs_the_code_on_the_card() {
+    let mut nodes = Nodes::set(1, &format!("{KEY}first_visit_code = 'tall-lamp-42'\n"));
+    nodes.power_on_all();
+    let visitor = nodes.visitor(0);
+    let mut visit = |code: &str| {
+        let body = json!({"code": code, "password": PASSWORD});
+        nodes.wait("a response from the leader", |nodes| {
+            let sent = nodes.send(&visitor, "POST", "/api/v1/first-visit", &body);
+            let status = nodes.answer_to(sent)?.status;
+            (status != 503).then_some(status.as_u16())
+        })
+    };
+
+    assert_eq!(visit("short-lamp-42"), 403);
+    assert_eq!(visit("tall-lamp-42"), 204);
+}
