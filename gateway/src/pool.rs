@@ -236,6 +236,28 @@ mod tests {
 
     use super::*;
 
+    #[tokio::test(start_paused = true)]
+    async fn surplus_connections_are_closed_soon_and_the_rest_at_the_limit() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let limit = 5 * IDLE_MANY;
+        let pool = Pool::new(limit, crate::local::HEAD_LIMIT, Trust::default());
+        let mut accepted = Vec::new();
+        for _ in 0..2 * IDLE_FEW {
+            let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+            stream.set_nonblocking(true).unwrap();
+            accepted.push(listener.accept().unwrap());
+            pool.put(pool.link(Box::new(tokio::net::TcpStream::from_std(stream).unwrap())));
+        }
+        let idle = || pool.idle.lock().unwrap().len();
+
+        sleep(IDLE_MANY / 2).await;
+        assert_eq!(idle(), 2 * IDLE_FEW);
+        sleep(IDLE_MANY).await;
+        assert_eq!(idle(), IDLE_FEW);
+        sleep(limit).await;
+        assert_eq!(idle(), 0);
+    }
+
     #[test]
     fn a_connection_of_another_runtime_is_taken_unless_it_was_closed_although_that_runtime_has_not_noticed() {
         for is_closed in [false, true] {

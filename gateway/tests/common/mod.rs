@@ -32,6 +32,7 @@ use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
     runtime::Handle,
+    sync::Notify,
 };
 use tokio_util::sync::CancellationToken;
 use transport::{Authority, BoxError, Client, Hosts, Identity, Network, PeerId};
@@ -324,6 +325,7 @@ pub(crate) struct Replica {
     pub(crate) busy: Arc<AtomicU32>,
     /// Bytes sent in responses that were cut off before their end.
     pub(crate) sent: Arc<AtomicU64>,
+    released: Arc<Notify>,
     stop: CancellationToken,
 }
 
@@ -356,11 +358,12 @@ impl Replica {
             open: Arc::default(),
             busy: Arc::default(),
             sent: Arc::default(),
+            released: Arc::default(),
             stop: CancellationToken::new(),
         };
         let (calls, busy, sent) = (replica.calls.clone(), replica.busy.clone(), replica.sent.clone());
         let (stop, connections) = (replica.stop.clone(), replica.connections.clone());
-        let open = replica.open.clone();
+        let (open, released) = (replica.open.clone(), replica.released.clone());
         tokio::spawn(async move {
             loop {
                 let (socket, _) = tokio::select! {
@@ -371,12 +374,14 @@ impl Replica {
                 open.fetch_add(1, Ordering::SeqCst);
                 let ends = Busy(open.clone());
                 let (calls, busy, sent, stop) = (calls.clone(), busy.clone(), sent.clone(), stop.clone());
+                let released = released.clone();
                 let service = service_fn(move |request| {
+                    let released = released.clone();
                     calls.fetch_add(1, Ordering::SeqCst);
                     busy.fetch_add(1, Ordering::SeqCst);
                     let (guard, sent, calls) = (Busy(busy.clone()), sent.clone(), calls.clone());
                     async move {
-                        let answer = function(name, request, sent, calls).await;
+                        let answer = function(name, request, sent, calls, released).await;
                         Ok::<_, Infallible>(answer.map(|body| Guarded(body, guard)))
                     }
                 });
@@ -401,19 +406,33 @@ impl Replica {
 
     /// Waits until this many calls are under way.
     pub(crate) async fn until_busy(&self, calls: u32) {
-        until(|| self.busy.load(Ordering::SeqCst) == calls).await;
+        let what = format!("{calls} calls at the replica");
+        wait::until_async(&what, async || self.busy.load(Ordering::SeqCst) == calls).await;
+    }
+
+    /// Waits until the responses to `/endless` have filled every buffer on their way. Panics if that takes `most` bytes.
+    pub(crate) async fn until_stalled(&self, most: u64) {
+        wait::until_async("the replica to stop sending", async || {
+            let before = self.sent.load(Ordering::SeqCst);
+            assert!(before < most, "{before} bytes are buffered on the way");
+            tokio::time::sleep(Duration::from_millis(300)).await;
+            self.sent.load(Ordering::SeqCst) == before
+        })
+        .await;
+    }
+
+    /// Lets one response to `/held` finish.
+    pub(crate) fn release(&self) {
+        self.released.notify_one();
     }
 }
 
-/// Waits for a condition that must hold soon.
-pub(crate) async fn until(mut condition: impl FnMut() -> bool) {
-    for _ in 0..500 {
-        if condition() {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-    panic!("it did not happen within 5 s");
+/// Waits until nothing listens at `address`.
+pub(crate) async fn until_closed(address: SocketAddr) {
+    wait::until_async("the listener to close", async || {
+        TcpStream::connect(address).await.is_err()
+    })
+    .await;
 }
 
 struct Guarded(UnsyncBoxBody<Bytes, BoxError>, Busy);
@@ -472,6 +491,7 @@ async fn function(
     mut request: Request<Incoming>,
     sent: Arc<AtomicU64>,
     calls: Arc<AtomicU32>,
+    released: Arc<Notify>,
 ) -> Response<UnsyncBoxBody<Bytes, BoxError>> {
     let path = request.uri().path().to_owned();
     let mut answer = Response::new(full(""));
@@ -506,6 +526,15 @@ async fn function(
                     }
                     tokio::time::sleep(Duration::from_millis(300)).await;
                 }
+            });
+            *answer.body_mut() = fed.boxed_unsync();
+        }
+        "/held" => {
+            let (feed, fed) = Fed::new();
+            tokio::spawn(async move {
+                _ = feed.send(Bytes::from("one")).await;
+                released.notified().await;
+                _ = feed.send(Bytes::from("two")).await;
             });
             *answer.body_mut() = fed.boxed_unsync();
         }

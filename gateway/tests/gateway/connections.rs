@@ -8,7 +8,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper_util::rt::TokioIo;
 use tokio::{net::TcpStream, task::JoinSet};
 
-use crate::common::{Bramble, Replica, until};
+use crate::common::{Bramble, Replica};
 
 /// Starts this many clients at the same time, with this many calls each, each on one connection.
 async fn rush(bramble: &Bramble, clients: usize, calls: usize, method: Method, path: &'static str) {
@@ -66,11 +66,11 @@ async fn after_a_rush_few_connections_stay_and_in_the_end_none() {
     rush(&bramble, 200, 1, Method::POST, "/function/env/together/200").await;
 
     assert_eq!(replica.connections.load(Ordering::SeqCst), 200);
-    let open = || replica.open.load(Ordering::SeqCst);
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    until(|| open() <= 64).await;
-    tokio::time::sleep(Duration::from_secs(9)).await;
-    until(|| open() == 0).await;
+    // The pool's own tests check when connections are closed, on a paused clock.
+    wait::until_async("all connections to close", async || {
+        replica.open.load(Ordering::SeqCst) == 0
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

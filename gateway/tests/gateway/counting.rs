@@ -1,13 +1,13 @@
 //! Tests the counters under load, and with clients that disconnect.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::sync::atomic::Ordering;
 
 use api::ReplicaId;
 use bytes::Bytes;
 use http::Request;
 use http_body_util::BodyExt as _;
 
-use crate::common::{self, Bramble, Replica, send, until};
+use crate::common::{self, Bramble, Replica, send};
 
 fn get(path: &str) -> Request<Bytes> {
     Request::get(path).body(Bytes::new()).unwrap()
@@ -39,7 +39,10 @@ async fn every_call_is_counted_once_whatever_runs_at_the_same_time() {
         worker.await.unwrap();
     }
     for node in [0, 1] {
-        until(|| bramble.counters(node, "env").unwrap().in_flight == 0).await;
+        wait::until_async("the call to end", async || {
+            bramble.counters(node, "env").unwrap().in_flight == 0
+        })
+        .await;
         let counters = bramble.counters(node, "env").unwrap();
         assert_eq!(counters.started, 400);
         // 8 clients made 50 calls each: 13 of them for the first two of the four statuses, 12 for the others.
@@ -59,7 +62,7 @@ async fn a_call_under_way_is_seen_by_both_gateways() {
     bramble.place("env", 1, 1, replica.address);
     let answer = send(
         bramble.nodes[0].public,
-        get("/function/env/drip").map(http_body_util::Full::new),
+        get("/function/env/held").map(http_body_util::Full::new),
     )
     .await;
 
@@ -70,9 +73,16 @@ async fn a_call_under_way_is_seen_by_both_gateways() {
     assert!(bramble.counters(1, "env").is_none());
     assert_eq!(bramble.nodes[1].gateway.local_in_flight(ReplicaId(1)), 1);
 
+    replica.release();
     answer.into_body().collect().await.unwrap();
-    until(|| bramble.nodes[1].gateway.local_in_flight(ReplicaId(1)) == 0).await;
-    until(|| bramble.counters(0, "env").unwrap().in_flight == 0).await;
+    wait::until_async("the call to end at the replica", async || {
+        bramble.nodes[1].gateway.local_in_flight(ReplicaId(1)) == 0
+    })
+    .await;
+    wait::until_async("the call to end", async || {
+        bramble.counters(0, "env").unwrap().in_flight == 0
+    })
+    .await;
     assert_eq!(bramble.counters(0, "env").unwrap().finished, [(200, 1)].into());
 }
 
@@ -91,7 +101,10 @@ async fn a_client_that_leaves_before_the_answer_cancels_the_call_and_it_counts()
         replica.until_busy(1).await;
         drop(socket);
         replica.until_busy(0).await;
-        until(|| bramble.counters(node, "env").unwrap().in_flight == 0).await;
+        wait::until_async("the call to end", async || {
+            bramble.counters(node, "env").unwrap().in_flight == 0
+        })
+        .await;
         assert_eq!(bramble.counters(node, "env").unwrap().finished, [(499, 1)].into());
         assert_eq!(bramble.nodes[1].gateway.local_in_flight(ReplicaId(1)), 0);
     }
@@ -109,7 +122,10 @@ async fn a_client_that_leaves_in_the_middle_of_an_answer_stops_the_function() {
         replica.until_busy(1).await;
         drop(body);
         replica.until_busy(0).await;
-        until(|| bramble.counters(node, "env").unwrap().in_flight == 0).await;
+        wait::until_async("the call to end", async || {
+            bramble.counters(node, "env").unwrap().in_flight == 0
+        })
+        .await;
         assert_eq!(bramble.counters(node, "env").unwrap().finished, [(200, 1)].into());
     }
 }
@@ -123,12 +139,7 @@ async fn a_client_that_does_not_read_holds_the_function_back() {
         replica.sent.store(0, Ordering::SeqCst);
         let request = get("/function/env/endless").map(http_body_util::Full::new);
         let answer = send(bramble.nodes[node].public, request).await;
-        tokio::time::sleep(Duration::from_millis(800)).await;
-        let before = replica.sent.load(Ordering::SeqCst);
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        let after = replica.sent.load(Ordering::SeqCst);
-        assert_eq!(before, after, "still sending");
-        assert!(after < 32 << 20, "{after} bytes are buffered on the way");
+        replica.until_stalled(32 << 20).await;
         drop(answer);
     }
 }

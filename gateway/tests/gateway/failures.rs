@@ -20,7 +20,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-use crate::common::{self, Answer, Bramble, Fed, Replica, name, send, until};
+use crate::common::{self, Answer, Bramble, Fed, Replica, name, send};
 
 /// Returns an address where nothing listens, now or later. Each call uses a loopback address that no other test has,
 /// in this process or another.
@@ -102,9 +102,8 @@ async fn a_node_that_is_gone_is_replaced_by_another() {
     let (gone, alive) = (Replica::start("gone").await, Replica::start("alive").await);
     bramble.place("env", 1, 1, gone.address);
     bramble.place("env", 2, 2, alive.address);
-    let unplugged = bramble.nodes.remove(1);
-    drop(unplugged);
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    let address = bramble.nodes.remove(1).address;
+    common::until_closed(address).await;
     for _ in 0..10 {
         let answer = bramble.ask(0, post("/function/env/echo", "all of it")).await;
         assert_eq!(answer.text(), "all of it");
@@ -282,32 +281,37 @@ async fn a_function_that_times_out_is_504_with_a_message() {
 
 #[tokio::test]
 async fn an_upload_that_takes_longer_than_the_limit_is_fine_while_it_moves() {
-    let mut bramble = Bramble::with(2, quick()).await;
+    let config = GatewayConfig {
+        invoke_limit: Duration::from_secs(3),
+        ..GatewayConfig::default()
+    };
+    let mut bramble = Bramble::with(2, config).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
-    for node in [1, 0] {
+    let upload = async |node: usize| {
         let (feed, body) = Fed::new();
         let request = Request::post("/function/env/text").body(body).unwrap();
         tokio::spawn(async move {
-            for _ in 0..6 {
+            for _ in 0..40 {
                 feed.send(Bytes::from_static(b"piece ")).await.unwrap();
-                tokio::time::sleep(Duration::from_millis(150)).await;
+                tokio::time::sleep(Duration::from_millis(100)).await;
             }
         });
         let answer = send(bramble.nodes[node].public, request).await;
         assert_eq!(answer.status(), StatusCode::OK);
         let text = answer.into_body().collect().await.unwrap().to_bytes();
-        assert!(text.ends_with(b"body: piece piece piece piece piece piece \n"));
-    }
+        assert!(text.ends_with(format!("body: {}\n", "piece ".repeat(40)).as_bytes()));
+    };
+    tokio::join!(upload(1), upload(0));
 }
 
 /// Waits until this many calls to `env` are waiting for a replica.
 async fn waiting(bramble: &Bramble, calls: u32) {
-    let waits = || {
+    let waits = async || {
         let counters = bramble.counters(0, "env");
         counters.is_some_and(|counters| counters.waiting == calls)
     };
-    until(waits).await;
+    wait::until_async(&format!("{calls} waiting calls"), waits).await;
 }
 
 /// Starts a call, and returns once it is waiting for a replica.
@@ -328,7 +332,7 @@ async fn a_call_waits_for_a_replica_wakes_the_agent_and_resumes_when_there_is_on
     let calls: Vec<_> = (0..3)
         .map(|_| tokio::spawn(async move { common::ask(address, post("/function/env/echo", "held")).await }))
         .collect();
-    tokio::time::timeout(Duration::from_secs(2), gateway.woken())
+    tokio::time::timeout(wait::LIMIT, gateway.woken())
         .await
         .expect("woken");
     waiting(&bramble, 3).await;
@@ -411,7 +415,7 @@ async fn a_client_that_goes_away_while_it_waits_is_counted_and_waits_no_more() {
     let call = held(&bramble, post("/function/env", "")).await;
     call.abort();
     // The client's connection runs in a separate task, which the runtime stops on its next turn.
-    until(|| bramble.counters(0, "env").unwrap().waiting == 0).await;
+    waiting(&bramble, 0).await;
     assert_eq!(bramble.counters(0, "env").unwrap().finished, [(499, 1)].into());
 }
 
@@ -500,7 +504,19 @@ async fn a_function_whose_route_is_on_its_way_is_waited_for_a_moment() {
             bramble.leader_is_ahead();
         }
         let replica = Replica::start("r1").await;
-        let address = bramble.nodes[0].public;
+        // The gateway waits on the test's runtime, so the route arrives first even if both timers are late.
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (address, gateway) = (listener.local_addr().unwrap(), bramble.nodes[0].gateway.clone());
+        tokio::spawn(async move {
+            let (socket, client) = listener.accept().await.unwrap();
+            let service = hyper::service::service_fn(move |request| {
+                let gateway = gateway.clone();
+                async move { Ok::<_, std::convert::Infallible>(gateway.invoke(request, client).await) }
+            });
+            hyper::server::conn::http1::Builder::new()
+                .serve_connection(hyper_util::rt::TokioIo::new(socket), service)
+                .await
+        });
         let call =
             tokio::spawn(async move { common::ask(address, post("/function/env/echo", "early")).await });
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -513,19 +529,19 @@ async fn a_function_whose_route_is_on_its_way_is_waited_for_a_moment() {
 async fn an_unknown_function_is_reported_immediately_if_no_route_is_pending() {
     let mut bramble = Bramble::of(2).await;
     bramble.elect();
-    let mut shortest = Duration::MAX;
-    for _ in 0..20 {
+    // A busy machine can delay any call, but a gateway that waits for routes delays every call.
+    wait::until_async("a call that is not delayed", async || {
         let began = Instant::now();
         assert_eq!(
             bramble.get(0, "/function/nobody").await.status,
             StatusCode::NOT_FOUND
         );
-        shortest = shortest.min(began.elapsed());
-    }
-    assert!(shortest < Duration::from_millis(200), "{shortest:?}");
+        began.elapsed() < Duration::from_millis(200)
+    })
+    .await;
 }
 
-/// Responds as soon as a request's headers arrive, and delays reading its body.
+/// Responds as soon as a request's headers arrive, and never reads its body.
 async fn answers_without_reading() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -543,7 +559,7 @@ async fn answers_without_reading() -> SocketAddr {
                     .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nearly")
                     .await
                     .unwrap();
-                tokio::time::sleep(Duration::from_secs(1)).await;
+                std::future::pending::<()>().await;
             });
         }
     });

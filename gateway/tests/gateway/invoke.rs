@@ -7,7 +7,7 @@ use http_body_util::BodyExt as _;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::common::{self, Answer, Bramble, Fed, Replica, ask, send};
+use crate::common::{Answer, Bramble, Fed, Replica, ask, send};
 
 /// Two nodes and a function with one replica on the second: a call to node 0 takes the hop, one to node 1 does not.
 async fn world() -> (Bramble, Replica) {
@@ -270,15 +270,14 @@ async fn a_body_without_a_length_arrives_whole_and_one_with_a_length_keeps_it() 
 
 #[tokio::test]
 async fn each_piece_of_an_answer_is_passed_on_when_it_comes() {
-    let (bramble, _replica) = world().await;
+    let (bramble, replica) = world().await;
     for node in BOTH {
-        let request = Request::get("/function/env/drip").body(String::new()).unwrap();
-        let began = std::time::Instant::now();
+        let request = Request::get("/function/env/held").body(String::new()).unwrap();
         let mut body = send(bramble.nodes[node].public, request).await.into_body();
         let first = body.frame().await.unwrap().unwrap().into_data().unwrap();
         assert_eq!(first, "one");
-        assert!(began.elapsed().as_millis() < 250, "{:?}", began.elapsed());
-        assert_eq!(body.collect().await.unwrap().to_bytes(), "twothree");
+        replica.release();
+        assert_eq!(body.collect().await.unwrap().to_bytes(), "two");
     }
 }
 
@@ -345,7 +344,10 @@ async fn a_web_socket_works_here_and_over_the_hop() {
         assert_eq!(bramble.counters(node, "env").unwrap().in_flight, 1);
         assert_eq!(bramble.nodes[1].gateway.local_in_flight(api::ReplicaId(1)), 1);
         drop(socket);
-        common::until(|| bramble.counters(node, "env").unwrap().in_flight == 0).await;
+        wait::until_async("the call to end", async || {
+            bramble.counters(node, "env").unwrap().in_flight == 0
+        })
+        .await;
         assert_eq!(bramble.counters(node, "env").unwrap().finished[&101], 1);
     }
 }

@@ -1,7 +1,7 @@
 //! Tests the limits on concurrent calls, per replica and per function.
 
 use std::{
-    sync::{Arc, Mutex, atomic::Ordering},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -15,7 +15,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::common::{self, Answer, Bramble, Replica, send, until};
+use crate::common::{self, Answer, Bramble, Replica, send};
 
 /// Starts a call at `node`. Aborting the task cancels it.
 fn call(bramble: &Bramble, node: usize, path: &'static str) -> JoinHandle<Answer> {
@@ -25,11 +25,11 @@ fn call(bramble: &Bramble, node: usize, path: &'static str) -> JoinHandle<Answer
 
 /// Waits until `node` has this many calls to `env` in flight.
 async fn under_way(bramble: &Bramble, node: usize, calls: u32) {
-    let counted = || {
+    let counted = async || {
         let counters = bramble.counters(node, "env");
         counters.is_some_and(|counters| counters.in_flight == calls)
     };
-    until(counted).await;
+    wait::until_async(&format!("{calls} calls in flight"), counted).await;
 }
 
 #[tokio::test]
@@ -96,6 +96,8 @@ async fn a_replica_that_another_gateway_keeps_busy_is_passed_over_and_waited_for
     busy.until_busy(1).await;
 
     let waits = call(&bramble, 0, "/function/env/name");
+    under_way(&bramble, 0, 1).await;
+    // Longer than a call waits for its turn at one replica.
     sleep(Duration::from_millis(400)).await;
     assert_eq!(busy.calls(), 1);
     bramble.place("env", 2, 2, free.address);
@@ -193,15 +195,7 @@ async fn clients_that_do_not_read_hold_up_no_other_function() {
         let request = Request::get("/function/env/endless").body(String::new()).unwrap();
         unread.push(send(bramble.nodes[0].public, request).await);
     }
-    // Until every buffer on the way is full.
-    let mut sent = 0;
-    loop {
-        sleep(Duration::from_millis(300)).await;
-        let now = large.sent.load(Ordering::SeqCst);
-        if std::mem::replace(&mut sent, now) == now {
-            break;
-        }
-    }
-    let answer = timeout(Duration::from_secs(5), bramble.get(0, "/function/other/name"));
+    large.until_stalled(8 * (32 << 20)).await;
+    let answer = timeout(wait::LIMIT, bramble.get(0, "/function/other/name"));
     assert_eq!(answer.await.expect("it answers").text(), "small");
 }

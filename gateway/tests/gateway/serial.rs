@@ -10,7 +10,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::common::{Answer, Bramble, Replica, ask, send};
+use crate::common::{Answer, Bramble, Replica, ask, send, until_closed};
 
 /// Three nodes, of which the second has the only replica.
 async fn bramble() -> (Bramble, Replica) {
@@ -48,14 +48,12 @@ async fn busy_bramble() -> (Bramble, Replica) {
 
 /// Calls `env` at the first node until it has an idle serial connection to the second.
 pub(crate) async fn open_serial_connection(bramble: &Bramble) {
-    for _ in 0..50 {
+    wait::until_async("a serial connection", async || {
         let calls = (0..40).map(|_| bramble.get(0, "/function/env/name"));
         futures_util::future::join_all(calls).await;
-        if by_serial(bramble, post("/name", "")).await.1 {
-            return;
-        }
-    }
-    panic!("no serial connection was opened");
+        by_serial(bramble, post("/name", "")).await.1
+    })
+    .await;
 }
 
 /// A call that is under way on a serial connection.
@@ -154,9 +152,11 @@ async fn a_client_that_leaves_ends_its_call_on_the_other_node() {
 #[tokio::test]
 async fn a_node_that_stops_finishes_its_call() {
     let (bramble, replica) = busy_bramble().await;
-    let call = under_way(&bramble, &replica, "/drip").await;
+    let call = under_way(&bramble, &replica, "/held").await;
     bramble.nodes[1].stop.cancel();
-    assert_eq!(call.await.unwrap().text(), "onetwothree");
+    until_closed(bramble.nodes[1].address).await;
+    replica.release();
+    assert_eq!(call.await.unwrap().text(), "onetwo");
 }
 
 #[tokio::test]
