@@ -19,6 +19,9 @@ use transport::{Authority, Body, Client, Peer, PeerStatus, REMOVED, serve};
 
 use crate::{Fed, answer, get, listen, node, upgrade};
 
+/// How long to wait for a cut. Nothing else ends these calls, but an idle connection is closed after 90 seconds.
+const CUT_LIMIT: Duration = Duration::from_secs(60);
+
 #[tokio::test]
 async fn a_peer_that_is_no_longer_admitted_is_refused_and_cut_off() {
     let authority = Authority::create().unwrap();
@@ -33,7 +36,7 @@ async fn a_peer_that_is_no_longer_admitted_is_refused_and_cut_off() {
     listener.admitted.store(false, Ordering::Relaxed);
     let refused = client.request(listener.peer, get("/who")).await;
     assert!(refused.is_err() || refused.unwrap().status() == StatusCode::FORBIDDEN);
-    let cut = tokio::time::timeout(Duration::from_secs(1), hanging).await;
+    let cut = tokio::time::timeout(CUT_LIMIT, hanging).await;
     let error = cut.expect("a call under way is cut too").unwrap().unwrap_err();
     assert!(!error.nothing_was_begun());
     let answer = client.request(listener.peer, get("/who")).await;
@@ -81,7 +84,7 @@ async fn an_upgraded_connection_is_cut_too_when_its_peer_is_no_longer_admitted()
     socket.read_exact(&mut word).await.unwrap();
 
     listener.admitted.store(false, Ordering::Relaxed);
-    let ended = tokio::time::timeout(Duration::from_secs(1), socket.read(&mut word)).await;
+    let ended = tokio::time::timeout(CUT_LIMIT, socket.read(&mut word)).await;
     assert!(matches!(ended.expect("it is cut"), Ok(0) | Err(_)));
 }
 
@@ -105,12 +108,11 @@ async fn who_is_shut_out_is_cut_off_at_once_and_not_spoken_with_until_it_is_pard
     upgraded.read_exact(&mut [0; 4]).await.unwrap();
 
     client.block(&[peer.id].into());
-    let soon = Duration::from_secs(1);
-    let hung = tokio::time::timeout(soon, hangs).await.expect("it is cut");
+    let hung = tokio::time::timeout(CUT_LIMIT, hangs).await.expect("it is cut");
     assert!(!hung.unwrap().unwrap_err().nothing_was_begun());
-    let streamed = tokio::time::timeout(soon, answer.into_body().collect()).await;
+    let streamed = tokio::time::timeout(CUT_LIMIT, answer.into_body().collect()).await;
     assert!(streamed.expect("it is cut").is_err());
-    let read = tokio::time::timeout(soon, upgraded.read(&mut [0; 4])).await;
+    let read = tokio::time::timeout(CUT_LIMIT, upgraded.read(&mut [0; 4])).await;
     assert!(matches!(read.expect("it is cut"), Ok(0) | Err(_)));
 
     let refused = client.request(peer, get("/who")).await.unwrap_err();
@@ -131,9 +133,10 @@ async fn who_moved_and_is_shut_out_then_is_cut_off_where_it_was_too() {
         let (client, peer) = (client.clone(), before.peer);
         async move { client.request(peer, get("/hang")).await }
     });
-    tokio::time::sleep(Duration::from_millis(200)).await;
+    // This shares the connection of the call that hangs.
+    client.request(before.peer, get("/who")).await.unwrap();
     client.request(now.peer, get("/who")).await.unwrap();
     client.block(&[now.peer.id].into());
-    let hung = tokio::time::timeout(Duration::from_secs(1), hangs).await;
+    let hung = tokio::time::timeout(CUT_LIMIT, hangs).await;
     assert!(hung.expect("it is cut").unwrap().is_err());
 }

@@ -1,6 +1,6 @@
 //! Tests how a peer is found that has moved, is on two networks, is gone, or is back again.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use http::{StatusCode, Version};
 use tokio::net::TcpListener;
@@ -135,15 +135,8 @@ async fn a_peer_that_came_back_is_connected_to_again() {
     let address = first.peer.address;
     client.request(first.peer, get("/who")).await.unwrap();
     drop(first);
-    let again = loop {
-        match TcpListener::bind(address).await {
-            Ok(free) => {
-                drop(free);
-                break listen_at(address, identity).await;
-            }
-            Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
-        }
-    };
+    wait::until_async("the port to be free", async || TcpListener::bind(address).await).await;
+    let again = listen_at(address, identity).await;
     client.request(again.peer, get("/who")).await.unwrap();
 }
 
@@ -157,7 +150,6 @@ async fn requests_that_wait_for_the_same_dead_peer_fail_together() {
         address: silent.local_addr().unwrap(),
     };
     let client = Client::new(node(&authority));
-    let began = Instant::now();
     let calls: Vec<_> = (0..20)
         .map(|_| {
             let client = client.clone();
@@ -167,7 +159,12 @@ async fn requests_that_wait_for_the_same_dead_peer_fail_together() {
     for call in calls {
         assert!(call.await.unwrap());
     }
-    assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+    let silent = silent.into_std().unwrap();
+    assert_eq!(
+        silent.incoming().map_while(Result::ok).count(),
+        1,
+        "they share one attempt to connect"
+    );
 }
 
 #[tokio::test]

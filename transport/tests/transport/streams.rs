@@ -1,7 +1,7 @@
 //! Tests long-lived traffic: upgraded connections, requests in progress at a shutdown, bodies that do not fit in
 //! memory.
 
-use std::{sync::Mutex, time::Duration};
+use std::sync::Mutex;
 
 use bytes::Bytes;
 use http::Request;
@@ -34,7 +34,12 @@ async fn a_shutdown_lets_a_request_under_way_finish() {
     feed.send(Bytes::from_static(b"half ")).await.unwrap();
     let answer = client.request(listener.peer, request).await.unwrap();
     listener.shutdown.cancel();
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    wait::until_async("the listener to close", async || {
+        tokio::net::TcpStream::connect(listener.peer.address)
+            .await
+            .is_err()
+    })
+    .await;
     feed.send(Bytes::from_static(b"and half")).await.unwrap();
     drop(feed);
     assert_eq!(text(answer).await, "half and half");

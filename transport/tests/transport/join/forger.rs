@@ -1,6 +1,6 @@
 //! An attacker that speaks the real protocol over TLS with self-made certificates.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc};
 
 use api::NodeId;
 use rustls::{
@@ -191,5 +191,5 @@ pub(crate) async fn hear(stream: &mut (impl tokio::io::AsyncRead + Unpin)) -> Op
         stream.read_exact(&mut message).await?;
         std::io::Result::Ok(String::from_utf8(message).unwrap())
     };
-    timeout(Duration::from_secs(15), attempt).await.ok()?.ok()
+    timeout(wait::LIMIT, attempt).await.ok()?.ok()
 }

@@ -109,10 +109,11 @@ async fn a_waiting_node_hears_for_how_long_it_is_to_show_which_board_it_is_and_t
     let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
     let decided = tokio::spawn(line.decided(move |long| tell.send(long).unwrap()));
     let ask = |until| *door.office.identify_until.lock().unwrap() = until;
-    ask(Some(Instant::now() + Duration::from_secs(60)));
+    let began = Instant::now();
+    ask(Some(began + Duration::from_secs(60)));
     let long = told.recv().await.unwrap();
     assert!(
-        long > Duration::from_secs(50) && long <= Duration::from_secs(60),
+        long + began.elapsed() > Duration::from_secs(50) && long <= Duration::from_secs(60),
         "{long:?}"
     );
     ask(None);
@@ -130,13 +131,10 @@ async fn a_waiting_node_that_hangs_up_is_taken_from_the_list() {
         panic!("not told to wait");
     };
     drop(line);
-    for _ in 0..100 {
-        if door.office.left.load(Ordering::Relaxed) == 1 {
-            return;
-        }
-        sleep(Duration::from_millis(50)).await;
-    }
-    panic!("still on the list");
+    wait::until_async("the node to leave the list", async || {
+        door.office.left.load(Ordering::Relaxed) == 1
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -393,11 +391,11 @@ async fn a_flood_holds_up_neither_members_nor_for_long_those_who_may_join() {
     println!("during the flood, the slowest of 20 new connections of a member took {slowest:?}");
     while flood.join_next().await.is_some() {}
     let key = NodeKey::generate().unwrap();
-    for _ in 0..20 {
-        if let Ok(Answer::Admitted(_)) = asks_to_join(&key, door.address, None, Some(&KEY)).await {
-            return;
-        }
-        sleep(Duration::from_secs(1)).await;
-    }
-    panic!("nobody can join after a flood");
+    wait::until_async("a node to be admitted after the flood", async || {
+        matches!(
+            asks_to_join(&key, door.address, None, Some(&KEY)).await,
+            Ok(Answer::Admitted(_))
+        )
+    })
+    .await;
 }

@@ -7,7 +7,6 @@ use std::{
         Arc, LazyLock, Mutex,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
-    time::Duration,
 };
 
 use api::{
@@ -20,7 +19,7 @@ use futures_util::future::BoxFuture;
 use http::{Request, Response};
 use http_body_util::Full;
 use hyper::{body::Incoming, service::service_fn};
-use tokio::{net::TcpListener, time::sleep};
+use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use transport::{
     Authority, Hosts, Identity, NodeKey,
@@ -79,13 +78,14 @@ impl Office {
     }
 
     pub(crate) async fn is_told(&self, what: &str) {
-        for _ in 0..100 {
-            if self.told().iter().any(|why| why.contains(what)) {
-                return;
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
-        panic!("nobody was told `{what}`, but {:?}", self.told());
+        wait::until_async(&format!("a report with `{what}`"), async || {
+            let told = self.told();
+            told.iter()
+                .any(|why| why.contains(what))
+                .then_some(())
+                .ok_or(told)
+        })
+        .await;
     }
 }
 
