@@ -15,14 +15,13 @@ use raft::{
 
 use crate::raft_support::{Counting, ME, Nobody, Numbers, Tell, alone, alone_on, size_of, tell};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_single_controller_leads_immediately_even_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     for start in ["first start", "restart"] {
-        let before = Instant::now();
+        let before = tokio::time::Instant::now();
         let raft = alone(dir.path()).await;
         let took = before.elapsed();
-        println!("{start}: open to leading in {took:?}");
         assert!(took < Duration::from_secs(2), "{start}: {took:?}");
         raft.propose(tell(1)).await.unwrap();
         raft.shutdown().await;
@@ -61,11 +60,7 @@ async fn the_state_is_restored_after_a_restart_without_a_new_command() {
 
     let raft = alone(dir.path()).await;
     let mut watch = raft.watch();
-    let all = tokio::time::timeout(
-        Duration::from_secs(5),
-        watch.wait_for(|state| state.applied == 20),
-    )
-    .await;
+    let all = tokio::time::timeout(wait::LIMIT, watch.wait_for(|state| state.applied == 20)).await;
     all.expect("everything is applied").unwrap();
 }
 
@@ -122,9 +117,7 @@ async fn a_disk_error_stops_the_controller_without_false_acknowledgements() {
     disk.fail_after(0);
     let error = raft.propose(tell(2)).await.unwrap_err();
     assert!(matches!(error, ProposeError::Fatal { .. }), "{error}");
-    let reason = tokio::time::timeout(Duration::from_secs(5), raft.stopped())
-        .await
-        .unwrap();
+    let reason = tokio::time::timeout(wait::LIMIT, raft.stopped()).await.unwrap();
     assert!(reason.contains("the card refuses"), "{reason}");
     assert_eq!(raft.leadership().borrow().leader, None);
     assert!(matches!(
@@ -157,15 +150,14 @@ async fn a_full_card_delays_the_snapshot_and_the_controller_keeps_running() {
     assert!(!has_snapshot());
 
     disk.set_full(false);
-    let until = Instant::now() + Duration::from_secs(5);
-    while !has_snapshot() {
-        assert!(Instant::now() < until, "it never writes one again");
+    wait::until_async("a snapshot", async || {
         raft.snapshot().await.unwrap();
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+        has_snapshot()
+    })
+    .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_idle_controller_writes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Counting::new(dir.path());

@@ -67,12 +67,10 @@ impl Case {
     }
 
     async fn until(&self, what: &str, condition: impl Fn(&Self) -> bool) {
-        let waiting = async {
-            while !condition(self) {
-                sleep(Duration::from_millis(100)).await;
-            }
-        };
-        timeout(Duration::from_secs(600), waiting).await.expect(what);
+        wait::Wait::up_to(Duration::from_secs(600))
+            .every(Duration::from_millis(100))
+            .until_async(what, async || condition(self))
+            .await;
     }
 
     async fn catches_up(&self) {

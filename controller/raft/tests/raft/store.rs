@@ -180,14 +180,13 @@ async fn a_stalled_card_is_reported_until_it_responds() {
     disk.set_open(false);
     let (safe, told) = Counted::oneshot();
     log.append([entry(0)], IOFlushed::signal(safe)).await.unwrap();
-    while log.busy_for() < Duration::from_millis(20) {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    wait::until_async("the stall to be reported", async || {
+        log.busy_for() >= Duration::from_millis(20)
+    })
+    .await;
     disk.set_open(true);
     told.await.unwrap().unwrap();
-    while log.busy_for() > Duration::ZERO {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    wait::until_async("the stall to end", async || log.busy_for().is_zero()).await;
 }
 
 #[tokio::test]
@@ -203,9 +202,10 @@ async fn writes_that_arrive_during_a_sync_share_the_next_one() {
         log.append([entry(index)], IOFlushed::signal(tell)).await.unwrap();
         safe.push(told);
         if index == 0 {
-            while disk.syncs.load(Ordering::SeqCst) == before {
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
+            wait::until_async("the first sync", async || {
+                disk.syncs.load(Ordering::SeqCst) > before
+            })
+            .await;
         }
     }
     disk.set_open(true);

@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     io,
     sync::{Arc, Mutex},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use api::{Memory, NodeId};
@@ -13,15 +13,6 @@ use cluster::nodes::autopilot::{ControllerCandidate, ControllerPreference, Membe
 use raft::{BoxFuture, Peers, RaftHandle, Store, Timings, begin_alone, begin_successor, log::sim::SimDisk};
 
 use crate::raft_support::Numbers;
-
-/// Waits until `condition` holds, for twenty seconds at most.
-pub(crate) async fn eventually(what: &str, condition: impl Fn() -> bool) {
-    let until = Instant::now() + Duration::from_secs(20);
-    while !condition() {
-        assert!(Instant::now() < until, "timed out waiting for: {what}");
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
-}
 
 pub(crate) const IDS: [NodeId; 3] = [
     NodeId::from_number(1),
@@ -120,7 +111,7 @@ impl Bramble {
     pub(crate) async fn learn(&self, leader: NodeId, member: NodeId) {
         let raft = self.at(leader);
         raft.add_learner(member).await.unwrap();
-        eventually("a learner catches up", || {
+        wait::until_async("the learner to catch up", async || {
             raft.members().caught_up.contains(&member)
         })
         .await;
@@ -132,13 +123,15 @@ impl Bramble {
         // No member confirms the first entry, so that the second one has to wait.
         others().for_each(|id| self.unplug(id));
         let raft = self.at(leader);
-        let begun = eventually("the change begins", || raft.members().voters_before.is_some());
+        let begun = wait::until_async("the change to begin", async || {
+            raft.members().voters_before.is_some()
+        });
         tokio::select! {
             done = raft.set_voters(voters.clone()) => panic!("no member could have confirmed it: {done:?}"),
             () = begun => {}
         }
         others().for_each(|id| self.plug(id));
-        eventually("another member hears of the change", || {
+        wait::until_async("another member to hear of the change", async || {
             others().any(|id| self.at(id).members().voters_before.is_some())
         })
         .await;
@@ -161,8 +154,7 @@ impl Bramble {
             fails: false,
             preference: ControllerPreference::None,
         });
-        let until = Instant::now() + Duration::from_secs(20);
-        loop {
+        wait::until_async("the change to finish", async || {
             let leads = |id: &NodeId| {
                 self.lan
                     .running
@@ -171,17 +163,16 @@ impl Bramble {
                     .get(id)
                     .is_some_and(|raft| raft.leadership().borrow().is_me)
             };
-            if let Some(leader) = IDS.into_iter().find(leads) {
-                let members = self.at(leader).members();
-                if members.voters_before.is_none() {
-                    return members;
-                }
-                // A step that is temporarily refused is retried.
-                _ = self.at(leader).take(&step(&nodes, &members, None)).await;
+            let leader = IDS.into_iter().find(leads)?;
+            let members = self.at(leader).members();
+            if members.voters_before.is_none() {
+                return Some(members);
             }
-            assert!(Instant::now() < until, "it stays half done");
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+            // A step that is temporarily refused is retried.
+            _ = self.at(leader).take(&step(&nodes, &members, None)).await;
+            None
+        })
+        .await
     }
 
     pub(crate) async fn start(&self, id: NodeId) {
@@ -234,17 +225,12 @@ impl Bramble {
 
     /// Returns the leader that both it and `member` agree on.
     pub(crate) async fn leader_seen_by(&self, member: NodeId) -> NodeId {
-        let until = Instant::now() + Duration::from_secs(10);
-        while Instant::now() < until {
-            if let Some(leader) = self.at(member).leadership().borrow().leader {
-                let itself = self.lan.running.lock().unwrap().get(&leader).cloned();
-                if itself.is_some_and(|raft| raft.leadership().borrow().is_me) {
-                    return leader;
-                }
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-        panic!("no leader");
+        wait::until_async("a leader", async || {
+            let leader = self.at(member).leadership().borrow().leader?;
+            let itself = self.lan.running.lock().unwrap().get(&leader).cloned()?;
+            itself.leadership().borrow().is_me.then_some(leader)
+        })
+        .await
     }
 
     pub(crate) async fn leader_and_followers(&self) -> (NodeId, [NodeId; 2]) {

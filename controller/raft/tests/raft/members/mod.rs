@@ -1,13 +1,13 @@
-//! Tests three controllers in one process, over a network that can be cut.
+//! Tests three controllers in one process, over a network that can be cut, on a paused clock.
 
 mod bramble;
 mod recovery;
 mod voters;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use api::NodeId;
-use bramble::{Bramble, IDS, NEW, eventually};
+use bramble::{Bramble, IDS, NEW};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use raft::{
@@ -15,10 +15,11 @@ use raft::{
     log::{Disk as _, sim::SimDisk},
     others_have_it,
 };
+use tokio::time::Instant;
 
 use crate::raft_support::{self, Numbers, Tell, tell};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn three_elect_a_leader_and_agree_on_200_commands_from_all_of_them() {
     let bramble = Bramble::of_three().await;
     bramble.leader_seen_by(IDS[2]).await;
@@ -39,7 +40,7 @@ async fn three_elect_a_leader_and_agree_on_200_commands_from_all_of_them() {
     assert_eq!(states[1], bramble.applied(IDS[2], 200).await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn leadership_is_transferred_on_request() {
     let bramble = Bramble::of_three().await;
     let (leader, [heir, _]) = bramble.leader_and_followers().await;
@@ -60,7 +61,7 @@ async fn leadership_is_transferred_on_request() {
     bramble.at(leader).propose(tell(2)).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_was_away_catches_up_from_the_log() {
     let bramble = Bramble::of_three().await;
     let (leader, [away, _]) = bramble.leader_and_followers().await;
@@ -74,7 +75,7 @@ async fn a_member_that_was_away_catches_up_from_the_log() {
     assert!(!files.iter().any(|name| name.starts_with("snapshot")));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_was_away_too_long_is_sent_the_state_and_keeps_it() {
     let bramble = Bramble::of_three().await;
     let (leader, [away, other]) = bramble.leader_and_followers().await;
@@ -85,6 +86,7 @@ async fn a_member_that_was_away_too_long_is_sent_the_state_and_keeps_it() {
     while bramble.calls(call::PIECE) == 0 {
         join_all((commands..commands + 500).map(|number| raft.propose(tell(number)))).await;
         commands += 500;
+        tokio::time::sleep(Duration::from_millis(100)).await;
         assert!(
             commands < 50_000,
             "the log is never shortened while a member is away"
@@ -99,7 +101,7 @@ async fn a_member_that_was_away_too_long_is_sent_the_state_and_keeps_it() {
     assert_eq!(bramble.applied(away, commands).await.told.len() as u64, commands);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_outdated_member_stops_at_an_unknown_command_and_resumes_after_an_update() {
     let bramble = Bramble::of_three().await;
     let (leader, [old, _]) = bramble.leader_and_followers().await;
@@ -130,22 +132,20 @@ async fn an_outdated_member_stops_at_an_unknown_command_and_resumes_after_an_upd
     assert!(state.told.contains_key(&NEW));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_leader_is_replaced_and_rejoins() {
     let bramble = Bramble::of_three().await;
     let (leader, [one, two]) = bramble.leader_and_followers().await;
     bramble.at(leader).propose(tell(1)).await.unwrap();
     let before = Instant::now();
     bramble.unplug(leader);
-    let heir = loop {
-        let is_leader = |id: &NodeId| bramble.at(*id).leadership().borrow().is_me;
-        if let Some(heir) = [one, two].into_iter().find(is_leader) {
-            break heir;
-        }
-        assert!(before.elapsed() < Duration::from_secs(10), "no new leader");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    };
-    println!("a new leader after {:?}", before.elapsed());
+    let is_leader = |id: &NodeId| bramble.at(*id).leadership().borrow().is_me;
+    let heir = wait::until_async("a new leader", async || [one, two].into_iter().find(is_leader)).await;
+    assert!(
+        before.elapsed() < Duration::from_secs(10),
+        "{:?}",
+        before.elapsed()
+    );
     bramble.at(heir).propose(tell(2)).await.unwrap();
     let cut_off = bramble.at(leader).propose(tell(3)).await;
     assert!(
@@ -161,7 +161,7 @@ async fn a_lost_leader_is_replaced_and_rejoins() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_was_cut_off_does_not_disturb_the_others_when_it_returns() {
     let bramble = Bramble::of_three().await;
     let (leader, [away, _]) = bramble.leader_and_followers().await;
@@ -190,7 +190,7 @@ async fn a_member_that_was_cut_off_does_not_disturb_the_others_when_it_returns()
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_power_cut_on_all_members_loses_nothing() {
     let mut bramble = Bramble::of_three().await;
     let mut commands = 0;
@@ -211,7 +211,7 @@ async fn a_power_cut_on_all_members_loses_nothing() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn three_full_cards_elect_a_leader_after_a_power_cut_and_accept_commands_that_free_space() {
     let mut bramble = Bramble::of_three().await;
     bramble.at(IDS[0]).propose(tell(1)).await.unwrap();
@@ -230,7 +230,7 @@ async fn three_full_cards_elect_a_leader_after_a_power_cut_and_accept_commands_t
     bramble.at(leader).propose(adds).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn committed_entries_survive_the_loss_of_a_members_log() {
     for state in [Store::Whole, Store::Damaged] {
         let mut bramble = Bramble::of_three().await;
@@ -257,16 +257,16 @@ async fn committed_entries_survive_the_loss_of_a_members_log() {
         }
 
         // After that, it is a full voter again.
-        eventually("it has learned enough", || !bramble.at(loses).is_behind()).await;
+        wait::until_async("it to catch up", async || !bramble.at(loses).is_behind()).await;
         bramble.stop(leader).await;
-        let until = Instant::now() + Duration::from_secs(20);
-        while bramble.at(loses).propose(tell(2)).await.is_err() {
-            assert!(Instant::now() < until, "{state:?}: it never votes again");
-        }
+        wait::until_async("it to vote again", async || {
+            bramble.at(loses).propose(tell(2)).await
+        })
+        .await;
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again_by_the_same_leader() {
     let bramble = Bramble::of_three().await;
     let (leader, [loses, _]) = bramble.leader_and_followers().await;
@@ -286,7 +286,7 @@ async fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again_by_the_same_le
     assert!(bramble.at(leader).leadership().borrow().is_me);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_damaged_store_still_shows_whether_other_members_have_its_data() {
     let bramble = Bramble::of_three().await;
     let (leader, _) = bramble.leader_and_followers().await;
@@ -300,7 +300,7 @@ async fn a_damaged_store_still_shows_whether_other_members_have_its_data() {
     assert!(!others_have_it::<Numbers>(raft_support::ME, &disk));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn idle_members_send_heartbeats_but_write_nothing() {
     let bramble = Bramble::of_three().await;
     bramble.leader_seen_by(IDS[0]).await;
@@ -316,7 +316,7 @@ async fn idle_members_send_heartbeats_but_write_nothing() {
     assert!(bramble.calls(call::APPEND) > calls + 20, "heartbeats continue");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_cannot_act_on_behalf_of_another() {
     let bramble = Bramble::of_three().await;
     let (leader, [follower, _]) = bramble.leader_and_followers().await;
@@ -352,7 +352,7 @@ async fn a_member_cannot_act_on_behalf_of_another() {
         .unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn invalid_calls_are_refused_with_a_message() {
     let bramble = Bramble::of_three().await;
     let unknown = bramble

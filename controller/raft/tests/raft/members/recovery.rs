@@ -1,15 +1,15 @@
 //! Tests recovery from one controller's copy, and the late return of the others.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use raft::{Store, Survey};
 
 use crate::{
-    members::bramble::{Bramble, IDS, eventually},
+    members::bramble::{Bramble, IDS},
     raft_support::tell,
 };
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_recovered_survivor_keeps_its_data_and_ignores_a_majority_of_former_members() {
     let mut bramble = Bramble::of_three().await;
     let (leader, [survivor, other]) = bramble.leader_and_followers().await;
@@ -42,7 +42,7 @@ async fn a_recovered_survivor_keeps_its_data_and_ignores_a_majority_of_former_me
 
     // A member that is meant to rejoin learns that its log is useless, and starts again.
     bramble.at(survivor).add_learner(other).await.unwrap();
-    eventually("it knows", || bramble.at(other).is_left_behind()).await;
+    wait::until_async("it to notice", async || bramble.at(other).is_left_behind()).await;
     assert!(!bramble.at(survivor).is_left_behind());
     for id in [leader, other] {
         bramble.stop(id).await;
@@ -59,13 +59,10 @@ async fn a_recovered_survivor_keeps_its_data_and_ignores_a_majority_of_former_me
 
     // They survive its loss like any other members.
     bramble.stop(survivor).await;
-    let until = Instant::now() + Duration::from_secs(20);
-    while bramble.at(other).propose(tell(22)).await.is_err() {
-        assert!(Instant::now() < until, "they elect no leader");
-    }
+    wait::until_async("a new leader", async || bramble.at(other).propose(tell(22)).await).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_survey_reports_which_members_can_vote_and_which_are_ahead() {
     let bramble = Bramble::of_three().await;
     let (leader, [behind, other]) = bramble.leader_and_followers().await;

@@ -1,19 +1,16 @@
 //! Tests membership changes.
 
-use std::{
-    collections::BTreeSet,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use api::NodeId;
 use raft::{MembersError, Store};
 
 use crate::{
-    members::bramble::{Bramble, IDS, eventually},
+    members::bramble::{Bramble, IDS},
     raft_support::tell,
 };
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_founder_that_left_the_membership_rejoins_as_one_of_several() {
     let mut bramble = Bramble::founded_by(&IDS[..1]).await;
     let [founder, heir, other] = IDS;
@@ -43,7 +40,7 @@ async fn a_founder_that_left_the_membership_rejoins_as_one_of_several() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_member_grows_to_three_which_survive_the_loss_of_the_first() {
     let bramble = Bramble::founded_by(&IDS[..1]).await;
     let first = bramble.leader_seen_by(IDS[0]).await;
@@ -62,12 +59,12 @@ async fn one_member_grows_to_three_which_survive_the_loss_of_the_first() {
 
     bramble.unplug(first);
     let leads = |id: &NodeId| bramble.at(*id).leadership().borrow().is_me;
-    eventually("another member leads", || IDS[1..].iter().any(leads)).await;
+    wait::until_async("another member to lead", async || IDS[1..].iter().any(leads)).await;
     bramble.at(IDS[1]).propose(tell(100)).await.unwrap();
     assert_eq!(bramble.applied(IDS[2], 101).await.told.len(), 101);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_voter_change_interrupted_by_a_leader_restart_is_completed() {
     // Growing, replacing, shrinking: the first voters, and the later ones besides the leader.
     for (first, then) in [(&IDS[..1], &IDS[..]), (&IDS[..2], &IDS[2..]), (&IDS[..], &[][..])] {
@@ -88,14 +85,14 @@ async fn a_voter_change_interrupted_by_a_leader_restart_is_completed() {
         let needed: Vec<_> = voters.iter().rev().take(voters.len() / 2 + 1).copied().collect();
         let others = IDS.into_iter().filter(|id| !needed.contains(id));
         others.for_each(|id| bramble.unplug(id));
-        let until = Instant::now() + Duration::from_secs(10);
-        while bramble.at(needed[0]).propose(tell(2)).await.is_err() {
-            assert!(Instant::now() < until, "{needed:?} cannot decide");
-        }
+        wait::until_async(&format!("{needed:?} to commit"), async || {
+            bramble.at(needed[0]).propose(tell(2)).await
+        })
+        .await;
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_change_of_voters_whose_leader_stays_off_is_finished_by_the_next_one() {
     let bramble = Bramble::of_three().await;
     let (leader, others) = bramble.leader_and_followers().await;
@@ -105,7 +102,7 @@ async fn a_change_of_voters_whose_leader_stays_off_is_finished_by_the_next_one()
     assert_eq!(bramble.finish_voter_change().await.voters, others.into());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_removed_voter_no_longer_counts_towards_the_majority() {
     let bramble = Bramble::of_three().await;
     let (leader, [leaves, stays]) = bramble.leader_and_followers().await;
@@ -128,7 +125,7 @@ async fn a_removed_voter_no_longer_counts_towards_the_majority() {
     assert!(!matches!(alone, Ok(Ok(_))), "{alone:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_departing_leader_transfers_leadership_before_it_leaves() {
     let bramble = Bramble::of_three().await;
     let (leader, [heir, other]) = bramble.leader_and_followers().await;
@@ -144,7 +141,7 @@ async fn a_departing_leader_transfers_leadership_before_it_leaves() {
     assert_eq!(bramble.at(heir).members().voters, [heir, other].into());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_the_leader_changes_the_membership_and_invalid_changes_are_refused() {
     let bramble = Bramble::of_three().await;
     let (leader, [follower, _]) = bramble.leader_and_followers().await;
