@@ -297,7 +297,7 @@ mod tests {
     }
 
     async fn soon(peers: &mut Peers) -> Event {
-        let next = timeout(Duration::from_secs(20), peers.next()).await;
+        let next = timeout(wait::LIMIT, peers.next()).await;
         next.expect("an event should arrive")
     }
 
@@ -319,9 +319,10 @@ mod tests {
         let place = Peer::parse("window.local").unwrap();
         let key = Arc::new(NodeKey::generate().unwrap());
         let mut peers = Peers::start_with(key, [place], Duration::from_millis(20), lookup);
-        while asked.load(Ordering::Relaxed) < MISSES + 1 {
-            sleep(Duration::from_millis(10)).await;
-        }
+        wait::until_async("several failed lookups", async || {
+            asked.load(Ordering::Relaxed) > MISSES
+        })
+        .await;
         *means.lock().unwrap() = Some(here);
         let Event::Sighted(sighting) = soon(&mut peers).await else {
             panic!("no node can be lost before it is found");

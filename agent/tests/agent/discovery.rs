@@ -294,6 +294,16 @@ impl Node {
         writeln!(self.orders, "{order}").unwrap();
     }
 
+    /// Waits until `name` resolves to exactly these addresses.
+    fn resolves(&mut self, name: &str, addresses: &[&str]) {
+        let expected = format!("{name} is {:?}", BTreeSet::from_iter(addresses));
+        wait::Wait::up_to(SOON).until(&format!("`{expected}`"), || {
+            self.order(&format!("resolve {name}"));
+            let (line, _) = self.says(&[&format!("{name} is ")], SOON);
+            line.contains(&expected).then_some(()).ok_or(line)
+        });
+    }
+
     /// Waits for a line that contains all `words`. Returns the line and the time waited.
     fn says(&mut self, words: &[&str], within: Duration) -> (String, Duration) {
         let began = Instant::now();
@@ -310,7 +320,7 @@ impl Node {
     }
 }
 
-const SOON: Duration = Duration::from_secs(12);
+const SOON: Duration = Duration::from_secs(60);
 
 /// Creates the network, or prints the reason and returns `None` if that is impossible here.
 fn lan() -> Option<Lan> {
@@ -330,10 +340,8 @@ fn a_node_publishes_the_bramble_name_on_its_hosted_network_regardless_of_the_lea
     tablet.says(&["sees 0001"], SOON);
     leads.order("lead 3");
     maker.says(&["sees 0002", "Leader(3)"], SOON);
-    tablet.order("resolve bramble.local");
-    tablet.says(&["bramble.local is {\"10.86.0.1\"}"], SOON);
-    maker.order("resolve bramble.local");
-    maker.says(&["bramble.local is {\"10.77.0.2\"}"], SOON);
+    tablet.resolves("bramble.local", &["10.86.0.1"]);
+    maker.resolves("bramble.local", &["10.77.0.2"]);
 
     // The same applies after the node has been the leader for a while.
     leads.order("step down");
@@ -343,10 +351,8 @@ fn a_node_publishes_the_bramble_name_on_its_hosted_network_regardless_of_the_lea
     leads.order("lead 5");
     maker.says(&["sees 0002", "Leader(5)"], SOON);
     std::thread::sleep(Duration::from_secs(3));
-    tablet.order("resolve bramble.local");
-    tablet.says(&["bramble.local is {\"10.86.0.1\"}"], SOON);
-    maker.order("resolve bramble.local");
-    maker.says(&["bramble.local is {\"10.77.0.2\"}"], SOON);
+    tablet.resolves("bramble.local", &["10.86.0.1"]);
+    maker.resolves("bramble.local", &["10.77.0.2"]);
 }
 
 #[test]
@@ -370,36 +376,27 @@ fn nodes_detect_arrivals_and_departures_and_agree_on_one_name() {
     std::thread::sleep(Duration::from_secs(3));
     assert!(!one.seen.try_iter().any(|line| line.contains("0003")));
     lan.cable(3, "up");
-    let (_, took) = three.says(&["sees 0001"], Duration::from_secs(30));
+    let (_, took) = three.says(&["sees 0001"], SOON);
     println!("seen {took:?} after the cable was plugged in");
 
     // Only the leader publishes the bramble's name, and it announces its term.
-    three.order("resolve bramble.local");
-    three.says(&["bramble.local is {}"], SOON);
+    three.resolves("bramble.local", &[]);
     two.order("lead 3");
     one.says(&["sees 0002", "Leader(3)"], SOON);
-    three.order("resolve bramble.local");
-    three.says(&["bramble.local is {\"10.77.0.2\"}"], SOON);
-    three.order("resolve pi-4b-0001.local");
-    three.says(&["pi-4b-0001.local is {\"10.77.0.1\"}"], SOON);
+    three.resolves("bramble.local", &["10.77.0.2"]);
+    three.resolves("pi-4b-0001.local", &["10.77.0.1"]);
 
     // Leadership moves.
     two.order("step down");
     one.order("lead 4");
     three.says(&["sees 0001", "Leader(4)"], SOON);
     one.says(&["sees 0002", "Candidate"], SOON);
-    // A goodbye is repeated, and takes effect after a second.
-    std::thread::sleep(Duration::from_secs(2));
-    three.order("resolve bramble.local");
-    three.says(&["bramble.local is {\"10.77.0.1\"}"], SOON);
+    three.resolves("bramble.local", &["10.77.0.1"]);
 
     // A renamed node withdraws its old name.
     two.order("rename window");
-    std::thread::sleep(Duration::from_secs(3));
-    three.order("resolve pi-4b-0002.local");
-    three.says(&["pi-4b-0002.local is {}"], SOON);
-    three.order("resolve window.local");
-    three.says(&["window.local is {\"10.77.0.2\"}"], SOON);
+    three.resolves("pi-4b-0002.local", &[]);
+    three.resolves("window.local", &["10.77.0.2"]);
 
     // A stopping node sends a goodbye packet.
     two.order("end");

@@ -1,13 +1,9 @@
-//! Tests an agent against a scripted leader, over real mutual TLS and with a simulated engine.
+//! Tests an agent against a scripted leader, over real mutual TLS, with a simulated engine and a paused clock.
 
 mod leader;
 mod world;
 
-use std::{
-    collections::BTreeMap,
-    sync::atomic::Ordering,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 
 use agent::engine::Ending;
 use api::{
@@ -16,14 +12,14 @@ use api::{
     sync::{MAX_WAIT, Phase, SILENCE, SyncAnswer, SyncRequest},
     totals::{FunctionTotals, Totals},
 };
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use transport::PeerStatus;
 
 use self::{leader::Leader, world::World};
 
 const R1: ReplicaId = ReplicaId(1);
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_warns_if_it_cannot_enforce_network_restrictions() {
     let mut world = World::without_agent().await;
     world.engine.lock().is_open = true;
@@ -48,7 +44,7 @@ async fn a_node_warns_if_it_cannot_enforce_network_restrictions() {
     assert_eq!(id.id, "engine.network-unrestricted");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn orders_are_executed_and_reported_immediately() {
     let world = World::new().await;
     let hello = world
@@ -78,7 +74,7 @@ async fn orders_are_executed_and_reported_immediately() {
     assert_eq!(world.gateway.routes().revision, generation);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_heartbeat_fires_with_or_without_a_leader() {
     let mut world = World::with_r1().await;
     assert!(world.beats.load(Ordering::Relaxed) > 0);
@@ -90,7 +86,7 @@ async fn the_heartbeat_fires_with_or_without_a_leader() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_idle_node_syncs_about_once_a_second() {
     let world = World::with_r1().await;
     let before = world.leader.heard.lock().unwrap().len();
@@ -99,7 +95,7 @@ async fn an_idle_node_syncs_about_once_a_second() {
     assert!((2..=4).contains(&asked), "{asked} requests in 2.5 s");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unwanted_replica_is_drained_and_removed() {
     let world = World::with_r1().await;
     world.leader.order(3, &[]);
@@ -112,7 +108,7 @@ async fn an_unwanted_replica_is_drained_and_removed() {
     assert!(world.engine.lock().list().is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_leaves_alone_stops_its_replicas_gracefully_and_ignores_later_orders() {
     let mut world = World::without_agent().await;
     world.leader.order(1, &[R1]);
@@ -133,7 +129,7 @@ async fn a_node_that_leaves_alone_stops_its_replicas_gracefully_and_ignores_late
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_crashed_replica_is_reported_and_restarted() {
     let world = World::with_r1().await;
     world.engine.lock().kill(
@@ -153,7 +149,7 @@ async fn a_crashed_replica_is_reported_and_restarted() {
     assert_eq!(request.replicas.unwrap()[&R1].restarts, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn older_orders_are_rejected_without_a_request_storm() {
     let world = World::with_r1().await;
     world.leader.order(1, &[]);
@@ -166,7 +162,7 @@ async fn older_orders_are_rejected_without_a_request_storm() {
     assert!(asked < 10, "{asked} requests");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_redirect_from_a_follower_is_followed() {
     let mut world = World::without_agent().await;
     let follower = Leader::start(&world.authority).await;
@@ -178,7 +174,7 @@ async fn a_redirect_from_a_follower_is_followed() {
     assert_eq!(follower.heard.lock().unwrap().len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_disconnected_node_keeps_its_replicas_and_tries_the_next_controller() {
     let (world, other) = World::with_r1_and_another_controller().await;
     // For a while there is no leader.
@@ -192,7 +188,7 @@ async fn a_disconnected_node_keeps_its_replicas_and_tries_the_next_controller() 
     other.hears_phase(ReplicaId(2), Phase::Ready).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_failed_once_is_retried_while_no_other_controller_knows_a_leader() {
     let (world, other) = World::with_r1_and_another_controller().await;
     other.steps_down();
@@ -206,7 +202,7 @@ async fn a_leader_that_failed_once_is_retried_while_no_other_controller_knows_a_
     world.leader.hears_phase(ReplicaId(2), Phase::Ready).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn totals_are_sent_to_the_next_leader_once_and_survive_a_planned_stop() {
     let (mut world, other) = World::with_r1_and_another_controller().await;
     let mut its = FunctionTotals::default();
@@ -251,7 +247,7 @@ async fn totals_are_sent_to_the_next_leader_once_and_survive_a_planned_stop() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unresponsive_engine_is_reported_and_its_replicas_are_unknown() {
     let world = World::with_r1().await;
     world.engine.set_reachable(false);
@@ -267,7 +263,7 @@ async fn an_unresponsive_engine_is_reported_and_its_replicas_are_unknown() {
     assert_eq!(request.replicas.unwrap()[&R1].restarts, 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restarted_agent_adopts_running_replicas() {
     let mut world = World::with_r1().await;
     let first = world.leader.last().unwrap().incarnation;
@@ -293,25 +289,21 @@ async fn a_restarted_agent_adopts_running_replicas() {
     assert_eq!(world.engine.lock().list(), before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_removed_node_stops_its_replicas_and_stops_syncing() {
     let world = World::with_r1().await;
     world.leader.treats_nodes_as(PeerStatus::Removed);
-    let began = Instant::now();
-    while !world.engine.lock().list().is_empty() {
-        assert!(
-            began.elapsed() < Duration::from_secs(10),
-            "the replicas were not stopped"
-        );
-        sleep(Duration::from_millis(20)).await;
-    }
+    wait::until_async("the replicas to stop", async || {
+        world.engine.lock().list().is_empty()
+    })
+    .await;
     world.leader.treats_nodes_as(PeerStatus::Member);
     let before = world.leader.heard.lock().unwrap().len();
     sleep(Duration::from_millis(1_500)).await;
     assert_eq!(world.leader.heard.lock().unwrap().len(), before, "it has left");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_non_member_cannot_make_a_node_leave() {
     let (world, liar) = World::with_r1_and_another_controller().await;
     // This controller was itself removed, but still has its certificate.
@@ -329,7 +321,7 @@ async fn a_non_member_cannot_make_a_node_leave() {
         .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn route_changes_are_applied_if_they_fit_and_otherwise_all_routes_are_requested() {
     let world = World::with_r1().await;
     let revision = |number| Generation { epoch: 1, number };

@@ -123,7 +123,7 @@ fn a_virtual_pi_without_its_own_root_has_no_card_or_warnings() {
     assert!(vitals.uptime_s > 0 && vitals.memory_available > Memory::ZERO);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_two_second_voltage_dip_is_always_detected() {
     const CHIP: &str = "sys/class/hwmon/hwmon1/in0_lcrit_alarm";
     let machine = Machine::new(&[("sys/class/hwmon/hwmon1/name", "rpi_volt\n"), (CHIP, "0\n")]);

@@ -150,14 +150,10 @@ mod tests {
 
     /// Waits until the lamp shows a frame that is `wanted`.
     async fn shows(lamp: &Memory, wanted: impl Fn(&Frame) -> bool) {
-        let look = async {
-            while !lamp.taken().iter().any(&wanted) {
-                sleep(Duration::from_millis(10)).await;
-            }
-        };
-        timeout(Duration::from_secs(20), look)
-            .await
-            .expect("the lamp should show the frame");
+        wait::until_async("the lamp to show the frame", async || {
+            lamp.taken().iter().any(&wanted)
+        })
+        .await;
     }
 
     #[test]
@@ -175,7 +171,10 @@ mod tests {
             shows(&lamp, |frame| frame.level > 0).await;
             // The only thread that could confirm anything is blocked.
             std::thread::sleep(Duration::from_millis(1900));
-            assert_eq!(lamp.taken().last(), Some(&Frame::DARK));
+            // The player's thread may be late. Its own tests check the two seconds with a simulated clock.
+            wait::until("the light to turn off", || {
+                lamp.taken().last() == Some(&Frame::DARK)
+            });
             driving.abort();
         });
     }
@@ -196,7 +195,7 @@ mod tests {
         let driving = tokio::spawn(NodeLight::default().play(player, dark.clone()));
         sleep(Duration::from_millis(100)).await;
         dark.cancel();
-        timeout(Duration::from_secs(20), driving).await.unwrap().unwrap();
+        timeout(wait::LIMIT, driving).await.unwrap().unwrap();
     }
 
     #[tokio::test]

@@ -19,13 +19,13 @@ use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::{body::Incoming, service::service_fn};
-use tokio::{
-    net::TcpListener,
-    sync::watch,
-    time::{sleep, timeout},
-};
+use tokio::{net::TcpListener, sync::watch, time::timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use transport::{Authority, Identity, PeerId, PeerStatus};
+use wait::Wait;
+
+/// Polls often enough to see brief phases.
+const WAIT: Wait = Wait::up_to(wait::LIMIT).every(Duration::from_millis(5));
 
 /// A scripted controller that follows the protocol and records its requests.
 #[derive(Clone)]
@@ -155,33 +155,22 @@ impl Leader {
 
     /// Waits for a request for which `is_it` holds.
     pub(super) async fn hears(&self, what: &str, is_it: impl Fn(&SyncRequest) -> bool) -> SyncRequest {
-        let began = Instant::now();
-        loop {
-            match self.last() {
-                Some(request) if is_it(&request) => return request,
-                last => assert!(
-                    began.elapsed() < Duration::from_secs(10),
-                    "timed out waiting until {what}; last request: {last:?}"
-                ),
-            }
-            sleep(Duration::from_millis(5)).await;
-        }
+        let check = async || match self.last() {
+            Some(request) if is_it(&request) => Ok(request),
+            last => Err(Box::new(last)),
+        };
+        WAIT.until_async(&format!("a request in which {what}"), check)
+            .await
     }
 
     /// Waits for a request after the first `known` that satisfies `is_it`. Later requests may contain less.
     pub(super) async fn hears_after(&self, known: usize, what: &str, is_it: impl Fn(&SyncRequest) -> bool) {
-        let began = Instant::now();
-        let is_heard = || {
+        let is_heard = async || {
             let heard = self.heard.lock().unwrap();
             heard[known..].iter().any(|(_, request)| is_it(request))
         };
-        while !is_heard() {
-            assert!(
-                began.elapsed() < Duration::from_secs(10),
-                "timed out waiting until {what}"
-            );
-            sleep(Duration::from_millis(5)).await;
-        }
+        WAIT.until_async(&format!("a request in which {what}"), is_heard)
+            .await;
     }
 
     pub(super) async fn hears_phase(&self, replica: ReplicaId, phase: Phase) -> SyncRequest {

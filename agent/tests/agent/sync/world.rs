@@ -6,6 +6,7 @@ use std::{
         Arc,
         atomic::{AtomicUsize, Ordering},
     },
+    time::Duration,
 };
 
 use agent::{
@@ -67,6 +68,12 @@ async fn healthy() -> SocketAddr {
 impl World {
     /// A node without its agent.
     pub(super) async fn without_agent() -> Self {
+        // A paused clock jumps to the next timer whenever all tasks wait, even for a socket. This keeps those jumps short.
+        tokio::spawn(async {
+            loop {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        });
         let authority = Authority::create().unwrap();
         let identity = Arc::new(Identity::issued_by(&authority).unwrap());
         let config = GatewayConfig {

@@ -4,11 +4,7 @@ use std::time::Duration;
 
 use agent::engine::{Engine, LogsWanted};
 use futures_util::StreamExt;
-use tokio::{
-    io::AsyncWriteExt,
-    net::TcpStream,
-    time::{sleep, timeout},
-};
+use tokio::{io::AsyncWriteExt, net::TcpStream, time::sleep};
 
 use super::{
     sh,
@@ -36,22 +32,15 @@ fn a_container_that_floods_its_log_is_throttled_with_a_notice_and_can_be_stopped
                 tokio::io::copy(&mut answer, &mut sink)
             )
         });
-        let notice = async {
-            loop {
-                let wanted = LogsWanted {
-                    tail: Some(1),
-                    ..LogsWanted::default()
-                };
-                let first = world.engine.logs(R1, wanted).await.unwrap().next().await;
-                if first.is_some_and(|line| line.text.contains("more than its share of 16Ki per second")) {
-                    return;
-                }
-                sleep(Duration::from_millis(100)).await;
-            }
-        };
-        timeout(Duration::from_secs(120), notice)
-            .await
-            .expect("a notice in its log");
+        wait::until_async("a notice in its log", async || {
+            let wanted = LogsWanted {
+                tail: Some(1),
+                ..LogsWanted::default()
+            };
+            let first = world.engine.logs(R1, wanted).await.unwrap().next().await;
+            first.is_some_and(|line| line.text.contains("more than its share of 16Ki per second"))
+        })
+        .await;
         // Unthrottled, the rest would take a fraction of this.
         sleep(Duration::from_secs(2)).await;
         assert!(!call.is_finished(), "it was not slowed down");

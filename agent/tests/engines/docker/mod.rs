@@ -43,6 +43,22 @@ pub(crate) async fn invoke(address: std::net::SocketAddr, body: &[u8]) -> (u16, 
     (head[9..12].parse().unwrap(), answer[head_end..].to_vec())
 }
 
+/// Starts a call, and returns once the replica is working on it. The task returns the status.
+pub(crate) async fn begin_call(address: std::net::SocketAddr) -> tokio::task::JoinHandle<u16> {
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    let head = "POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n";
+    stream.write_all(head.as_bytes()).await.unwrap();
+    let mut interim = [0; 25];
+    stream.read_exact(&mut interim).await.unwrap();
+    assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
+    stream.write_all(b"x").await.unwrap();
+    tokio::spawn(async move {
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        response[9..12].parse().unwrap()
+    })
+}
+
 fn sh(fprocess: &str, extra: &str) -> api::sync::DesiredReplica {
     desired(
         "sh",
@@ -254,9 +270,8 @@ fn a_stopping_replica_finishes_its_calls() {
         let slow = desired("slow", "bramble/sleep:latest", "");
         world.run(start(R1, slow)).await;
         let address = world.ready(R1).await;
-        let invocation = tokio::spawn(async move { invoke(address, b"").await.0 });
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        let grace = Duration::from_secs(60);
+        let invocation = begin_call(address).await;
+        let grace = Duration::from_secs(100);
         let end = agent::replicas::plan::Step::Stop { replica: R1, grace };
         let began = Instant::now();
         world.run(end).await;
@@ -451,7 +466,7 @@ fn events_wake_the_agent() {
         world
             .run(start(R1, desired("env", "bramble/env:latest", "")))
             .await;
-        tokio::time::timeout(Duration::from_secs(5), world.engine.changed())
+        tokio::time::timeout(wait::LIMIT, world.engine.changed())
             .await
             .unwrap();
     });

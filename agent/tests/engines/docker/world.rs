@@ -5,7 +5,7 @@ use std::{
     io::Write,
     panic::AssertUnwindSafe,
     sync::{Arc, Mutex},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use agent::{
@@ -164,41 +164,35 @@ impl World {
 
     /// Waits until Docker's listing, which lags slightly, shows the replica in this state.
     pub(crate) async fn shows(&self, replica: ReplicaId, state: &State) {
-        let began = Instant::now();
-        while self.state(replica).await != *state {
-            assert!(began.elapsed() < Duration::from_secs(20), "never {state:?}");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        wait::until_async(&format!("{state:?}"), async || {
+            self.state(replica).await == *state
+        })
+        .await;
     }
 
     /// Returns the replica's address once it responds.
     pub(crate) async fn ready(&self, replica: ReplicaId) -> std::net::SocketAddr {
-        let began = Instant::now();
-        loop {
+        wait::until_async("the replica to be ready", async || {
             let state = self.state(replica).await;
             let State::Running { address } = state else {
                 panic!("{state:?}")
             };
             let probe = api::spec::Probe::default();
             let answer = probe::ask(address, &probe).await;
-            match probe::judge(answer, &probe, async { false }).await {
-                Ok(()) => return address,
-                Err(reason) if began.elapsed() > Duration::from_secs(20) => panic!("never ready: {reason}"),
-                Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
-            }
-        }
+            probe::judge(answer, &probe, async { false })
+                .await
+                .map(|()| address)
+        })
+        .await
     }
 
     /// Waits for the replica to exit, and returns how it did.
     pub(crate) async fn ending(&self, replica: ReplicaId) -> agent::engine::Ending {
-        let began = Instant::now();
-        loop {
-            match self.state(replica).await {
-                State::Ended(ending) => return ending,
-                state if began.elapsed() > Duration::from_secs(20) => panic!("never ended: {state:?}"),
-                _ => tokio::time::sleep(Duration::from_millis(50)).await,
-            }
-        }
+        wait::until_async("the replica to exit", async || match self.state(replica).await {
+            State::Ended(ending) => Ok(ending),
+            state => Err(format!("{state:?}")),
+        })
+        .await
     }
 
     pub(crate) async fn inspect(&self, replica: ReplicaId) -> ContainerInspectResponse {

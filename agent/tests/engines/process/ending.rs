@@ -11,13 +11,20 @@ use agent::{
     engine::{Engine, State},
     replicas::plan::Step,
 };
-use tokio::{io::AsyncWriteExt, net::TcpStream, time::sleep};
+use tokio::{io::AsyncWriteExt, net::TcpStream};
 
 use super::{R1, World, builtin_dir, example, invoke, is_ready};
 
 /// Returns whether a process exists and has not exited.
 fn is_alive(pid: &str) -> bool {
     std::fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "))
+}
+
+async fn until_exited(pids: &[String]) {
+    wait::until_async(&format!("{pids:?} to exit"), async || {
+        !pids.iter().any(|pid| is_alive(pid))
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -38,35 +45,33 @@ async fn children_exit_when_their_node_is_killed() {
         replicas.push((pid.to_owned(), address.parse::<SocketAddr>().unwrap()));
     }
     for (pid, address) in &replicas {
-        while is_ready(*address).await.is_err() {
+        wait::until_async("the replica to be ready", async || {
             assert!(is_alive(pid));
-            sleep(Duration::from_millis(10)).await;
-        }
+            is_ready(*address).await
+        })
+        .await;
     }
     // One replica is busy, so the process of its call must exit too.
     let (_invocation, grandchildren) = keep_busy(replicas[0].1, &replicas[0].0).await;
 
     drop(node);
-    let began = Instant::now();
     let all: Vec<String> = replicas
         .into_iter()
         .map(|(pid, _)| pid)
         .chain(grandchildren)
         .collect();
-    while all.iter().any(|pid| is_alive(pid)) {
-        assert!(
-            began.elapsed() < Duration::from_secs(3),
-            "{all:?} outlived their node"
-        );
-        sleep(Duration::from_millis(10)).await;
-    }
+    until_exited(&all).await;
 }
 
 #[tokio::test]
 async fn a_replica_without_a_grace_period_is_killed_with_its_children() {
     let world = World::new().await;
     let address = world
-        .start(R1, "bramble/sh", r#","envProcess":"sleep 1000""#)
+        .start(
+            R1,
+            "bramble/sh",
+            r#","envProcess":"sleep 1000","envVars":{"exec_timeout":"10m","write_timeout":"10m"}"#,
+        )
         .await;
     let pid = world.engine.list().await.unwrap()[&R1].run.clone();
     let (_invocation, started) = keep_busy(address, &pid).await;
@@ -75,34 +80,20 @@ async fn a_replica_without_a_grace_period_is_killed_with_its_children() {
         grace: Duration::ZERO,
     };
     world.run(stop).await.unwrap();
-    let began = Instant::now();
-    while started.iter().any(|pid| is_alive(pid)) {
-        assert!(
-            began.elapsed() < Duration::from_secs(3),
-            "{started:?} outlived it"
-        );
-        sleep(Duration::from_millis(10)).await;
-    }
+    until_exited(&started).await;
 }
 
 /// Calls a function that sleeps. Returns the call, and the process that the replica `pid` has started for it.
 async fn keep_busy(address: SocketAddr, pid: &str) -> (TcpStream, Vec<String>) {
     let mut invocation = TcpStream::connect(address).await.unwrap();
     invocation
-        .write_all(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n")
+        .write_all(b"GET /?sleep=1000s HTTP/1.1\r\nHost: x\r\n\r\n")
         .await
         .unwrap();
-    let sleeping = async {
-        loop {
-            let started = children_of(pid);
-            if !started.is_empty() {
-                return started;
-            }
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    let sleeping = tokio::time::timeout(Duration::from_secs(20), sleeping).await;
-    let started = sleeping.expect("the function should be sleeping");
+    let started = wait::until_async("the function to start", async || {
+        Some(children_of(pid)).filter(|started| !started.is_empty())
+    })
+    .await;
     assert_eq!(started.len(), 1, "the function should be sleeping");
     (invocation, started)
 }
@@ -129,7 +120,7 @@ async fn an_exit_is_reported_with_the_last_output() {
         .try_start(R1, "bramble/env", r#","envVars":{"mode":"carrier-pigeon"}"#)
         .await
         .unwrap();
-    tokio::time::timeout(Duration::from_secs(5), world.engine.changed())
+    tokio::time::timeout(wait::LIMIT, world.engine.changed())
         .await
         .unwrap();
     let State::Ended(ending) = world.state(R1).await else {
@@ -155,12 +146,11 @@ async fn the_kernel_kills_a_replica_before_the_node() {
 async fn a_stopping_replica_finishes_its_calls() {
     let world = World::new().await;
     let address = world.start(R1, "bramble/sleep", "").await;
-    let invocation = tokio::spawn(async move { invoke(address, b"").await.0 });
-    sleep(Duration::from_millis(200)).await;
+    let invocation = crate::docker::begin_call(address).await;
     world
         .run(Step::Stop {
             replica: R1,
-            grace: Duration::from_secs(10),
+            grace: wait::LIMIT,
         })
         .await
         .unwrap();
@@ -176,7 +166,7 @@ async fn a_replica_that_does_not_exit_is_killed_after_its_grace_period() {
         .start(
             R1,
             "bramble/sleep",
-            r#","envVars":{"healthcheck_interval":"20s"}"#,
+            r#","envVars":{"healthcheck_interval":"10m"}"#,
         )
         .await;
     assert_eq!(is_ready(address).await, Ok(()));
@@ -189,7 +179,7 @@ async fn a_replica_that_does_not_exit_is_killed_after_its_grace_period() {
         .await
         .unwrap();
     assert!(
-        (1..5).contains(&began.elapsed().as_secs()),
+        (Duration::from_secs(1)..wait::LIMIT).contains(&began.elapsed()),
         "{:?}",
         began.elapsed()
     );

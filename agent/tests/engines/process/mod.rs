@@ -7,7 +7,7 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
     path::PathBuf,
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use agent::{
@@ -27,7 +27,6 @@ use tempfile::TempDir;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
-    time::sleep,
 };
 
 use crate::written;
@@ -119,17 +118,13 @@ impl World {
     /// Starts a replica and waits until it responds.
     async fn start(&self, replica: ReplicaId, image: &str, extra: &str) -> SocketAddr {
         self.try_start(replica, image, extra).await.unwrap();
-        let began = Instant::now();
-        loop {
+        wait::until_async("the replica to be ready", async || {
             let State::Running { address } = self.state(replica).await else {
                 panic!("{:?}", self.state(replica).await)
             };
-            match is_ready(address).await {
-                Ok(()) => return address,
-                Err(reason) if began.elapsed() > Duration::from_secs(10) => panic!("never ready: {reason}"),
-                Err(_) => sleep(Duration::from_millis(10)).await,
-            }
-        }
+            is_ready(address).await.map(|()| address)
+        })
+        .await
     }
 
     /// Calls functions in Python and shell.
@@ -267,12 +262,13 @@ async fn usage_includes_the_processes_of_invocations() {
         .await;
     let runs = [(R1, world.engine.list().await.unwrap()[&R1].run.clone())].into();
     let measure = || world.engine.measure(&runs)[&R1];
-    let (first, began) = (measure(), Instant::now());
+    let first = measure();
     assert!(first.memory > Memory::ZERO, "{first:?}");
-    while measure().cpu_time < first.cpu_time + Duration::from_millis(50) {
-        assert!(began.elapsed() < Duration::from_secs(20), "{:?}", measure());
+    wait::until_async("the calls to use CPU time", async || {
         assert_eq!(invoke(address, &vec![b'x'; 1 << 20]).await.0, 200);
-    }
+        measure().cpu_time >= first.cpu_time + Duration::from_millis(50)
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -288,16 +284,16 @@ async fn a_function_can_open_its_standard_streams_by_name() {
             (status, String::from_utf8_lossy(&answer).as_ref()),
             (200, "by name\nby name\n")
         );
-        let began = Instant::now();
-        loop {
+        wait::until_async("the log line", async || {
             let lines = world.engine.logs(ReplicaId(number), LogsWanted::default()).await;
             let lines: Vec<_> = lines.unwrap().collect().await;
-            if lines.iter().any(|line| line.text.ends_with("by name")) {
-                break;
-            }
-            assert!(began.elapsed() < Duration::from_secs(10), "{lines:?}");
-            sleep(Duration::from_millis(20)).await;
-        }
+            lines
+                .iter()
+                .any(|line| line.text.ends_with("by name"))
+                .then_some(())
+                .ok_or(lines)
+        })
+        .await;
     }
 }
 
