@@ -441,23 +441,17 @@ mod tests {
         let memory = Memory::default();
         let player = Player::on(Box::new(memory.clone()), |error| panic!("{error}")).unwrap();
         player.set(Light::of(LightSignal::Identify));
-        let deadline = Instant::now() + Duration::from_secs(20);
         let mut seen = Vec::new();
-        while !seen.iter().any(|frame: &Frame| frame.level > 0) && Instant::now() < deadline {
-            thread::sleep(ms(10));
+        wait::until("the light to turn on", || {
             seen.extend(memory.taken());
-        }
-        assert!(seen.iter().any(|frame| frame.level > 0));
+            seen.iter().any(|frame: &Frame| frame.level > 0)
+        });
         // The status is not confirmed: the light goes dark on its own.
-        let deadline = Instant::now() + Duration::from_secs(20);
-        while Instant::now() < deadline {
-            seen.extend(memory.taken());
-            thread::sleep(ms(50));
-            if seen.last() == Some(&Frame::DARK) && seen.len() >= 6 {
-                break;
-            }
-        }
-        assert_eq!(seen.last(), Some(&Frame::DARK));
+        wait::until("the light to stay dark", || {
+            let frames = memory.taken();
+            seen.extend(&frames);
+            frames.is_empty() && seen.last() == Some(&Frame::DARK)
+        });
         drop(player);
     }
 
@@ -475,7 +469,7 @@ mod tests {
         // The lamp is at its first frame, which is dark, until it is taken.
         thread::sleep(ms(50));
         player.set(Light::of(LightSignal::Joined));
-        let next = || shown.recv_timeout(Duration::from_secs(20)).unwrap();
+        let next = || shown.recv_timeout(wait::LIMIT).unwrap();
         let first = next();
         assert!(first.level > 0 || next().level > 0);
         drop(shown);
@@ -492,12 +486,7 @@ mod tests {
         for _ in 0..5 {
             player.set(Light::of(LightSignal::Joined));
         }
-        assert!(
-            heard
-                .recv_timeout(Duration::from_secs(20))
-                .unwrap()
-                .contains("no LED named")
-        );
+        assert!(heard.recv_timeout(wait::LIMIT).unwrap().contains("no LED named"));
         drop(player);
         assert_eq!(heard.iter().count(), 0);
     }

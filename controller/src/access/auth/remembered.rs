@@ -142,7 +142,7 @@ impl PasswordCheck {
 mod tests {
     use std::time::Duration;
 
-    use tokio::time::{sleep, timeout};
+    use tokio::time::timeout;
 
     use super::*;
 
@@ -191,8 +191,6 @@ mod tests {
         let attempt = check.check("admin", "correct horse".to_owned(), Some(hash.clone()));
         assert!(timeout(Duration::ZERO, attempt).await.is_err(), "it takes longer");
         let mac = check.mac("admin", "correct horse", &hash);
-        while !check.knows("admin", Some(&mac)) {
-            sleep(Duration::from_millis(5)).await;
-        }
+        wait::until_async("the check to finish", async || check.knows("admin", Some(&mac))).await;
     }
 }
