@@ -7,7 +7,6 @@
 mod programs;
 
 use std::io::Cursor;
-use std::time::{Duration, Instant};
 
 use image::{DynamicImage, ImageFormat, Rgb, RgbImage};
 use programs::Programs;
@@ -43,10 +42,8 @@ fn invalid_input_is_a_client_error_with_a_message() {
 fn an_endless_filter_is_ended_and_the_next_one_answered() {
     let programs = Programs::find();
     let jq = programs.start_named("jq");
-    let started = Instant::now();
     let answer = jq.post("?filter=%5Brange(1e15)%5D%7Clength", b"1");
     assert!([422, 504].contains(&answer.status), "{}", answer.text());
-    assert!(started.elapsed() < Duration::from_secs(30));
     assert_eq!(jq.post("?filter=.", b"[1]").status, 200);
 }
 

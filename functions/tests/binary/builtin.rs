@@ -179,11 +179,7 @@ impl Echo {
             child: command.stdin(Stdio::piped()).spawn().unwrap(),
             address,
         };
-        let until = Instant::now() + Duration::from_secs(20);
-        while TcpStream::connect(address).is_err() {
-            assert!(Instant::now() < until, "it never listened");
-            thread::sleep(Duration::from_millis(5));
-        }
+        wait::until("echo to listen", || TcpStream::connect(address));
         echo
     }
 
@@ -197,14 +193,7 @@ impl Echo {
     }
 
     fn ended(&mut self) -> Option<i32> {
-        let until = Instant::now() + Duration::from_secs(20);
-        loop {
-            if let Some(status) = self.child.try_wait().unwrap() {
-                return status.code();
-            }
-            assert!(Instant::now() < until, "it never ended");
-            thread::sleep(Duration::from_millis(5));
-        }
+        wait::until("echo to exit", || self.child.try_wait().unwrap()).code()
     }
 }
 
@@ -267,6 +256,8 @@ fn echo_ends_with_its_standard_input_only_if_asked_for() {
     drop(free.child.stdin.take());
 
     assert_eq!(bound.ended(), Some(0));
-    thread::sleep(Duration::from_millis(200));
+    let mut stream = TcpStream::connect(free.address).unwrap();
+    stream.write_all(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
+    stream.read_exact(&mut [0]).expect("it still responds");
     assert!(free.child.try_wait().unwrap().is_none());
 }

@@ -1,11 +1,10 @@
 //! Runs the cases on Flask, Express, Python and Node.js, through the wrappers in `wrappers/`.
 
 use std::collections::BTreeMap;
+use std::env;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
-use std::{env, thread};
 
 use percent_encoding::percent_decode_str;
 use tempfile::TempDir;
@@ -13,7 +12,7 @@ use tempfile::TempDir;
 use crate::client::{self, Outcome};
 use crate::programs::free_port;
 use crate::table::{Case, Function, path};
-use crate::{PATIENCE, support, write_files};
+use crate::{support, write_files};
 
 /// The locations of the pinned frameworks.
 pub(crate) struct Frameworks {
@@ -83,16 +82,15 @@ fn serve(command: &mut Command, function: &Function) -> Vec<Outcome> {
         .stdout(Stdio::null())
         .stderr(Stdio::null());
     let mut server = Server(command.spawn().unwrap());
-    let until = Instant::now() + PATIENCE;
-    while TcpStream::connect(("127.0.0.1", port)).is_err() {
-        let is_starting = server.0.try_wait().unwrap().is_none() && Instant::now() < until;
-        assert!(
-            is_starting,
+    wait::until("the wrapper to listen", || {
+        let exit = server.0.try_wait().unwrap();
+        assert_eq!(
+            exit, None,
             "{}: the wrapper did not start",
             function.cases[0].name
         );
-        thread::sleep(Duration::from_millis(10));
-    }
+        TcpStream::connect(("127.0.0.1", port))
+    });
     function
         .cases
         .iter()

@@ -10,13 +10,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{env, fs, thread};
 
 use tempfile::TempDir;
-
-/// Emulated programs start slowly, and so do builds on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The largest pictures take a quarter of a minute, and other tests may run first.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(600);
@@ -217,11 +214,9 @@ impl Running {
             child: command.stderr(Stdio::null()).spawn().unwrap(),
             port,
         };
-        let until = Instant::now() + PATIENCE;
-        while TcpStream::connect(("127.0.0.1", port)).is_err() {
-            assert!(Instant::now() < until, "it never listened: {command:?}");
-            thread::sleep(Duration::from_millis(5));
-        }
+        wait::until(&format!("{command:?} to listen"), || {
+            TcpStream::connect(("127.0.0.1", port))
+        });
         running
     }
 

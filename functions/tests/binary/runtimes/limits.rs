@@ -1,9 +1,8 @@
 //! Calls that exceed a time or size limit fail with a message and do not block other calls.
 
-use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use super::{PATIENCE, Written, told};
+use super::{Written, told};
 
 #[test]
 fn a_shell_script_whose_command_hangs_is_stopped_with_that_command() {
@@ -14,12 +13,10 @@ fn a_shell_script_whose_command_hangs_is_stopped_with_that_command() {
     assert_eq!(told(&answer), (504, "", sentence.to_owned()));
     let command = fs::read_to_string(function.folder.path().join("hangs")).unwrap();
     let state = format!("/proc/{}/stat", command.trim());
-    let until = Instant::now() + PATIENCE;
     // There may be no process here that reaps it after it exits.
-    while fs::read_to_string(&state).is_ok_and(|state| !state.contains(") Z ")) {
-        assert!(Instant::now() < until, "it outlived its call");
-        thread::sleep(Duration::from_millis(5));
-    }
+    wait::until("the command to be killed", || {
+        !fs::read_to_string(&state).is_ok_and(|state| !state.contains(") Z "))
+    });
 }
 
 #[test]

@@ -15,18 +15,14 @@ mod shell;
 mod svg;
 mod versions;
 
+use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use serde_json::json;
 use tempfile::TempDir;
 
 use crate::programs::{Answer, Programs, Running};
 use crate::servers::{self, Stored};
-
-/// Nothing here takes nearly as long; a test that waits this long has failed.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A running function that a user wrote.
 struct Written {
@@ -94,11 +90,9 @@ impl Written {
 
     /// Waits until the function remembers this key.
     fn remembers(&self, key: &str) {
-        let until = Instant::now() + PATIENCE;
-        while !self.stored.lock().unwrap().contains_key(key) {
-            assert!(Instant::now() < until, "it never stored {key}");
-            thread::sleep(Duration::from_millis(5));
-        }
+        wait::until(&format!("{key} to be stored"), || {
+            self.stored.lock().unwrap().contains_key(key)
+        });
     }
 
     fn remember(&self, key: &str, value: &str) {

@@ -1,6 +1,7 @@
 //! A new version of the code answers the next call.
 
 use std::thread;
+use std::time::{Duration, Instant};
 
 use super::Written;
 
@@ -81,12 +82,22 @@ fn a_call_does_not_lose_its_time_while_the_interpreter_starts() {
     // As on a small Pi; the first folder of the path is that of this script.
     let slow = "sleep 4\nPATH=${PATH#*:}\nexec python3 \"$@\"";
     function.programs.put_script("python3", slow);
-    function.save(2, &[("handler.py", "def handle(req):\n    return 'two'\n")]);
+    function.save(
+        2,
+        &[(
+            "handler.py",
+            "import time\ndef handle(req):\n    time.sleep(1000)\n",
+        )],
+    );
     let limit = [("X-Timeout", "3s")];
+    let began = Instant::now();
     thread::scope(|scope| {
-        let calls = [(); 2].map(|()| scope.spawn(|| function.running.ask("GET", "", &limit, b"").text()));
-        for call in calls {
-            assert_eq!(call.join().unwrap(), "two");
+        for _ in 0..2 {
+            scope.spawn(|| {
+                assert_eq!(function.running.ask("GET", "", &limit, b"").status, 504);
+                let took = began.elapsed();
+                assert!(took >= Duration::from_secs(4 + 3), "stopped after {took:?}");
+            });
         }
     });
 }

@@ -5,10 +5,9 @@ mod logs;
 mod scripts;
 mod templates;
 
-use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::fs;
 
-use super::{PATIENCE, Written};
+use super::Written;
 
 /// Starts a function with these environment variables. Its log goes to a file.
 fn start(variables: &[(&str, &str)], files: &[(&str, &str)]) -> Written {
@@ -19,13 +18,8 @@ fn start(variables: &[(&str, &str)], files: &[(&str, &str)]) -> Written {
 
 /// Returns the log as soon as it contains `text`.
 fn log_until(function: &Written, text: &str) -> String {
-    let until = Instant::now() + PATIENCE;
-    loop {
+    wait::until(&format!("`{text}` in the log"), || {
         let log = fs::read_to_string(function.folder.path().join("log")).unwrap_or_default();
-        if log.contains(text) {
-            return log;
-        }
-        assert!(Instant::now() < until, "the log never contained {text}");
-        thread::sleep(Duration::from_millis(5));
-    }
+        if log.contains(text) { Ok(log) } else { Err(log) }
+    })
 }

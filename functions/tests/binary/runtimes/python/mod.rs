@@ -15,7 +15,6 @@ use std::process::Child;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::TempDir;
 
-use super::PATIENCE;
 use crate::programs::Programs;
 
 const LOAD: u32 = 0;
@@ -81,7 +80,7 @@ impl Runtime {
             .open(folder.path().join("log"))
             .unwrap();
         let (socket, theirs) = UnixStream::pair().unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(wait::LIMIT)).unwrap();
         let child = PROGRAMS
             .with(Programs::functions)
             .args(["runtime", "python"])

@@ -1,9 +1,8 @@
 //! A file without a handler runs from top to bottom on each call.
 
-use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::fs;
 
-use super::{HTML, PATIENCE, RUN, Runtime, STOP, TEXT};
+use super::{HTML, RUN, Runtime, STOP, TEXT};
 
 #[test]
 fn a_script_reads_the_request_and_prints_the_response() {
@@ -156,11 +155,7 @@ fn a_script_that_exceeds_a_limit_is_stopped_with_its_line() {
 
     let mut function = Runtime::new("import sys\nprint('started', file=sys.stderr); sum(range(10 ** 12))");
     let call = function.begin("/", &[], "");
-    let until = Instant::now() + PATIENCE;
-    while !function.log().contains("started") {
-        assert!(Instant::now() < until, "the script never started");
-        thread::sleep(Duration::from_millis(5));
-    }
+    wait::until("the script to start", || function.log().contains("started"));
     function.send(STOP, call, "", "3s");
     let response = function.receive();
     assert_eq!(
