@@ -3,8 +3,6 @@
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
-    thread::sleep,
-    time::Duration,
 };
 
 use api::{
@@ -320,7 +318,10 @@ fn running_replicas_keep_a_deleted_secret_and_the_status_explains_it() {
         words.starts_with("This secret is still used by: reads."),
         "{words}"
     );
-    sleep(Duration::from_secs(3));
+    // Once both nodes run a later function, they have received the deletion too.
+    demo.deploy(json!({"service": "later", "image": "bramble/env:latest"}));
+    demo.scale("later", 2);
+    demo.wait_for_ready("later", 2);
     assert_eq!(
         client.get("/function/reads").text(),
         VALUE,

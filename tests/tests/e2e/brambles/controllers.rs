@@ -1,10 +1,7 @@
 //! Controllers with damaged or full SD cards. The node keeps running, reports the problem and fetches a complete copy
 //! from the others. The nodes are real processes.
 
-use std::{
-    thread::sleep,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use tests::{
@@ -111,11 +108,10 @@ fn with_three_full_cards_functions_keep_running_and_changes_wait_for_free_space(
     let late = table.pis[0].admin().post_json("/system/secrets", &change);
     assert_ne!(late.status, 202, "no controller can store it");
     let until = Instant::now() + Duration::from_secs(12);
-    while Instant::now() < until {
+    wait_for("a controller to stop", || {
         assert!(all_answer().is_some(), "functions need no controller");
-        sleep(Duration::from_millis(50));
-    }
-    assert!(table.pis.iter().any(|pi| pi.log().contains("is not running")));
+        Instant::now() >= until && table.pis.iter().any(|pi| pi.log().contains("is not running"))
+    });
 
     table.pis.iter().for_each(|pi| pi.fill_card(None));
     wait_for("changes to be taken again", || {

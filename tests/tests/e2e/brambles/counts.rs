@@ -1,8 +1,5 @@
 //! The call count of a function never decreases when nodes are unplugged, stopped or restarted.
 
-use std::thread::sleep;
-
-use api::sync::MAX_WAIT;
 use serde_json::{Value, json};
 use tests::demo::Demo;
 
@@ -44,8 +41,9 @@ fn call_counts_survive_an_unplugged_leader_and_a_planned_stop() {
         assert_eq!(asked.get("/function/env").status, 200);
     }
     waits_until_counted(&demo, INVOCATIONS);
-    // Wait until the other nodes have the totals, which are sent with every response.
-    sleep(2 * MAX_WAIT);
+    // Totals are sent with every response to a node, so a node that has received later orders has them too.
+    demo.scale("env", 3);
+    demo.wait_for_ready("env", 3);
 
     // The node that counted all calls and the node that summed them disappear at once.
     demo.plug("unplug", &leader);

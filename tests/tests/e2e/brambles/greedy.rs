@@ -106,7 +106,7 @@ fn greedy_clients_do_not_affect_others_and_use_bounded_memory() {
     }));
     let name = demo.node_names().remove(0);
     let address = fs::read_to_string(demo.node_file(&name, "http")).unwrap();
-    let others = Client::new(address.trim()).patient(Duration::from_secs(10));
+    let others = Client::new(address.trim()).patient(wait::LIMIT);
     let address: SocketAddr = address.trim().trim_start_matches("http://").parse().unwrap();
     let pid = demo.pid(&name);
     // Forgets the highest figure so far (proc(5), clear_refs): checking a password at the start took more.

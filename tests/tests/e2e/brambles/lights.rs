@@ -190,8 +190,9 @@ fn a_light_reports_a_failure_once_freezes_when_the_node_is_killed_and_is_release
             .filter(|line| line.contains("the status light is not working"));
         lines.map(str::to_owned).collect()
     };
-    sleep(Duration::from_secs(2));
-    let complained = complaints(&pi.log());
+    let complained = wait_for("the failure to be logged", || {
+        Some(complaints(&pi.log())).filter(|lines| !lines.is_empty())
+    });
     assert!(
         complained.len() == 1 && complained[0].contains("no usable GPIO pins"),
         "{complained:?}"
@@ -212,6 +213,9 @@ fn a_light_reports_a_failure_once_freezes_when_the_node_is_killed_and_is_release
     kernel("[none] timer mmc0 heartbeat");
     pi.power_on();
     wait_for("the LED to blink", || (led("brightness") == "1").then_some(()));
+    wait_for("the failure to be logged again", || {
+        complaints(&pi.log()).len() > 1
+    });
     assert!(led("trigger").starts_with("[none]") || led("trigger").starts_with("none"));
     pi.end();
     assert!(led("trigger").starts_with("heartbeat"), "{}", led("trigger"));

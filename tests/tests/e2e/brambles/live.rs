@@ -169,8 +169,9 @@ fn a_stream_ends_with_its_session_and_when_the_bramble_stops() {
         .post("/ui/sign-out", "");
     assert_eq!(signed_out.status, 303, "{}", signed_out.text());
     let at = Instant::now();
-    page.rest();
-    assert!(at.elapsed() < Duration::from_secs(15), "{:?}", at.elapsed());
+    while page.line().is_some() {
+        assert!(at.elapsed() < PATIENCE, "the stream outlives its session");
+    }
     assert_eq!(browser.get("/api/v1/session").status, 401);
     wait_for(&stays, "nodes", |_| true);
 

@@ -146,7 +146,7 @@ fn following_a_log_includes_replicas_that_start_later() {
     let client = demo.node_client(&elsewhere);
     let following = client.follow("/system/logs?name=talk&follow=true");
     assert!(
-        following.find(|line| line.contains("before")).is_some(),
+        following.find(|line| line.contains("GET /?before")).is_some(),
         "what was, comes first"
     );
     let from_now_on = client.follow("/system/logs?name=talk&follow=true&history=false");

@@ -190,21 +190,27 @@ fn no_accepted_call_is_lost_while_leaders_are_killed() {
     sending.into_iter().for_each(|thread| thread.join().unwrap());
 
     let accepted = sent.accepted.lock().unwrap();
-    let (mut missing, mut since) = (receiver.missing(&accepted), Instant::now());
-    while missing > 0 && since.elapsed() < PATIENCE {
-        sleep(Duration::from_millis(200));
-        let now = receiver.missing(&accepted);
-        if now != missing {
-            (missing, since) = (now, Instant::now());
-        }
+    let given_up = || {
+        format!(
+            "given up: {}",
+            table.pis[0].admin().get("/api/v1/calls?state=failed").text()
+        )
+    };
+    // The time limit applies to each step, because a long queue can take longer as a whole.
+    let mut missing = receiver.missing(&accepted);
+    while missing > 0 {
+        let fewer = || Some(receiver.missing(&accepted)).filter(|now| *now < missing);
+        missing = wait::Wait::up_to(PATIENCE).until_or_explain(
+            &format!("{missing} more calls to run"),
+            fewer,
+            given_up,
+        );
     }
     let made = receiver.made.lock().unwrap();
     println!(
-        "{} queued calls, {killed} leaders killed: {missing} lost, {} repeated, {:.0} calls per second",
+        "{} queued calls, {killed} leaders killed: {} repeated, {:.0} calls per second",
         accepted.len(),
         made.values().filter(|times| **times > 1).count(),
-        accepted.len() as f64 / since.duration_since(began).as_secs_f64()
+        accepted.len() as f64 / began.elapsed().as_secs_f64()
     );
-    let given_up = table.pis[0].admin().get("/api/v1/calls?state=failed").text();
-    assert_eq!(missing, 0, "given up: {given_up}");
 }

@@ -1,6 +1,6 @@
 //! The demo's caps on CPU time, with the real kernel.
 
-use std::{fs, path::Path};
+use std::{fs, io::Write as _, path::Path};
 
 use agent::engine::cpu_group::CpuGroup;
 use api::Cpu;
@@ -48,6 +48,7 @@ fn child_processes_are_capped_but_their_node_is_not() {
 #[test]
 fn capped_containers_are_still_pooled_measured_and_frozen() {
     if engine() != "docker" {
+        _ = std::io::stderr().write_all(b"\nnot run: CPU caps of containers (no Docker)\n");
         return;
     }
     with_capped_node("docker", |demo, group| {

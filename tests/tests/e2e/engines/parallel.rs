@@ -67,7 +67,7 @@ fn a_pupils_five_lines_use_all_four_nodes() {
         &python("squares", "pupil-1", code),
     );
     // On a busy machine, the first runs may finish before all workers have started.
-    let uses_all = |_| {
+    demo.wait("a run that uses all nodes", || {
         assert_eq!(client.get("/function/squares.pupil-1").text(), "2646700\n");
         let job = client
             .get(&format!(
@@ -82,8 +82,7 @@ fn a_pupils_five_lines_use_all_four_nodes() {
             .map(|span| span["node"].as_str())
             .collect();
         nodes.len() == 4
-    };
-    assert!((0..30).any(uses_all));
+    });
 }
 
 const PYTHON: &[(&str, &str)] = &[

@@ -6,7 +6,7 @@ use std::{
     io,
     net::{Ipv4Addr, SocketAddr},
     process::Command,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use agent::{
@@ -164,17 +164,15 @@ impl World {
             generation: Generation::default(),
         })
         .await;
-        let began = Instant::now();
-        loop {
-            let seen = self.engine.list().await.unwrap().remove(&replica);
-            if let Some(State::Running { address }) = seen.map(|seen| seen.state)
-                && TcpStream::connect(address).await.is_ok()
-            {
-                return address;
-            }
-            assert!(began.elapsed() < SOON, "replica {replica} never listens");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait::Wait::up_to(SOON)
+            .until_async(&format!("replica {replica} to listen"), async || {
+                let State::Running { address } = self.engine.list().await.unwrap().remove(&replica)?.state
+                else {
+                    return None;
+                };
+                TcpStream::connect(address).await.is_ok().then_some(address)
+            })
+            .await
     }
 
     async fn stop(&self, replica: u64) {
@@ -187,16 +185,17 @@ impl World {
 
     /// Waits until no rule of a node is left: Docker may hold on to a network for a moment.
     async fn no_rule_is_left(&self) {
-        let began = Instant::now();
-        loop {
-            self.engine.list().await.unwrap();
-            let rules = run("iptables-save");
-            if !rules.contains("BRAMBLE") {
-                return;
-            }
-            assert!(began.elapsed() < SOON, "{rules}");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait::Wait::up_to(SOON)
+            .until_async("the rules to be removed", async || {
+                self.engine.list().await.unwrap();
+                let rules = run("iptables-save");
+                if rules.contains("BRAMBLE") {
+                    Err(rules)
+                } else {
+                    Ok(())
+                }
+            })
+            .await;
     }
 }
 

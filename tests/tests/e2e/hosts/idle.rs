@@ -1,6 +1,6 @@
 //! Writes to the SD cards of an idle bramble.
 
-use std::{thread::sleep, time::Duration};
+use std::time::Duration;
 
 use super::{SOON, bramble};
 
@@ -13,6 +13,8 @@ fn nodes_of_an_idle_bramble_write_nothing_to_their_cards() {
         "founding a bramble writes, and that is counted here"
     );
     // The last one to be made a controller learns what there is.
-    sleep(Duration::from_secs(10));
+    lan.wait("the writes to end", SOON, |lan| {
+        lan.written_while_idle(Duration::from_secs(10)) == [0; 4]
+    });
     assert_eq!(lan.written_while_idle(Duration::from_secs(20)), [0; 4]);
 }

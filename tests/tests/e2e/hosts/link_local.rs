@@ -1,7 +1,5 @@
 //! A network without DHCP, where nodes have only link-local IPv6 addresses.
 
-use std::time::Duration;
-
 use serde_json::Value;
 use tests::hosts::{Host, Lan, PASSWORD};
 
@@ -86,7 +84,6 @@ fn nodes_with_only_link_local_addresses_form_a_working_bramble() {
     lan.hosts[at].unplug();
     let rest = (at + 1) % 3;
     lan.wait("another to lead", SOON, |lan| {
-        std::thread::sleep(Duration::from_millis(500));
         let nodes = nodes(&lan.hosts[rest]);
         let leads = nodes.iter().find(|node| node["leader"] == true)?;
         (leads["name"] != leader["name"] && leads["phase"] == "up").then_some(())

@@ -1,12 +1,8 @@
 //! Runs the tables of requests and expected responses beside this file. `table.txt` describes their format.
 
-use std::{
-    fs,
-    thread::sleep,
-    time::{Duration, Instant},
-};
+use std::{fs, time::Duration};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use tests::demo::{Answer, Client, Demo, PATIENCE, engine};
 
 /// Sections 1, 2, 4 and 6 of the contract.
@@ -21,40 +17,52 @@ fn every_row_of_the_contract_gets_the_expected_response() {
 }
 
 #[test]
-fn the_conformance_suite_passes_in_every_namespace() {
-    let demo = Demo::builder().nodes(3).start();
-    let certifier = json!({"name": "certifier", "labels": {"openfaas": "1"}});
-    let created = demo.client().post_json("/system/namespace/", &certifier);
-    assert_eq!(created.status, 201, "{}", created.text());
-    // Network access of functions is tested separately and needs a firewall that a machine may lack.
-    let open = json!({"egress": "internet,lan", "egress_allowed": "internet,lan"}).to_string();
-    let opened = demo.client().send("PUT", "/api/v1/namespaces/certifier", open);
-    assert_eq!(opened.status, 204, "{}", opened.text());
-    for namespace in ["openfaas-fn", "certifier"] {
-        walk(&demo, &CONFORMANCE.replace("$NS", namespace));
-    }
+fn the_conformance_suite_passes_in_the_default_namespace() {
+    walk(
+        &Demo::builder().nodes(3).start(),
+        &CONFORMANCE.replace("$NS", "openfaas-fn"),
+    );
 }
 
-/// Sends the requests of `table`, each to the next node, and reports all wrong responses.
+/// Runs the conformance suite in an empty namespace. `limit` is the time limit of each wait.
+pub(crate) fn assert_conformance(namespace: &str, visitor: &Client, password: &str, limit: Duration) {
+    let admin = visitor.clone().signed_in("admin", password);
+    send_rows(&CONFORMANCE.replace("$NS", namespace), limit, |row| {
+        if row.by_anybody {
+            visitor.clone()
+        } else {
+            admin.clone()
+        }
+    });
+}
+
+/// Sends the requests of `table`, each to the next node.
 fn walk(demo: &Demo, table: &str) {
     let names = demo.node_names();
     let mut nodes = names.iter().cycle();
+    send_rows(table, PATIENCE, |row| {
+        let node = nodes.next().expect("a bramble has nodes");
+        match (row.for_metrics, row.by_anybody) {
+            (true, _) => Client::new(&metrics_address(demo, node)),
+            (false, true) => demo.node_visitor(node),
+            (false, false) => demo.node_client(node),
+        }
+    });
+}
+
+/// Sends the requests of `table`, and reports all wrong responses.
+fn send_rows(table: &str, limit: Duration, mut client_for: impl FnMut(&Row<'_>) -> Client) {
     let mut wrong = Vec::new();
     for row in read(table) {
         if row.on_docker && engine() != "docker" {
             continue;
         }
-        let until = Instant::now() + if row.is_soon { PATIENCE } else { Duration::ZERO };
-        loop {
-            let node = nodes.next().expect("a bramble has nodes");
-            let Some(difference) = row.differs_at(demo, node) else {
-                break;
-            };
-            if Instant::now() >= until {
-                wrong.push(difference);
-                break;
-            }
-            sleep(Duration::from_millis(50));
+        let mut differs = || row.differs_at(client_for(&row));
+        if row.is_soon {
+            let check = || differs().map_or(Ok(()), Err);
+            wait::Wait::up_to(limit).until_or_explain("the expected response", check, || wrong.join("\n\n"));
+        } else {
+            wrong.extend(differs());
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
@@ -131,19 +139,14 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// Sends the request to `node` and describes how the response differs from the expected one.
-    fn differs_at(&self, demo: &Demo, node: &str) -> Option<String> {
-        let client = match (self.for_metrics, self.by_anybody) {
-            (true, _) => Client::new(&metrics_address(demo, node)),
-            (false, true) => demo.node_visitor(node),
-            (false, false) => demo.node_client(node),
-        };
+    /// Sends the request and describes how the response differs from the expected one.
+    fn differs_at(&self, client: Client) -> Option<String> {
         let headers = self.headers.iter();
         let client = headers.fold(client, |client, (name, value)| client.with(name, value));
         let answer = client.send(self.method, self.path, self.body.to_owned());
         let difference = self.differs(&answer)?;
         Some(format!(
-            "line {}: {} {} at {node}: {difference}\n{} {}",
+            "line {}: {} {}: {difference}\n{} {}",
             self.line,
             self.method,
             self.path,
