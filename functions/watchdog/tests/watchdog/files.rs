@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use tempfile::TempDir;
 
-use crate::support::{Watchdog, binary_body, eventually};
+use crate::support::{Watchdog, binary_body};
 
 /// A watchdog for a small site. The page `secret` lies beside it and not in it.
 fn site() -> (Watchdog, TempDir) {
@@ -61,7 +61,7 @@ fn files_are_answered_with_their_type_and_length() {
         assert_eq!(response.header("content-length"), Some(length.as_str()), "{path}");
         assert!(response.header("last-modified").is_some(), "{path}");
     }
-    eventually("it is logged", || {
+    wait::until("the log line", || {
         let log = watchdog.log();
         log.contains("GET /LICENSE - 200 OK - ContentLength: 4B (0.")
             && log.contains("Watchdog mode: static\tfprocess: \"\"\n")

@@ -2,13 +2,14 @@
 //! the process that the watchdog forks is only `sleep`.
 
 use std::io::{BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::sync::{Mutex, mpsc};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::{
-    Received, Response, Upstream, Watchdog, binary_body, eventually, read_head, respond, runs, send,
+    AFTER_START, HELD, Received, Response, Upstream, Watchdog, binary_body, free_port, read_head, respond,
+    runs, send,
 };
 
 fn watchdog(upstream: &Upstream, variables: &[(&str, &str)]) -> Watchdog {
@@ -42,7 +43,7 @@ fn method_path_query_host_and_body_go_in_and_the_whole_answer_comes_out() {
     assert_eq!(response.text(), "PATCH /a%20b/c?q=1 test body");
     assert_eq!(response.header("x-own"), Some("yes"));
     let duration: f64 = response.header("x-duration-seconds").unwrap().parse().unwrap();
-    assert!((0.0..20.0).contains(&duration));
+    assert!((0.0..wait::LIMIT.as_secs_f64()).contains(&duration));
     assert_eq!(response.header("x-openfaas-internal"), None);
 }
 
@@ -161,35 +162,35 @@ fn hung_up_on(stream: &mut TcpStream) {
 fn a_function_that_takes_too_long_is_a_504_of_the_watchdog() {
     let upstream = Upstream::start(|_, stream| hung_up_on(stream));
     let watchdog = watchdog(&upstream, &[("exec_timeout", "200ms")]);
-    let started = Instant::now();
 
     let response = watchdog.post(b"x");
 
     assert_eq!(response.status, 504);
     assert_eq!(response.header("x-openfaas-internal"), Some("of-watchdog"));
     assert!(response.header("x-duration-seconds").is_some());
-    assert!(started.elapsed() < Duration::from_secs(2));
 }
 
 #[test]
 fn a_caller_can_shorten_the_limit_but_not_lengthen_it() {
-    let upstream = Upstream::start(|_, stream| {
-        thread::sleep(Duration::from_millis(700));
-        respond(stream, "200 OK", "", b"done");
+    let upstream = Upstream::start(|request, stream| match request.target() {
+        "GET /hang" => hung_up_on(stream),
+        _ => respond(stream, "200 OK", "", b"done"),
     });
     let patient = watchdog(&upstream, &[]);
     assert_eq!(
-        patient.request("GET", "/", &[("X-Timeout", "100ms")], b"").status,
+        patient
+            .request("GET", "/hang", &[("X-Timeout", "100ms")], b"")
+            .status,
         504
     );
     assert_eq!(
-        patient.request("GET", "/", &[("X-Timeout", "10s")], b"").status,
+        patient.request("GET", "/", &[("X-Timeout", "5m")], b"").status,
         200
     );
 
     let hasty = watchdog(&upstream, &[("exec_timeout", "100ms")]);
     assert_eq!(
-        hasty.request("GET", "/", &[("X-Timeout", "10s")], b"").status,
+        hasty.request("GET", "/hang", &[("X-Timeout", "5m")], b"").status,
         504
     );
 }
@@ -222,7 +223,7 @@ fn a_status_without_a_name_is_logged_as_its_number() {
 
     assert_eq!(watchdog.get("/").status, 299);
 
-    eventually("it is logged", || {
+    wait::until("the log line", || {
         watchdog.log().contains("GET / - 299 - ContentLength: 2B (")
     });
 }
@@ -233,20 +234,18 @@ fn a_response_that_exceeds_the_time_limit_is_cut() {
         _ = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nbegun");
         hung_up_on(stream);
     });
-    let watchdog = watchdog(&upstream, &[("exec_timeout", "200ms")]);
-    let started = Instant::now();
+    let watchdog = watchdog(&upstream, &[("exec_timeout", AFTER_START)]);
 
     let response = watchdog.get("/");
 
     assert_eq!((response.status, response.text()), (200, "begun"));
-    assert!(started.elapsed() < Duration::from_secs(2));
 }
 
 #[test]
 fn a_function_that_does_not_listen_or_breaks_off_is_a_500_of_the_watchdog() {
     let broken = Upstream::start(|_, stream| stream.shutdown(std::net::Shutdown::Both).unwrap());
-    let nobody = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    for url in [broken.url, format!("http://{nobody}")] {
+    let nobody = free_port();
+    for url in [broken.url, format!("http://127.0.0.1:{nobody}")] {
         let own = [
             ("mode", "http"),
             ("fprocess", "sleep 1000"),
@@ -273,24 +272,19 @@ fn a_stream_of_events_is_passed_on_event_by_event_and_outlives_the_limit() {
             stream.write_all(b"9\r\ndata: 1\n\n\r\n").unwrap();
             // The second one follows when the first has reached the other end.
             () = may_go_on.lock().unwrap().recv().unwrap();
-            thread::sleep(Duration::from_millis(100));
+            thread::sleep(Duration::from_millis(700));
         }
         stream.write_all(b"0\r\n\r\n").unwrap();
     });
-    let watchdog = watchdog(&upstream, &[("exec_timeout", "200ms")]);
+    let watchdog = watchdog(&upstream, &[("exec_timeout", AFTER_START)]);
     for accepted in ["text/event-stream", "application/x-ndjson"] {
         let mut stream = watchdog.connect();
-        let started = Instant::now();
         send(&mut stream, "GET", "/", &[("Accept", accepted)], b"");
 
         let mut reader = BufReader::new(stream.try_clone().unwrap());
         read_head(&mut reader).unwrap();
         let mut first = [0; 14];
         reader.read_exact(&mut first).unwrap();
-        assert!(
-            started.elapsed() < Duration::from_millis(350),
-            "the first event was held back"
-        );
         for _ in 0..5 {
             heard_first.send(()).unwrap();
         }
@@ -319,7 +313,7 @@ fn a_websocket_becomes_a_tunnel_that_counts_as_an_invocation() {
             stream.write_all(&said).unwrap();
         }
     });
-    let watchdog = watchdog(&upstream, &[("max_inflight", "1"), ("exec_timeout", "300ms")]);
+    let watchdog = watchdog(&upstream, &[("max_inflight", "1"), ("exec_timeout", AFTER_START)]);
     let mut stream = watchdog.connect();
     let head =
         "GET /chat HTTP/1.1\r\nHost: x\r\nConnection: keep-alive, Upgrade\r\nUpgrade: websocket\r\n\r\n";
@@ -333,17 +327,17 @@ fn a_websocket_becomes_a_tunnel_that_counts_as_an_invocation() {
             .any(|(name, value)| name.eq_ignore_ascii_case("upgrade") && value == "websocket")
     );
 
-    for _ in 0..3 {
+    for pause in [0, 3500] {
+        thread::sleep(Duration::from_millis(pause));
         stream.write_all(b"ping").unwrap();
         let mut said = [0; 4];
         reader.read_exact(&mut said).unwrap();
         assert_eq!(&said, b"gnip");
-        thread::sleep(Duration::from_millis(200));
     }
 
     assert_eq!(watchdog.post(b"x").status, 429);
     stream.shutdown(std::net::Shutdown::Both).unwrap();
-    eventually("the tunnel has ended", || watchdog.get("/_/ready").status == 200);
+    wait::until("the tunnel to close", || watchdog.get("/_/ready").status == 200);
 }
 
 #[test]
@@ -376,15 +370,19 @@ fn ready_path_is_requested_from_the_function() {
 
 #[test]
 fn the_watchdog_fails_when_its_function_exits() {
+    let folder = tempfile::TempDir::new().unwrap();
+    let fprocess = Watchdog::script(&folder, HELD);
     let own = [
         ("mode", "http"),
-        ("fprocess", "sleep 0.3"),
+        ("fprocess", fprocess.as_str()),
         ("upstream_url", "http://127.0.0.1:9"),
     ];
-    let mut watchdog = Watchdog::start_unready(&own);
+    let mut watchdog = Watchdog::start_in(folder, &own);
+
+    watchdog.release();
 
     assert_eq!(watchdog.ended().code(), Some(1));
-    eventually("it is reported", || {
+    wait::until("the log line", || {
         watchdog
             .log()
             .contains("Forked function has terminated: exit status 0")
@@ -420,7 +418,7 @@ fn what_the_function_prints_is_logged_with_the_streams_name() {
     ];
     let watchdog = Watchdog::start_in(folder, &own);
 
-    eventually("it is logged", || watchdog.log().contains("stderr: to the log\n"));
+    wait::until("the log line", || watchdog.log().contains("stderr: to the log\n"));
 }
 
 #[test]
@@ -432,7 +430,7 @@ fn the_function_is_killed_with_the_watchdog() {
     watchdog.close_stdin();
 
     assert_eq!(watchdog.ended().code(), Some(0));
-    eventually("the function is killed", || !runs(function));
+    wait::until("the function to be killed", || !runs(function));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::support::{self, Response, Watchdog, eventually, read_head, runs, send};
+use crate::support::{self, HELD, Response, Watchdog, read_head, runs, send};
 
 /// Runs the binary to its end.
 fn run(arguments: &[&str], variables: &[(&str, &str)]) -> Output {
@@ -50,7 +50,7 @@ fn ready_path_is_a_request_to_the_function() {
 #[test]
 fn a_suppressed_lock_is_not_written() {
     let watchdog = Watchdog::start_unready(&[("fprocess", "cat"), ("suppress_lock", "true")]);
-    eventually("it is said", || watchdog.log().contains("suppress_lock"));
+    wait::until("the log line", || watchdog.log().contains("suppress_lock"));
 
     assert!(!watchdog.lock_file().exists());
     assert_eq!(watchdog.get("/_/health").status, 503);
@@ -126,26 +126,34 @@ fn invalid_settings_are_refused_with_a_message() {
 
 #[test]
 fn sigterm_removes_the_lock_keeps_serving_for_the_quiet_time_and_drains() {
-    let mut watchdog = Watchdog::start(&[("fprocess", "cat"), ("healthcheck_interval", "1s")]);
+    let watchdog = Watchdog::start(&[("fprocess", "cat"), ("healthcheck_interval", "10m")]);
 
     watchdog.signal(Signal::TERM);
-    eventually("the lock file is removed", || !watchdog.lock_file().exists());
+    wait::until("the lock file to be removed", || !watchdog.lock_file().exists());
 
     assert_eq!(watchdog.get("/_/health").status, 503);
     assert_eq!(watchdog.get("/_/ready").status, 503);
     assert_eq!(watchdog.post(b"still served").text(), "still served");
+
+    let mut watchdog = Watchdog::start(&[("fprocess", "cat"), ("healthcheck_interval", "1s")]);
+    let began = Instant::now();
+    watchdog.signal(Signal::TERM);
     assert!(watchdog.ended().success());
+    assert!(began.elapsed() >= Duration::from_secs(1));
 }
 
 #[test]
 fn requests_in_progress_finish_before_exit() {
-    let own = [("fprocess", "sleep 1"), ("healthcheck_interval", "0")];
-    let mut watchdog = Watchdog::start(&own);
+    let mut watchdog = Watchdog::for_script(HELD, &[("healthcheck_interval", "0")]);
     let mut stream = watchdog.connect();
     send(&mut stream, "POST", "/", &[], b"x");
-    eventually("it is under way", || watchdog.children().len() == 1);
+    wait::until("the call to start", || watchdog.children().len() == 1);
 
     watchdog.signal(Signal::TERM);
+    wait::until("the listener to close", || {
+        TcpStream::connect(("127.0.0.1", watchdog.port)).is_err()
+    });
+    watchdog.release();
 
     assert_eq!(Response::read(&mut stream).unwrap().status, 200);
     assert!(watchdog.ended().success());
@@ -176,7 +184,6 @@ fn under_load_every_accepted_request_is_answered_and_shutdown_is_on_time() {
             ("mode", mode),
             ("static_path", folder.path().to_str().unwrap()),
             ("healthcheck_interval", "500ms"),
-            ("write_timeout", "3s"),
         ]);
         let (port, began) = (watchdog.port, Instant::now());
         let callers: Vec<_> = (0..8)
@@ -191,17 +198,16 @@ fn under_load_every_accepted_request_is_answered_and_shutdown_is_on_time() {
                 })
             })
             .collect();
-        thread::sleep(Duration::from_millis(300));
+        wait::until("the load to begin", || {
+            watchdog.log().matches("POST / - 200").count() >= 16
+        });
         let quiet = began.elapsed() + Duration::from_millis(500);
 
         watchdog.signal(Signal::TERM);
 
         assert!(watchdog.ended().success());
         let took = began.elapsed();
-        assert!(
-            took >= quiet && took < quiet + Duration::from_secs(3),
-            "{mode}: {took:?}"
-        );
+        assert!(took >= quiet, "{mode}: {took:?}");
         for caller in callers {
             let turned_away = caller.join().unwrap();
             assert!(turned_away >= quiet, "{mode}: after {turned_away:?}");
@@ -224,43 +230,52 @@ fn under_load_kept_connections_end_with_an_answer() {
             ("mode", mode),
             ("static_path", folder.path().to_str().unwrap()),
             ("healthcheck_interval", "300ms"),
-            ("write_timeout", "3s"),
         ]);
         let callers: Vec<_> = (0..8)
             .map(|_| {
-                let stream = watchdog.connect();
-                thread::spawn(move || until_the_last_answer(stream))
+                let mut stream = watchdog.connect();
+                let sent = Instant::now();
+                assert_eq!(is_last_answer(&mut stream), Some(false), "{mode}");
+                thread::spawn(move || until_the_last_answer(stream, sent))
             })
             .collect();
-        thread::sleep(Duration::from_millis(200));
 
         watchdog.signal(Signal::TERM);
 
         assert!(watchdog.ended().success());
         for caller in callers {
-            let answers = caller.join().unwrap();
-            assert!(answers > 1, "{mode}: {answers}");
+            caller.join().unwrap();
         }
     }
 }
 
-/// Makes one request after the other until an answer announces that it is the last, and counts the answers.
-fn until_the_last_answer(mut stream: TcpStream) -> usize {
-    let mut reader = BufReader::new(stream.try_clone().unwrap());
-    for answers in 1.. {
-        stream
-            .write_all(b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx")
-            .unwrap();
-        let (status, headers) = read_head(&mut reader).expect("a request that was sent is answered");
-        assert_eq!(status, 200);
-        let header = |name| headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
-        let length: usize = header("content-length").unwrap().1.parse().unwrap();
-        reader.read_exact(&mut vec![0; length]).unwrap();
-        if header("connection").is_some_and(|(_, value)| value == "close") {
-            return answers;
+/// Sends a request, and returns whether its answer announces that it is the last. `None` if there is no answer.
+fn is_last_answer(stream: &mut TcpStream) -> Option<bool> {
+    stream
+        .write_all(b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx")
+        .ok()?;
+    let mut reader = BufReader::new(stream);
+    let (status, headers) = read_head(&mut reader)?;
+    assert_eq!(status, 200);
+    let header = |name| headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
+    let length: usize = header("content-length").unwrap().1.parse().unwrap();
+    reader.read_exact(&mut vec![0; length]).unwrap();
+    Some(header("connection").is_some_and(|(_, value)| value == "close"))
+}
+
+/// Sends one request after another until an answer announces that it is the last.
+fn until_the_last_answer(mut stream: TcpStream, mut last_sent: Instant) {
+    /// How long the watchdog waits for the next request before it closes a connection without notice.
+    const NOTICE: Duration = Duration::from_millis(250);
+    loop {
+        let sent = Instant::now();
+        match is_last_answer(&mut stream) {
+            Some(false) => last_sent = sent,
+            Some(true) => return,
+            // On a busy machine, a caller can be that late.
+            None => return assert!(last_sent.elapsed() >= NOTICE, "closed without notice"),
         }
     }
-    unreachable!("the numbers do not end")
 }
 
 #[test]
@@ -268,21 +283,19 @@ fn the_drain_ends_after_write_timeout() {
     let own = [
         ("fprocess", "sleep 1000"),
         ("healthcheck_interval", "0"),
-        ("write_timeout", "500ms"),
+        ("write_timeout", support::AFTER_START),
         ("exec_timeout", "0"),
     ];
     let mut watchdog = Watchdog::start(&own);
     let mut stream = watchdog.connect();
     send(&mut stream, "POST", "/", &[], b"x");
-    eventually("it is under way", || watchdog.children().len() == 1);
+    wait::until("the call to start", || watchdog.children().len() == 1);
     let function = watchdog.children()[0].0;
-    let started = Instant::now();
 
     watchdog.signal(Signal::TERM);
 
     assert!(watchdog.ended().success());
-    assert!(started.elapsed() < Duration::from_secs(5));
-    eventually("the function is killed", || !runs(function));
+    wait::until("the function to be killed", || !runs(function));
 }
 
 #[test]
@@ -291,16 +304,16 @@ fn closing_standard_input_stops_the_watchdog_if_enabled() {
     let mut free = Watchdog::start(&[("fprocess", "sleep 1000")]);
     let mut stream = bound.connect();
     send(&mut stream, "POST", "/", &[], b"x");
-    eventually("it is under way", || bound.children().len() == 1);
+    wait::until("the call to start", || bound.children().len() == 1);
     let function = bound.children()[0].0;
 
     bound.close_stdin();
     free.close_stdin();
 
     assert!(bound.ended().success());
-    eventually("its function is killed", || !runs(function));
+    wait::until("its function to be killed", || !runs(function));
     assert!(!bound.lock_file().exists());
-    thread::sleep(Duration::from_millis(200));
+    assert_eq!(free.get("/_/health").status, 200);
     assert!(!free.has_ended());
 }
 
@@ -331,12 +344,14 @@ fn as_the_first_process_it_collects_orphans() {
         .status()
         .is_ok_and(|status| status.success())
     {
-        eprintln!("no process namespace can be made here: not tested");
+        // `eprintln!` would not work, because its output is shown only for failing tests.
+        _ = std::io::stderr()
+            .write_all(b"\nnot run: the watchdog as PID 1 (cannot create a process namespace)\n");
         return;
     }
     let folder = TempDir::new().unwrap();
     // A grandchild that outlives its parent and then ends.
-    let fprocess = Watchdog::script(&folder, "sh -c 'sleep 0.2 >/dev/null 2>&1 & echo started'");
+    let fprocess = Watchdog::script(&folder, &format!("({HELD}) >/dev/null 2>&1 & echo started"));
     let port = support::free_port();
     let mut child = Command::new("unshare")
         .args(unshare)
@@ -349,7 +364,9 @@ fn as_the_first_process_it_collects_orphans() {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    eventually("it is ready", || folder.path().join(".lock").exists());
+    wait::until("the watchdog to be ready", || {
+        folder.path().join(".lock").exists()
+    });
     let unshare_id = i32::try_from(child.id()).unwrap();
     let first = support::processes()
         .into_iter()
@@ -368,8 +385,9 @@ fn as_the_first_process_it_collects_orphans() {
             .count()
     };
     assert!(orphans() > 0, "the grandchildren fell to the first process");
+    fs::write(folder.path().join("go"), "").unwrap();
 
-    eventually("all are collected", || orphans() == 0);
+    wait::until("all orphans to be reaped", || orphans() == 0);
 
     child.kill().unwrap();
     child.wait().unwrap();

@@ -2,7 +2,7 @@
 
 use std::net::{TcpListener, TcpStream};
 
-use crate::support::{Response, Watchdog, eventually, free_port, send};
+use crate::support::{Response, Watchdog, free_port, send};
 
 fn ask(port: u16, method: &str, path: &str) -> Response {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
@@ -59,7 +59,7 @@ fn active_and_rejected_requests_are_counted_too() {
     let (watchdog, port) = measured(&own);
     let mut stream = watchdog.connect();
     send(&mut stream, "POST", "/", &[], b"x");
-    eventually("it is under way", || watchdog.children().len() == 1);
+    wait::until("the call to start", || watchdog.children().len() == 1);
     assert_eq!(watchdog.post(b"x").status, 429);
 
     let text = ask(port, "GET", "/metrics").text().to_owned();
@@ -127,7 +127,7 @@ fn metrics_are_served_to_the_very_end() {
     let (watchdog, port) = measured(&[("fprocess", "cat"), ("healthcheck_interval", "5s")]);
 
     watchdog.signal(rustix::process::Signal::TERM);
-    eventually("the lock file is removed", || !watchdog.lock_file().exists());
+    wait::until("the lock file to be removed", || !watchdog.lock_file().exists());
 
     assert_eq!(ask(port, "GET", "/metrics").status, 200);
 }

@@ -11,7 +11,7 @@ use simple_dns::rdata::{A, RData};
 use simple_dns::{CLASS, Packet, QTYPE, ResourceRecord, TYPE};
 use tempfile::TempDir;
 
-use crate::support::{Upstream, Watchdog, eventually, respond};
+use crate::support::{Upstream, Watchdog, respond};
 
 /// Set in the test's own network namespace.
 const INSIDE: &str = "BRAMBLE_TEST_INSIDE";
@@ -87,7 +87,7 @@ fn inside() {
         "{}",
         answer.text()
     );
-    eventually("the log shows why the function is unreachable", || {
+    wait::until("the reason to be logged", || {
         watchdog.log().contains("the name `nowhere` is unknown")
     });
 }

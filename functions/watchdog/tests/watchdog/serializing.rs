@@ -3,9 +3,9 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::support::{self, Response, Watchdog, binary_body, eventually, runs, send};
+use crate::support::{self, Response, Watchdog, binary_body, runs, send};
 
 /// A watchdog for a shell script.
 fn script(text: &str, variables: &[(&str, &str)]) -> Watchdog {
@@ -163,7 +163,7 @@ fn a_function_that_fails_is_a_500_with_its_status() {
     assert_eq!(response.status, 500);
     assert_eq!(response.text(), "exit status 3\n");
     assert!(response.header("x-duration-seconds").is_some());
-    eventually("standard error is logged", || {
+    wait::until("standard error to be logged", || {
         watchdog.log().contains("stderr: the reason\n")
     });
 }
@@ -171,43 +171,41 @@ fn a_function_that_fails_is_a_500_with_its_status() {
 #[test]
 fn a_function_that_takes_too_long_is_killed_with_all_its_helpers() {
     let text = "echo $$ >> $TMPDIR/ids; sleep 1000 & echo $! >> $TMPDIR/ids; wait";
-    let watchdog = script(text, &[("exec_timeout", "300ms")]);
-    let started = Instant::now();
+    let watchdog = script(text, &[("exec_timeout", support::AFTER_START)]);
 
     let response = watchdog.post(b"x");
 
     assert_eq!(response.status, 500);
     assert!(
-        response.text().contains("exec_timeout (300ms)"),
+        response.text().contains("exec_timeout (3s)"),
         "{}",
         response.text()
     );
-    assert!(started.elapsed() < Duration::from_secs(10));
     for id in watchdog.noted_ids(2) {
-        eventually("it is killed", || !runs(id));
+        wait::until("the process to be killed", || !runs(id));
     }
-    eventually("no zombie is left", || watchdog.children().is_empty());
+    wait::until("all zombies to be reaped", || watchdog.children().is_empty());
 }
 
 #[test]
 fn a_helper_left_behind_that_holds_the_output_is_killed_at_the_limit() {
     let watchdog = script(
         "sleep 1000 & echo $! >> $TMPDIR/ids",
-        &[("exec_timeout", "300ms")],
+        &[("exec_timeout", support::AFTER_START)],
     );
 
     let response = watchdog.post(b"x");
 
     assert_eq!(response.status, 500);
     let id = watchdog.noted_ids(1)[0];
-    eventually("it is killed", || !runs(id));
+    wait::until("the process to be killed", || !runs(id));
 }
 
 #[test]
 fn half_a_body_is_never_taken_for_a_whole_one() {
     let watchdog = script(
         "cat > /dev/null; echo ended > $TMPDIR/ended",
-        &[("read_timeout", "300ms")],
+        &[("read_timeout", support::AFTER_START)],
     );
     let mut stream = watchdog.connect();
     stream
@@ -217,7 +215,7 @@ fn half_a_body_is_never_taken_for_a_whole_one() {
     let response = Response::read(&mut stream).unwrap();
 
     assert_eq!(response.status, 408);
-    eventually("the function is gone", || watchdog.children().is_empty());
+    wait::until("the function to be gone", || watchdog.children().is_empty());
     assert!(!watchdog.folder.path().join("ended").exists());
 }
 
@@ -229,7 +227,7 @@ fn an_answer_that_is_not_there_in_time_cuts_the_connection() {
 
     assert!(Response::read(&mut stream).is_none());
 
-    eventually("the function is killed", || watchdog.children().is_empty());
+    wait::until("the function to be killed", || watchdog.children().is_empty());
 }
 
 #[test]
@@ -257,7 +255,7 @@ fn requests_above_max_inflight_are_rejected() {
     );
     let mut first = watchdog.connect();
     send(&mut first, "POST", "/", &[], b"x");
-    eventually("the first is under way", || watchdog.children().len() == 1);
+    wait::until("the first call to start", || watchdog.children().len() == 1);
 
     let second = watchdog.post(&binary_body());
 
@@ -281,7 +279,6 @@ fn requests_run_side_by_side() {
     // None of them ends before all are running.
     let text = "echo >> $TMPDIR/there; until [ $(wc -l < $TMPDIR/there) = 10 ]; do sleep 0.05; done; cat";
     let watchdog = script(text, &[]);
-    let started = Instant::now();
 
     thread::scope(|scope| {
         for number in 0..10 {
@@ -292,23 +289,24 @@ fn requests_run_side_by_side() {
             });
         }
     });
-
-    assert!(
-        started.elapsed() < Duration::from_millis(2500),
-        "{:?}",
-        started.elapsed()
-    );
 }
 
 #[test]
 fn a_request_is_logged_as_upstream_logs_it() {
-    let watchdog = serializing(&[("fprocess", "cat"), ("log_callid", "true")]);
+    // Empty values select the default time limits.
+    let watchdog = serializing(&[
+        ("fprocess", "cat"),
+        ("log_callid", "true"),
+        ("read_timeout", ""),
+        ("write_timeout", ""),
+        ("exec_timeout", ""),
+    ]);
 
     watchdog.request("POST", "/path?q=1", &[("X-Call-Id", "id-7")], b"twelve bytes");
 
     let log = || watchdog.log();
-    eventually("it is logged", || {
-        log().contains("POST /path?q=1 - 200 OK - ContentLength: 12B (0.")
+    wait::until("the log line", || {
+        log().contains("POST /path?q=1 - 200 OK - ContentLength: 12B (")
     });
     assert!(log().contains("s) [id-7]\n"), "{}", log());
     assert!(
@@ -330,7 +328,7 @@ fn probes_are_not_logged() {
     watchdog.request("GET", "/probed", &[("User-Agent", "kube-probe/bramble")], b"");
     watchdog.request("GET", "/called", &[], b"");
 
-    eventually("the call is logged", || watchdog.log().contains("/called"));
+    wait::until("the call to be logged", || watchdog.log().contains("/called"));
     assert!(!watchdog.log().contains("/probed"));
 }
 
@@ -340,7 +338,7 @@ fn without_prefixes_the_functions_output_is_logged_unchanged() {
 
     watchdog.post(b"x");
 
-    eventually("it is passed on", || watchdog.log().contains("\nas it is20"));
+    wait::until("it to be passed on", || watchdog.log().contains("\nas it is20"));
 }
 
 /// The watchdog's own memory in use, in KiB.
@@ -382,11 +380,7 @@ fn the_memory_of_large_answers_is_given_back() {
 #[test]
 fn a_response_above_the_memory_limit_is_refused_with_a_message() {
     // Half of this is for answers.
-    let own = [
-        ("mode", "serializing"),
-        ("fprocess", "yes"),
-        ("exec_timeout", "15s"),
-    ];
+    let own = [("mode", "serializing"), ("fprocess", "yes")];
     let function = Watchdog::start_with_kib(200_000, &own);
 
     for _ in 0..2 {
@@ -398,6 +392,6 @@ fn a_response_above_the_memory_limit_is_refused_with_a_message() {
             said.contains("does not fit in memory (102.4MB") && said.contains("mode=streaming"),
             "{said}"
         );
-        eventually("the function is killed", || function.children().is_empty());
+        wait::until("the function to be killed", || function.children().is_empty());
     }
 }

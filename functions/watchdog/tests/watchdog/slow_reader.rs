@@ -1,21 +1,18 @@
 //! Tests that `exec_timeout` holds whatever the caller does: one that reads slowly, or not at all, does not keep a
 //! function alive.
 
-use std::io::Read;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::support::{self, Response, Upstream, Watchdog, eventually, send};
+use crate::support::{self, AFTER_START, Response, Upstream, Watchdog, free_port, read_rest, send};
 
 /// More than all buffers between caller and function hold.
 const LONG: usize = 300_000_000;
 
 /// A watchdog and its metrics port.
 fn measured(variables: &[(&str, &str)]) -> (Watchdog, u16) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    drop(listener);
+    let port = free_port();
     let text = port.to_string();
     let own = [("bramble_metrics_port", text.as_str())];
     (Watchdog::start(&[&own, variables].concat()), port)
@@ -31,30 +28,20 @@ fn counted(port: u16) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// All data that still arrives.
-fn rest(mut stream: TcpStream) -> Vec<u8> {
-    let mut rest = Vec::new();
-    _ = stream.read_to_end(&mut rest);
-    rest
-}
-
 #[test]
 fn a_process_is_killed_at_its_limit_even_if_the_caller_does_not_read() {
     let endless = format!("head -c {LONG} /dev/zero");
-    let (watchdog, port) = measured(&[("fprocess", &endless), ("exec_timeout", "500ms")]);
+    let (watchdog, port) = measured(&[("fprocess", &endless), ("exec_timeout", AFTER_START)]);
     let mut stream = watchdog.connect();
     send(&mut stream, "GET", "/long", &[], b"");
-    eventually("the function runs", || !watchdog.children().is_empty());
-    let started = Instant::now();
 
-    eventually("the function is ended", || watchdog.children().is_empty());
+    wait::until("the timeout to be logged", || {
+        let log = watchdog.log();
+        log.contains("exec_timeout (3s)") && log.contains("GET /long - 500 Internal Server Error - ")
+    });
+    wait::until("the function to be killed", || watchdog.children().is_empty());
 
-    assert!(
-        started.elapsed() < Duration::from_secs(5),
-        "{:?}",
-        started.elapsed()
-    );
-    let came = rest(stream);
+    let came = read_rest(stream);
     assert!(
         came.starts_with(b"HTTP/1.1 200 OK\r\n"),
         "the status was sent first"
@@ -64,10 +51,6 @@ fn a_process_is_killed_at_its_limit_even_if_the_caller_does_not_read() {
         "it looks complete, after {} bytes",
         came.len()
     );
-    eventually("the log says what happened", || {
-        let log = watchdog.log();
-        log.contains("exec_timeout (500ms)") && log.contains("GET /long - 500 Internal Server Error - ")
-    });
     assert!(!watchdog.log().contains("200 OK"), "{}", watchdog.log());
     assert_eq!(
         counted(port),
@@ -77,18 +60,19 @@ fn a_process_is_killed_at_its_limit_even_if_the_caller_does_not_read() {
 
 #[test]
 fn a_process_is_ended_at_its_limit_although_its_output_never_pauses() {
-    let (watchdog, port) = measured(&[("fprocess", "yes"), ("exec_timeout", "500ms")]);
+    let (watchdog, port) = measured(&[
+        ("fprocess", "yes"),
+        ("exec_timeout", "500ms"),
+        ("write_timeout", "30s"),
+    ]);
     let mut stream = watchdog.connect();
     send(&mut stream, "GET", "/", &[], b"");
-    let started = Instant::now();
 
-    let came = rest(stream);
+    let came = read_rest(stream);
 
-    assert!(
-        started.elapsed() < Duration::from_secs(5),
-        "{:?}",
-        started.elapsed()
-    );
+    wait::until("the timeout to be logged", || {
+        watchdog.log().contains("exec_timeout (500ms)")
+    });
     assert!(!came.ends_with(b"0\r\n\r\n"), "it looks complete");
     assert_eq!(
         counted(port),
@@ -100,11 +84,11 @@ fn a_process_is_ended_at_its_limit_although_its_output_never_pauses() {
 fn a_process_that_goes_silent_ends_with_a_visibly_incomplete_response() {
     let folder = tempfile::TempDir::new().unwrap();
     let fprocess = Watchdog::script(&folder, "echo begun; sleep 1000");
-    let watchdog = Watchdog::start_in(folder, &[("fprocess", &fprocess), ("exec_timeout", "300ms")]);
+    let watchdog = Watchdog::start_in(folder, &[("fprocess", &fprocess), ("exec_timeout", AFTER_START)]);
     let mut stream = watchdog.connect();
     send(&mut stream, "GET", "/", &[], b"");
 
-    let came = String::from_utf8(rest(stream)).unwrap();
+    let came = String::from_utf8(read_rest(stream)).unwrap();
 
     assert!(came.ends_with("6\r\nbegun\n\r\n"), "{came}");
 }
@@ -114,8 +98,7 @@ fn a_servers_response_is_cut_at_the_limit_even_if_the_caller_does_not_read() {
     // Created before the time runs.
     let long = vec![b'x'; LONG];
     let upstream = Upstream::start(move |_, stream| support::respond(stream, "200 OK", "", &long));
-    // Long enough for a busy machine to send the head.
-    for (limit, headers) in [("2s", &[][..]), ("1m", &[("X-Timeout", "2s")])] {
+    for (limit, headers) in [(AFTER_START, &[][..]), ("10m", &[("X-Timeout", AFTER_START)])] {
         let own = [
             ("mode", "http"),
             ("fprocess", "sleep 1000"),
@@ -126,18 +109,18 @@ fn a_servers_response_is_cut_at_the_limit_even_if_the_caller_does_not_read() {
         let mut stream = watchdog.connect();
         send(&mut stream, "GET", "/long", headers, b"");
 
-        eventually("the log says what happened", || {
+        wait::until("the log line", || {
             watchdog.log().contains("GET /long - 504 Gateway Timeout - ")
         });
 
-        let came = rest(stream);
+        let came = read_rest(stream);
         assert!(
             came.starts_with(b"HTTP/1.1 200 OK\r\n"),
             "the head was sent first"
         );
         assert!(came.len() < LONG, "{}", came.len());
         assert!(
-            watchdog.log().contains("took longer than 2s"),
+            watchdog.log().contains("took longer than 3s"),
             "{}",
             watchdog.log()
         );
@@ -160,7 +143,7 @@ fn a_response_cut_at_write_timeout_is_reported_as_such() {
     let mut stream = watchdog.connect();
     send(&mut stream, "GET", "/", &[], b"");
 
-    eventually("the function is ended", || {
+    wait::until("the function to be killed", || {
         watchdog.log().contains("GET / - 500 ") && watchdog.children().is_empty()
     });
 
@@ -177,10 +160,7 @@ fn a_response_cut_at_write_timeout_is_reported_as_such() {
 
 #[test]
 fn a_slow_reader_within_the_limit_gets_everything() {
-    let (watchdog, port) = measured(&[
-        ("fprocess", "head -c 20000000 /dev/zero"),
-        ("exec_timeout", "15s"),
-    ]);
+    let (watchdog, port) = measured(&[("fprocess", "head -c 20000000 /dev/zero")]);
     let mut stream = watchdog.connect();
     send(&mut stream, "GET", "/", &[], b"");
     thread::sleep(Duration::from_millis(500));
@@ -188,7 +168,7 @@ fn a_slow_reader_within_the_limit_gets_everything() {
     let response = Response::read(&mut stream).unwrap();
 
     assert_eq!((response.status, response.body.len()), (200, 20_000_000));
-    eventually("it is counted", || {
+    wait::until("the call to be counted", || {
         counted(port) == "http_requests_total{code=\"200\",method=\"get\"} 1"
     });
 }

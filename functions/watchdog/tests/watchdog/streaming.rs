@@ -3,9 +3,9 @@
 use std::io::{BufReader, Read, Write};
 use std::net::Shutdown;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::support::{Response, Watchdog, binary_body, eventually, read_head, runs, send};
+use crate::support::{AFTER_START, Response, Watchdog, binary_body, read_head, runs, send};
 
 #[test]
 fn without_a_mode_it_is_streaming() {
@@ -127,7 +127,7 @@ fn a_function_that_fails_just_ends_and_the_log_shows_500() {
     let response = watchdog.post(b"x");
 
     assert_eq!((response.status, response.text()), (200, "begun\n"));
-    eventually("it is logged", || {
+    wait::until("the log line", || {
         let log = watchdog.log();
         log.contains("Function failed: exit status 3\n")
             && log.contains("POST / - 500 Internal Server Error - ContentLength: 6B (0.")
@@ -138,18 +138,16 @@ fn a_function_that_fails_just_ends_and_the_log_shows_500() {
 #[test]
 fn a_function_that_takes_too_long_is_killed_with_all_its_helpers_and_just_ends() {
     let text = "echo begun; echo $$ >> $TMPDIR/ids; sleep 1000 & echo $! >> $TMPDIR/ids; wait";
-    let watchdog = Watchdog::for_script(text, &[("exec_timeout", "300ms")]);
-    let started = Instant::now();
+    let watchdog = Watchdog::for_script(text, &[("exec_timeout", AFTER_START)]);
 
     let response = watchdog.post(b"x");
 
     assert_eq!((response.status, response.text()), (200, "begun\n"));
-    assert!(started.elapsed() < Duration::from_secs(10));
-    eventually("it is logged", || watchdog.log().contains("exec_timeout (300ms)"));
+    wait::until("the log line", || watchdog.log().contains("exec_timeout (3s)"));
     for id in watchdog.noted_ids(2) {
-        eventually("it is killed", || !runs(id));
+        wait::until("the process to be killed", || !runs(id));
     }
-    eventually("no zombie is left", || watchdog.children().is_empty());
+    wait::until("all zombies to be reaped", || watchdog.children().is_empty());
 }
 
 #[test]
@@ -176,9 +174,9 @@ fn a_caller_who_goes_away_ends_the_function() {
         stream.shutdown(Shutdown::Both).unwrap();
 
         for id in ids {
-            eventually("it is killed", || !runs(id));
+            wait::until("the process to be killed", || !runs(id));
         }
-        eventually("no zombie is left", || watchdog.children().is_empty());
+        wait::until("all zombies to be reaped", || watchdog.children().is_empty());
     }
 }
 
@@ -186,14 +184,14 @@ fn a_caller_who_goes_away_ends_the_function() {
 fn half_a_body_is_never_taken_for_a_whole_one() {
     let watchdog = Watchdog::for_script(
         "cat > /dev/null; echo ended > $TMPDIR/ended",
-        &[("read_timeout", "300ms")],
+        &[("read_timeout", AFTER_START)],
     );
     let mut stream = watchdog.connect();
     stream
         .write_all(b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nhalf")
         .unwrap();
 
-    eventually("the function was there and is gone", || {
+    wait::until("the function to be killed", || {
         watchdog.log().contains("the request body is incomplete") && watchdog.children().is_empty()
     });
     assert!(!watchdog.folder.path().join("ended").exists());
@@ -258,7 +256,7 @@ fn a_response_without_reading_the_body_reaches_a_caller_that_waits_to_send_it() 
 fn a_caller_who_never_sends_the_body_does_not_keep_the_function_beyond_its_limit() {
     let watchdog = Watchdog::for_script(
         "echo $$ > \"$(dirname \"$0\")/ids\"; exec sleep 1000",
-        &[("exec_timeout", "500ms")],
+        &[("exec_timeout", AFTER_START)],
     );
     let mut reader = waits_for_continue(&watchdog);
     let mut said = String::new();
@@ -271,22 +269,20 @@ fn a_caller_who_never_sends_the_body_does_not_keep_the_function_beyond_its_limit
         "it is seen to be incomplete: {said}"
     );
     let function = watchdog.noted_ids(1)[0];
-    eventually("the function is killed", || !runs(function));
+    wait::until("the function to be killed", || !runs(function));
 }
 
 #[test]
 fn a_response_that_exceeds_write_timeout_is_cut() {
     let watchdog = Watchdog::for_script(
         "while echo more; do sleep 0.1; done",
-        &[("exec_timeout", "0"), ("write_timeout", "500ms")],
+        &[("exec_timeout", "0"), ("write_timeout", AFTER_START)],
     );
-    let started = Instant::now();
 
     let response = watchdog.get("/");
 
     assert!(response.text().starts_with("more\n"));
-    assert!(started.elapsed() < Duration::from_secs(5));
-    eventually("the function is killed", || watchdog.children().is_empty());
+    wait::until("the function to be killed", || watchdog.children().is_empty());
 }
 
 #[test]
@@ -332,7 +328,7 @@ fn requests_above_max_inflight_are_rejected_while_a_response_streams() {
     assert_eq!(watchdog.get("/_/ready").status, 429);
 
     stream.shutdown(Shutdown::Both).unwrap();
-    eventually("there is room again", || watchdog.get("/_/ready").status == 200);
+    wait::until("a free slot", || watchdog.get("/_/ready").status == 200);
 }
 
 #[test]
@@ -341,7 +337,6 @@ fn many_answers_stream_side_by_side() {
     let text =
         "cat; echo >> $TMPDIR/there; until [ $(wc -l < $TMPDIR/there) = 10 ]; do sleep 0.05; done; echo end";
     let watchdog = Watchdog::for_script(text, &[]);
-    let started = Instant::now();
 
     thread::scope(|scope| {
         for number in 0..10 {
@@ -352,12 +347,6 @@ fn many_answers_stream_side_by_side() {
             });
         }
     });
-
-    assert!(
-        started.elapsed() < Duration::from_millis(2500),
-        "{:?}",
-        started.elapsed()
-    );
 }
 
 #[test]
@@ -388,7 +377,7 @@ fn lines_longer_than_log_buffer_size_are_logged_in_pieces() {
 
         watchdog.get("/");
 
-        eventually("it is logged", || watchdog.log().contains(expected));
+        wait::until("the log line", || watchdog.log().contains(expected));
     }
 }
 

@@ -2,20 +2,26 @@
 //! and a server that plays the function of http mode.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
 
 /// Nothing here takes nearly as long; a test that waits this long has failed.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+pub const PATIENCE: Duration = wait::LIMIT;
+
+/// A time limit that a test waits for, but before which the function must have started and written its first output.
+pub const AFTER_START: &str = "3s";
+
+/// A script that runs until [`Watchdog::release`].
+pub const HELD: &str = "until [ -e $TMPDIR/go ]; do sleep 0.05; done";
 
 /// Returns a free TCP port that no other running test gets, below the range that the kernel assigns.
 pub fn free_port() -> u16 {
@@ -50,7 +56,7 @@ impl Watchdog {
     /// Starts one with these variables and waits until it listens and has written its lock file.
     pub fn start(variables: &[(&str, &str)]) -> Self {
         let watchdog = Self::start_unready(variables);
-        eventually("the lock file is written", || watchdog.lock_file().exists());
+        wait::until("the lock file to be written", || watchdog.lock_file().exists());
         watchdog
     }
 
@@ -69,7 +75,7 @@ impl Watchdog {
         shell.args(["-c", &format!("ulimit -d {most} && exec \"$0\"")]);
         shell.arg(env!("CARGO_BIN_EXE_fwatchdog"));
         let watchdog = Self::start_as(shell, TempDir::new().unwrap(), variables);
-        eventually("the lock file is written", || watchdog.lock_file().exists());
+        wait::until("the lock file to be written", || watchdog.lock_file().exists());
         watchdog
     }
 
@@ -80,6 +86,8 @@ impl Watchdog {
             .env("port", "0")
             // All tests run on one host: those that need metrics set a port.
             .env("bramble_metrics_port", "0")
+            // Far beyond `PATIENCE`, so that only the limits that a test sets can end a call.
+            .envs(["read_timeout", "write_timeout", "exec_timeout"].map(|name| (name, "10m")))
             .envs(variables.iter().copied());
         let mut child = command
             .stdin(Stdio::piped())
@@ -105,7 +113,7 @@ impl Watchdog {
             log,
             reader,
         };
-        eventually("it listens", || {
+        wait::until("the watchdog to listen", || {
             assert!(
                 watchdog.child.try_wait().unwrap().is_none(),
                 "ended early: {}",
@@ -142,23 +150,20 @@ impl Watchdog {
         self.stdin = None;
     }
 
+    /// Lets the scripts that run [`HELD`] finish.
+    pub fn release(&self) {
+        fs::write(self.folder.path().join("go"), "").unwrap();
+    }
+
     pub fn has_ended(&mut self) -> bool {
         self.child.try_wait().unwrap().is_some()
     }
 
     /// Waits until it has ended, and all its output is in the log.
     pub fn ended(&mut self) -> ExitStatus {
-        let mut status = None;
-        eventually("it ends", || {
-            status = self.child.try_wait().unwrap();
-            status.is_some()
-        });
-        // A process that it left behind may hold its standard error for ever.
-        let until = Instant::now() + Duration::from_secs(1);
-        while !self.reader.is_finished() && Instant::now() < until {
-            thread::sleep(Duration::from_millis(5));
-        }
-        status.unwrap()
+        let status = wait::until("the watchdog to exit", || self.child.try_wait().unwrap());
+        wait::until("the end of the log", || self.reader.is_finished());
+        status
     }
 
     /// Opens a connection to it.
@@ -196,20 +201,18 @@ impl Watchdog {
         let folder = TempDir::new().unwrap();
         let fprocess = Self::script(&folder, text);
         let watchdog = Self::start_in(folder, &[&[("fprocess", fprocess.as_str())], variables].concat());
-        eventually("it is ready", || watchdog.lock_file().exists());
+        wait::until("the watchdog to be ready", || watchdog.lock_file().exists());
         watchdog
     }
 
     /// The process ids that a script wrote into the file `ids`, once there are `count`.
     pub fn noted_ids(&self, count: usize) -> Vec<i32> {
         let file = self.folder.path().join("ids");
-        let mut ids = Vec::new();
-        eventually("the function notes its processes", || {
+        wait::until("the function's process ids", || {
             let text = fs::read_to_string(&file).unwrap_or_default();
-            ids = text.lines().filter_map(|line| line.parse().ok()).collect();
-            ids.len() == count
-        });
-        ids
+            let ids: Vec<_> = text.lines().filter_map(|line| line.parse().ok()).collect();
+            (ids.len() == count).then_some(ids)
+        })
     }
 
     /// The processes whose parent is the watchdog, as (id, state).
@@ -263,9 +266,7 @@ impl Response {
     pub fn read(stream: &mut TcpStream) -> Option<Self> {
         let mut reader = BufReader::new(stream);
         let (status, headers) = read_head(&mut reader)?;
-        let mut rest = Vec::new();
-        // A connection may end with a reset; what came before counts.
-        _ = reader.read_to_end(&mut rest);
+        let rest = read_rest(reader);
         let mut response = Self {
             status,
             headers,
@@ -292,12 +293,28 @@ impl Response {
     }
 }
 
+/// Reads until the connection is closed or reset.
+pub fn read_rest(mut reader: impl Read) -> Vec<u8> {
+    let mut rest = Vec::new();
+    _ = reader.read_to_end(&mut rest).inspect_err(assert_closed);
+    rest
+}
+
+/// Keeps a read that timed out from passing for a connection that the watchdog has cut.
+fn assert_closed(error: &io::Error) {
+    assert_ne!(
+        error.kind(),
+        io::ErrorKind::WouldBlock,
+        "the connection is still open"
+    );
+}
+
 /// Status and headers of an answer.
 pub fn read_head(reader: &mut impl BufRead) -> Option<(u16, Vec<(String, String)>)> {
     let mut lines = Vec::new();
     loop {
         let mut line = String::new();
-        if reader.read_line(&mut line).ok()? == 0 {
+        if reader.read_line(&mut line).inspect_err(assert_closed).ok()? == 0 {
             return None;
         }
         if line.trim().is_empty() {
@@ -433,15 +450,6 @@ pub fn respond(stream: &mut TcpStream, status: &str, headers: &str, body: &[u8])
     _ = stream
         .write_all(head.as_bytes())
         .and_then(|()| stream.write_all(body));
-}
-
-/// Waits until `fact` holds.
-pub fn eventually(what: &str, mut fact: impl FnMut() -> bool) {
-    let until = Instant::now() + PATIENCE;
-    while !fact() {
-        assert!(Instant::now() < until, "it never happened that {what}");
-        thread::sleep(Duration::from_millis(5));
-    }
 }
 
 pub struct Process {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
 
-use crate::support::{PATIENCE, Response, Watchdog, eventually, read_head, send};
+use crate::support::{PATIENCE, Response, Watchdog, read_head, send};
 
 /// A watchdog whose log is read only when a test does so.
 struct Unread {
@@ -55,7 +55,7 @@ impl Unread {
         let mut line = String::new();
         watchdog.log.read_line(&mut line).unwrap();
         assert!(line.contains("Writing lock-file"), "{line}");
-        eventually("the lock file is written", || {
+        wait::until("the lock file to be written", || {
             watchdog.folder.path().join(".lock").exists()
         });
         watchdog
@@ -145,7 +145,9 @@ fn shutdown_does_not_wait_for_an_absent_reader() {
     watchdog.log_lines(0..400);
     watchdog.signal(Signal::INT);
 
-    eventually("it ends", || watchdog.child.try_wait().unwrap().is_some());
+    wait::until("the watchdog to exit", || {
+        watchdog.child.try_wait().unwrap().is_some()
+    });
 }
 
 #[test]
