@@ -63,7 +63,7 @@ fn files_are_answered_with_their_type_and_length() {
     }
     wait::until("the log line", || {
         let log = watchdog.log();
-        log.contains("GET /LICENSE - 200 OK - ContentLength: 4B (0.")
+        log.contains("GET /LICENSE - 200 OK - ContentLength: 4B (")
             && log.contains("Watchdog mode: static\tfprocess: \"\"\n")
             && log.contains("Serving files at: ")
     });

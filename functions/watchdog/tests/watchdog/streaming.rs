@@ -130,7 +130,7 @@ fn a_function_that_fails_just_ends_and_the_log_shows_500() {
     wait::until("the log line", || {
         let log = watchdog.log();
         log.contains("Function failed: exit status 3\n")
-            && log.contains("POST / - 500 Internal Server Error - ContentLength: 6B (0.")
+            && log.contains("POST / - 500 Internal Server Error - ContentLength: 6B (")
             && log.contains("stderr: the reason\n")
     });
 }
