@@ -9,7 +9,12 @@ use std::{
 use api::{Egress, FunctionSpec, Quota, Timestamp, ids::DEFAULT_NAMESPACE};
 use serde::{Deserialize, Serialize};
 
-use crate::{access::shares::Shares, lessons::Pupil, state::State};
+use crate::{
+    AccessAction, Action,
+    access::shares::Shares,
+    lessons::Pupil,
+    state::{State, command::Expect, versions::controllers_without},
+};
 
 /// The maximum number of namespaces, which is enough for one per pupil in a school.
 pub const MAX_NAMESPACES: usize = 512;
@@ -89,13 +94,34 @@ impl State {
 
     /// Returns the egress of new replicas with `spec`, or `None` if it is unrestricted.
     pub fn egress(&self, spec: &FunctionSpec) -> Option<Egress> {
-        let namespace = self.namespaces.get(spec.name.namespace())?;
+        let namespace = self.namespace(spec.name.namespace())?;
         let egress = match spec.egress() {
             Some(asked) => asked.both(&namespace.most_egress()),
             None => namespace.egress.clone(),
         };
         (!egress.is_all()).then_some(egress)
     }
+}
+
+/// Returns the action that stores the default namespace, once one of its functions has restricted egress.
+///
+/// Versions 0.6 and 0.7 ignore a function's egress until its namespace is stored. Storing it makes nodes restart the
+/// replicas that those versions started on the open network, and keeps the rules in force if one of them leads again.
+pub(crate) fn enforce_default_egress(state: &State) -> Option<Action> {
+    if state.namespaces.contains_key(DEFAULT_NAMESPACE) {
+        return None;
+    }
+    let functions = state.functions().values();
+    let mut specs = functions
+        .filter(|function| function.spec.name.namespace() == DEFAULT_NAMESPACE)
+        .flat_map(|function| function.older.values().chain([&function.spec]));
+    specs.find(|spec| state.egress(spec).is_some())?;
+    let action = Action::Access(AccessAction::PutNamespace {
+        name: DEFAULT_NAMESPACE.to_owned(),
+        namespace: Arc::unwrap_or_clone(default_namespace()),
+        expect: Expect::Present,
+    });
+    controllers_without(state, &action).is_empty().then_some(action)
 }
 
 /// Returns the namespace that every bramble has. As in earlier versions, its egress is unrestricted until an admin

@@ -14,7 +14,7 @@ use crate::{
     lessons::Pupil,
     state::{
         apply::Change,
-        command::Expect,
+        command::{Actor, Expect},
         limit::{self, too_many},
         outcome::Refusal,
     },
@@ -88,6 +88,13 @@ impl Change<'_> {
         let text = match (&before, expect) {
             (Some(_), Expect::Absent) => return Err(Refusal::NamespaceExists(name)),
             (None, Expect::Present) => return Err(Refusal::NoSuchNamespace(name)),
+            (Some(_), _) if *self.actor == Actor::Bramble && !self.state.namespaces.contains_key(&name) => {
+                message!(
+                    "namespaces.egress-enforced",
+                    "Functions in namespace {name} now get the network access that they request.",
+                    name
+                )
+            }
             (Some(_), _) => message!("namespaces.changed", "Namespace {name} was changed.", name),
             (None, _) => message!("namespaces.created", "Namespace {name} was created.", name),
         };
@@ -136,14 +143,16 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Returns the egress of a namespace's replicas.
+    /// Returns the egress of a namespace's replicas. They count as unrestricted until the namespace is stored, because
+    /// versions 0.6 and 0.7 started them that way, and their log entries must keep the same results.
     fn reached(&self, namespace: &str) -> Reached {
+        let is_stored = self.state.namespaces.contains_key(namespace);
         let replicas = self.state.replicas.iter();
         let its = replicas.filter(|(_, r)| r.function.namespace() == namespace && !r.is_draining());
         let reached = its.filter_map(|(id, replica)| {
             let function = self.state.function(&replica.function)?;
             let egress = self.state.egress_of(function, replica.version);
-            Some((*id, (replica.node, egress)))
+            Some((*id, (replica.node, egress.filter(|_| is_stored))))
         });
         reached.collect()
     }

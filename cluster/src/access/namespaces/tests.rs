@@ -105,6 +105,43 @@ fn a_function_gets_the_egress_it_requests_within_the_namespace_limit() {
     );
 }
 
+const CLOSED: &str = r#"env,"annotations":{"bramble.egress":"none"}"#;
+
+#[test]
+fn egress_applies_in_the_untouched_default_namespace() {
+    let world = bramble().current_node(1).deployed(CLOSED).planned();
+    assert!(world.state.namespaces.is_empty());
+    assert_eq!(ordered(&world, pi(1)).unwrap(), "none");
+}
+
+#[test]
+fn storing_the_default_namespace_renews_the_orders_of_restricted_replicas_once() {
+    let open = bramble().current_node(1).deployed("env").settled();
+    assert_eq!(enforce_default_egress(&open.state), None);
+
+    let world = bramble().current_node(1).deployed(CLOSED).settled();
+    let generation = world.state.generation(pi(1));
+    let action = enforce_default_egress(&world.state).unwrap();
+    let world = world.does(action);
+    assert!(world.state.generation(pi(1)) > generation);
+    assert_eq!(ordered(&world, pi(1)).unwrap(), "none");
+    assert_eq!(world.state.namespace("openfaas-fn"), Some(default_namespace()));
+    assert_eq!(enforce_default_egress(&world.state), None);
+}
+
+#[test]
+fn the_first_change_of_the_default_namespace_replays_as_in_0_7() {
+    let world = bramble().current_node(1).deployed(CLOSED).settled();
+    let version = world.state.function(&name("env")).unwrap().version;
+    let world = world.does(AccessAction::ChangeNamespace {
+        name: "openfaas-fn".to_owned(),
+        namespace: Arc::unwrap_or_clone(default_namespace()),
+    });
+    let function = world.state.function(&name("env")).unwrap();
+    assert!(function.version > version);
+    assert_eq!(function.older_egress, BTreeMap::from([(version, Egress::ALL)]));
+}
+
 /// Returns an action that changes the egress of the namespace `shop`.
 fn change(egress: &str) -> Action {
     Action::Access(AccessAction::ChangeNamespace {
