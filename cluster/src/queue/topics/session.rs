@@ -83,6 +83,8 @@ pub struct Session {
     followed: Option<(usize, u64)>,
     /// The subscriptions that should exist.
     desired: BTreeSet<String>,
+    /// Granted subscriptions that a resumed session may lack, because a broker that loses power returns to its last save.
+    unconfirmed: BTreeSet<String>,
     /// Subscriptions that are being removed.
     leaving: BTreeSet<String>,
     /// How many subscriptions this leader has removed.
@@ -148,6 +150,9 @@ impl Session {
         if record.broker != broker {
             self.refused.clear();
         }
+        // With MQTT 3.1.1, subscribing again would also deliver the retained messages again.
+        let repeatable = record.granted().filter(|_| identifiers);
+        self.unconfirmed = repeatable.map(|one| one.filter.clone()).collect();
         broker.clone_into(&mut record.broker);
         record.identifiers = identifiers;
         self.needs_clean_start = false;
@@ -364,12 +369,13 @@ impl Session {
         self.changed();
     }
 
-    /// The next filter to subscribe to: a new one, one whose retained messages are needed, or a refused one that is due again.
+    /// The next filter to subscribe to: a new or unconfirmed one, one whose retained messages are needed, or a refused one that is due again.
     fn next_addition(&self) -> Option<String> {
         let granted: BTreeSet<_> = self.record.granted().map(|one| &one.filter).collect();
         let is_needed = |filter: &&String| {
             let fetches = || !self.record.identifiers && self.fetches(filter).next().is_some();
-            !granted.contains(filter) || self.retained.missing.contains(*filter) || fetches()
+            let is_certain = granted.contains(filter) && !self.unconfirmed.contains(*filter);
+            !is_certain || self.retained.missing.contains(*filter) || fetches()
         };
         let is_wanted = |filter| {
             self.record
@@ -398,6 +404,7 @@ impl Session {
     }
 
     fn subscribe(&mut self, filter: String) -> Step {
+        self.unconfirmed.remove(&filter);
         let fetches: BTreeSet<_> = self.fetches(&filter).cloned().collect();
         self.retained.missing.retain(|missing| !fetches.contains(missing));
         let step = Step::Subscribe {

@@ -363,6 +363,18 @@ fn another_broker_sends_its_retained_messages_but_an_expired_session_does_not() 
     }
 }
 
+#[test]
+fn subscriptions_are_restored_when_the_broker_resumes_an_older_session() {
+    let mut link = Link::new(FIVE);
+    link.publish("door", true);
+    link.deploy("bell", "door");
+    assert_eq!(link.ran(), ["bell"]);
+    link.subscriptions.clear();
+    link.session.connected("broker", true, true);
+    assert_eq!(link.ran(), [""; 0], "the retained message does not run again");
+    assert_eq!(link.runs_for("door"), ["bell"]);
+}
+
 const TOPICS: [&str; 5] = ["a", "a/x", "a/y", "b/x", "a/x/1"];
 const FILTERS: [&str; 11] = [
     "a",
