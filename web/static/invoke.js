@@ -55,6 +55,8 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
   let isOwn = false;
   /** Stops reading what the latest call printed. */
   let reading = null;
+  /** The latest call, until the page knows whether its function has source code. */
+  let unfollowed = null;
 
   const about = () => `${fn.namespace}/${fn.name}`;
   const base = () => `/function/${fn.name || "…"}${fn.namespace === DEFAULT_NAMESPACE ? "" : `.${fn.namespace}`}`;
@@ -99,6 +101,12 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
       appeared: () => shown === id && reveal(),
       finished: (printed) => keepPrinted(id, printed),
     });
+  }
+
+  function followWhenKnown() {
+    if (fn.hasSource === undefined) return;
+    if (fn.hasSource && unfollowed?.[0] === shown) followPrinted(...unfollowed);
+    unfollowed = null;
   }
 
   async function reopen(call) {
@@ -168,7 +176,8 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
     showHistory();
     await show(made);
     // Without this header, the call did not reach a replica.
-    if (run && fn.hasSource !== false && answer.headers.has("x-bramble-node")) followPrinted(shown, run, made.took);
+    unfollowed = run && answer.headers.has("x-bramble-node") ? [shown, run, made.took] : null;
+    followWhenKnown();
     await answered(answer, made.body.blob);
   }
 
@@ -232,6 +241,7 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
       if (isAnother && isOwn) keepDraft();
       fields.aim(base());
       showHistory();
+      followWhenKnown();
     },
     example(given) {
       example = given;

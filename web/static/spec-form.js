@@ -73,7 +73,7 @@ export function specForm(form, { button, locked = false, loading = locked, send 
   const aside = h("p", { class: "hint unknown" });
   const all = h("fieldset", { class: "spec", disabled: loading },
     h("div", { class: "asked" }, !locked && [service.element, namespace.element], image.element, process.element, !locked && side(scale), more, news),
-    h("div", { class: "forecast", "data-needs": "change_functions" }, judged, h("p", { class: "line" }, press), summary, where, aside));
+    h("div", { class: "forecast", "data-needs": "change_functions" }, h("p", { class: "line" }, press), judged, summary, where, aside));
 
   namespace.element.hidden = true;
   get("/system/namespaces").then((names) => {
@@ -208,7 +208,7 @@ export function specForm(form, { button, locked = false, loading = locked, send 
 
   const again = watch(form, {
     async find() {
-      if (all.disabled) return null;
+      if (all.disabled || !may("change_functions")) return null;
       const deployment = read();
       const [fit] = await ask([deployment], { new: !locked });
       const wrong = twice() ?? (deployment.image && fit.problem ? understand(fit.problem, fit.problem_i18n) : null);

@@ -13,11 +13,14 @@ export function sure(button, question, act) {
 
   function ask(asks) {
     clearTimeout(forgetting);
-    forgetting = asks ? setTimeout(ask, FORGET, false) : null;
+    forgetting = asks ? setTimeout(forget, FORGET) : null;
     say(button, asks ? question : words);
     // A name of its own would hide the question from whoever hears instead of sees.
     set(button, "aria-label", asks ? null : name);
   }
+
+  // The question stays while the button has the focus, so that nobody has to hurry.
+  const forget = () => ask(document.activeElement === button);
 
   button.addEventListener("click", () => {
     const agreed = forgetting !== null;

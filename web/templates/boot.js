@@ -22,12 +22,14 @@ let timer = setTimeout(wait, 5000);
 function wait() {
   if (!missing().length) return;
   tell("loading");
-  timer = setTimeout(() => { stop(); again(); }, 10000 * (tries + 1));
+  timer = setTimeout(again, 10000 * (tries + 1));
 }
 
 {#- A browser remembers modules that failed, so they are asked for by another address. No module has run by then. #}
 function again() {
   clearTimeout(timer);
+  if (!missing().length) return;
+  stop();
   tries += 1;
   for (const old of missing()) {
     const url = (old.src || old.href).replace(/(\/ui\/static\/)(\d+\.)?/, `$1${tries}.`);
@@ -55,7 +57,7 @@ addEventListener("error", ({ target, error }) => {
   if (!missing().includes(target)) return;
   tell("loading");
   clearTimeout(timer);
-  timer = setTimeout(() => { stop(); again(); }, 1000);
+  timer = setTimeout(again, 1000);
 }, true);
 {#- Terms can be explained on every page, including those without the frame. #}
 addEventListener("click", async ({ target }) => {

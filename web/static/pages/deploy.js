@@ -2,7 +2,7 @@
 
 import "../shell.js";
 import { $, notify } from "../dom.js";
-import { deploymentOf, send, store } from "../api.js";
+import { deploymentOf, may, send, store } from "../api.js";
 import { runOnArrival } from "../first-run.js";
 import { ask } from "../fit.js";
 import { pageOf } from "../format.js";
@@ -56,7 +56,7 @@ async function ofStore(name) {
   const entry = (await store()).find((one) => one.name === name);
   if (!entry) return {};
   const deployment = deploymentOf(entry);
-  const [fit] = await ask([deployment], { new: true }).catch(() => []);
+  const [fit] = may("change_functions") ? await ask([deployment], { new: true }).catch(() => []) : [];
   return { ...deployment, name: fit?.free_name ?? deployment.service };
 }
 

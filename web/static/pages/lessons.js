@@ -3,7 +3,7 @@
 import "../shell.js";
 import { $, h, list, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { Refusal, get, json, send } from "../api.js";
+import { Refusal, get, json, may, send } from "../api.js";
 import { download } from "../download.js";
 import { DEFAULT_NAMESPACE } from "../format.js";
 import { RUNTIMES, showClass } from "../lessons/tiles.js";
@@ -40,6 +40,7 @@ function act(what) {
 
 let looks = 0;
 const look = () => attempt(async () => {
+  if (!may("teach")) throw new Refusal(0, t("lessons.admins_only"));
   const own = (looks += 1);
   const found = await get("/api/v1/lessons");
   // A later answer may have come first.
