@@ -168,6 +168,28 @@ mod tests {
     }
 
     #[test]
+    fn the_management_api_is_reached_only_through_api_js() {
+        // These call functions or load public files, which must not get the session key.
+        let public = [
+            "help/search.js",
+            "invoke.js",
+            "pages/meanwhile.js",
+            "race-round.js",
+            "show-load.js",
+        ];
+        for file in packed::FILES.iter().filter(|file| file.path.ends_with(".js")) {
+            let text = std::str::from_utf8(file.content).unwrap();
+            let has = |words: &[&str]| file.path != "api.js" && words.iter().any(|word| text.contains(word));
+            assert!(!has(&["sessionKey", "new EventSource"]), "{}", file.path);
+            assert!(
+                !has(&["fetch(", "new XMLHttpRequest"]) || public.contains(&file.path),
+                "{}",
+                file.path
+            );
+        }
+    }
+
+    #[test]
     fn no_file_makes_html_of_data_or_asks_another_origin() {
         for file in packed::FILES.iter().filter(|file| file.path.ends_with(".js")) {
             let text = std::str::from_utf8(file.content).unwrap();

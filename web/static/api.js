@@ -25,21 +25,38 @@ export async function messageOf(answer) {
   return { text: await translate(english, id), id };
 }
 
-/** Returns `headers` with the session key, which the management API needs. Functions must never receive it. */
-export const withKey = (headers = {}) => ({ ...headers, "x-bramble-session-key": window.sessionKey() });
+// Only this file adds the session key, which the management API needs. Functions must never receive it.
+const withKey = (headers = {}) => ({ ...headers, "x-bramble-session-key": window.sessionKey() });
+
+/** Like `fetch`, for the management API. */
+export const request = (path, options = {}) => fetch(path, { ...options, headers: withKey(options.headers) });
+
+/** Opens a stream of events from the management API. An `EventSource` cannot send headers. */
+export const eventStream = (path) => new EventSource(`${path}?session_key=${window.sessionKey()}`);
+
+/** Posts a file like `request`, and reports the bytes sent to `onprogress`. */
+export const upload = (path, file, type, onprogress) => new Promise((resolve, reject) => {
+  const transfer = new XMLHttpRequest();
+  transfer.open("POST", path);
+  transfer.upload.onprogress = onprogress;
+  transfer.onerror = () => reject(new TypeError("the upload failed"));
+  transfer.onload = () => resolve(new Response(transfer.response, { status: transfer.status, headers: ["content-type", "x-bramble-i18n"].map((name) => [name, transfer.getResponseHeader(name)]) }));
+  for (const header of Object.entries(withKey({ accept: "application/json", "content-type": type }))) transfer.setRequestHeader(...header);
+  transfer.send(file);
+});
 
 /** Sends a request, with a Blob as it is and all else as JSON; answers what came back, or throws a Refusal. */
 export async function send(method, path, body, accept = "application/json", headers = {}) {
-  const request = { method, headers: withKey({ accept, ...headers }) };
+  const options = { method, headers: { accept, ...headers } };
   if (body instanceof Blob) {
-    request.body = body;
+    options.body = body;
   } else if (body !== undefined) {
-    request.headers["content-type"] = "application/json";
-    request.body = JSON.stringify(body);
+    options.headers["content-type"] = "application/json";
+    options.body = JSON.stringify(body);
   }
   let answer;
   try {
-    answer = await fetch(path, request);
+    answer = await request(path, options);
   } catch {
     throw new Refusal(0, t("frame.no_answer"));
   }

@@ -4,7 +4,7 @@
 // one whose Pi lost its power: it is opened anew, and meanwhile the body has `data-stale`. Nobody looks: nothing is asked.
 
 import { $, h, say } from "./dom.js";
-import { may, messageOf, withKey } from "./api.js";
+import { eventStream, may, messageOf, request } from "./api.js";
 import { translate, translateFields } from "./messages.js";
 import { LANGUAGE, parts, t } from "./texts.js";
 
@@ -94,7 +94,7 @@ function receive(event, deliver) {
 function open() {
   close();
   if (!shared && !may("view_nodes")) return;
-  source = new EventSource(shared ?? `/api/v1/events?session_key=${window.sessionKey()}`);
+  source = eventStream(shared ?? "/api/v1/events");
   for (const kind of KINDS) source.addEventListener(kind, (event) => receive(event, (data) => heard(kind, data)));
   source.addEventListener("standstill", (event) => receive(event, stand));
   source.addEventListener("ping", alive);
@@ -125,7 +125,7 @@ async function askAndOpen() {
   let words;
   let id;
   try {
-    answer = await fetch(shared ?? "/api/v1/session", { headers: withKey({ accept: "application/json" }), signal: AbortSignal.timeout(ANSWER_MS) });
+    answer = await request(shared ?? "/api/v1/session", { headers: { accept: "application/json" }, signal: AbortSignal.timeout(ANSWER_MS) });
     if ([401, 503].includes(answer.status)) ({ text: words, id } = await messageOf(answer));
     else await answer.body?.cancel();
   } catch {

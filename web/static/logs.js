@@ -1,7 +1,7 @@
 // A function's log, line by line as it is written, in order of time.
 
 import { $, h, list, say } from "./dom.js";
-import { messageOf, withKey } from "./api.js";
+import { messageOf, request } from "./api.js";
 import { search } from "./search.js";
 import { LANGUAGE, t } from "./texts.js";
 
@@ -131,7 +131,7 @@ export function logView({ name, namespace }) {
         const asked = new URLSearchParams({ name, namespace, follow: "true" });
         if (since !== null) asked.set("since", new Date(since + 1).toISOString());
         else asked.set("tail", String(TAIL));
-        const answer = await fetch(`/system/logs?${asked}`, { headers: withKey(), signal: stop });
+        const answer = await request(`/system/logs?${asked}`, { signal: stop });
         if (!answer.ok) throw new Error((await messageOf(answer)).text || t("logs.error", { status: answer.status }));
         if (!paused) say(state, t("logs.following"));
         for await (const text of linesOf(answer.body)) take(text);

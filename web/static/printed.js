@@ -4,7 +4,7 @@
 // line `[run ID]`. This module reads the recent log of all replicas after the response, so it misses no line of a new replica and
 // depends on no clock.
 
-import { withKey } from "./api.js";
+import { request } from "./api.js";
 import { h, say } from "./dom.js";
 import { linesOf } from "./logs.js";
 import { t } from "./texts.js";
@@ -52,7 +52,7 @@ async function follow(query, run, cancelled, changed) {
     const dropping = new Set();
     let replica;
     try {
-      const response = await fetch(`/system/logs?${query}`, { headers: withKey(), signal: stop.signal });
+      const response = await request(`/system/logs?${query}`, { signal: stop.signal });
       // A user may call functions whose log they may not read.
       if (response.status === 401 || response.status === 403) {
         changed({ ...printed, isComplete: true });

@@ -1,7 +1,7 @@
 // Types and helpers that all parts of the race page use.
 
 import { $ } from "./dom.js";
-import { accepted, withKey } from "./api.js";
+import { accepted, request } from "./api.js";
 import { on } from "./live.js";
 import { LANGUAGE } from "./texts.js";
 
@@ -66,7 +66,7 @@ export const sleep = (ms) => new Promise((resolve) => { setTimeout(resolve, ms);
  * Requests JSON, and returns null on any failure. It gives up quickly, because a Pi without power never closes its connections.
  * @param {string} path
  */
-export const poll = (path) => fetch(path, { headers: withKey({ accept: "application/json" }), signal: AbortSignal.timeout(TIMEOUT_MS) })
+export const poll = (path) => request(path, { headers: { accept: "application/json" }, signal: AbortSignal.timeout(TIMEOUT_MS) })
   .then(accepted).then((response) => response.json()).catch(() => null);
 
 /**

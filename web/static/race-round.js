@@ -1,6 +1,6 @@
 // Runs one round of a race: starts the workers, calls the program, and follows the jobs that it starts.
 
-import { Refusal, accepted, send, withKey } from "./api.js";
+import { Refusal, accepted, request, send } from "./api.js";
 import { failureOf } from "./failure.js";
 import { pis, poll, refresh, sleep, usablePis } from "./race-common.js";
 import { t } from "./texts.js";
@@ -31,7 +31,7 @@ export async function warmUp({ name, namespace }, stopped) {
   const deadline = performance.now() + WARM_UP_MS;
   const mayWait = () => !stopped.aborted && performance.now() < deadline;
   for (;;) {
-    const response = await fetch(`/map/${name}.${namespace}`, { method: "POST", headers: withKey(), body: "[]", signal: AbortSignal.timeout(WARM_UP_MS) }).catch(() => null);
+    const response = await request(`/map/${name}.${namespace}`, { method: "POST", body: "[]", signal: AbortSignal.timeout(WARM_UP_MS) }).catch(() => null);
     if (response && !(UNAVAILABLE.includes(response.status) && mayWait())) {
       await (await accepted(response)).text().catch(() => "");
       break;

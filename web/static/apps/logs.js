@@ -1,6 +1,6 @@
 // An app's logs, which are followed only while they are visible.
 
-import { Refusal, accepted, withKey } from "../api.js";
+import { Refusal, accepted, request } from "../api.js";
 import { h, say } from "../dom.js";
 import { append, linesOf } from "../logs.js";
 import { LANGUAGE, t } from "../texts.js";
@@ -19,13 +19,13 @@ function lineOf({ service, timestamp, text }) {
 export function logView(path) {
   const [place, state, choice] = ["lines", "log-state", "log-service"].map(byId);
   let isChosen = false;
-  let request = new AbortController();
+  let reading = new AbortController();
 
   /** @param {AbortSignal} signal */
   async function read(signal) {
     try {
       const query = new URLSearchParams({ follow: "true", service: choice.value });
-      const { body } = await accepted(await fetch(`${path}/logs?${query}`, { headers: withKey(), signal }));
+      const { body } = await accepted(await request(`${path}/logs?${query}`, { signal }));
       // Each connection starts with the latest lines. The old ones stay until those arrive.
       let isFirst = true;
       say(state, place.children.length ? "" : t("apps.no_lines"));
@@ -42,9 +42,9 @@ export function logView(path) {
   }
 
   function restart() {
-    request.abort();
-    request = new AbortController();
-    if (isChosen && !document.hidden) read(request.signal);
+    reading.abort();
+    reading = new AbortController();
+    if (isChosen && !document.hidden) read(reading.signal);
   }
 
   document.addEventListener("visibilitychange", restart);

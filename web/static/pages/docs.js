@@ -4,7 +4,7 @@ import "../shell.js";
 import "../live.js";
 import { $, h, say, set } from "../dom.js";
 import { collect, showAnswer } from "../answer.js";
-import { get, may, withKey } from "../api.js";
+import { get, may, request } from "../api.js";
 import { reader, words } from "../schema.js";
 import { search } from "../search.js";
 import { t } from "../texts.js";
@@ -73,11 +73,11 @@ function trial({ path, method, parameters = [], requestBody, security, permissio
     const began = performance.now();
     const headers = body ? { "content-type": body.type } : {};
     try {
-      const answer = await fetch(address(), {
+      const answer = await (security?.length === 0 ? fetch : request)(address(), {
         method,
         body: body?.read(),
         // A function gets what is written here, and no session.
-        headers: security?.length === 0 ? headers : withKey(headers),
+        headers,
         credentials: security?.length === 0 ? "omit" : "same-origin",
         signal: AbortSignal.timeout(LONGEST),
       });

@@ -3,7 +3,7 @@
 import "../shell.js";
 import { $, h, list, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
-import { Refusal, accepted, get, send, withKey } from "../api.js";
+import { Refusal, accepted, get, send, upload } from "../api.js";
 import { buildForm } from "../build.js";
 import { bytes } from "../format.js";
 import { search } from "../search.js";
@@ -78,16 +78,8 @@ async function load() {
   }
 }
 
-/** Sends the file, and answers as fetch does: that does not tell how far a big one is. */
-const upload = (file) => new Promise((resolve, reject) => {
-  const request = new XMLHttpRequest();
-  request.open("POST", "/api/v1/images");
-  request.upload.onprogress = ({ loaded, total }) => say($("pushed"), t("images.progress", { percent: Math.round((loaded / total) * 100), size: bytes(total) }));
-  request.onerror = () => reject(new Refusal(0, t("images.lost")));
-  request.onload = () => resolve(new Response(request.response, { status: request.status, headers: ["content-type", "x-bramble-i18n"].map((name) => [name, request.getResponseHeader(name)]) }));
-  for (const header of Object.entries(withKey({ accept: "application/json", "content-type": "application/x-tar" }))) request.setRequestHeader(...header);
-  request.send(file);
-});
+const showProgress = ({ loaded, total }) => say($("pushed"), t("images.progress", { percent: Math.round((loaded / total) * 100), size: bytes(total) }));
+const push = (file) => upload("/api/v1/images", file, "application/x-tar", showProgress).catch(() => { throw new Refusal(0, t("images.lost")); });
 
 $("push").addEventListener("submit", async (event) => {
   event.preventDefault();
@@ -98,7 +90,7 @@ $("push").addEventListener("submit", async (event) => {
   say($("push-problem"), "");
   say($("pushed"), t("images.uploading"));
   try {
-    const { images: names, node } = await (await accepted(await upload(form.elements.file.files[0]))).json();
+    const { images: names, node } = await (await accepted(await push(form.elements.file.files[0]))).json();
     say($("pushed"), t("images.uploaded", { count: names.length, names: names.join(", "), node }));
     form.reset();
     await load();
