@@ -266,7 +266,8 @@ fn host(new: &NewContainer<'_>, mode: &str, gateway: Option<IpAddr>, can: &Capab
                 .chain(service.cap_drop.iter().cloned())
                 .collect(),
         ),
-        security_opt: base.security_opt.clone().filter(|_| service.no_new_privileges),
+        // Docker's default differs between cards and other computers.
+        security_opt: Some(vec![format!("no-new-privileges:{}", service.no_new_privileges)]),
         sysctls: Some(HashMap::from_iter(service.sysctls.clone())),
         ulimits: Some(service.ulimits.iter().map(ulimit).collect()),
         shm_size: service.shm_size.and_then(|size| i64::try_from(size.bytes()).ok()),
