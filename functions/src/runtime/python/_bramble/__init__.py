@@ -92,6 +92,6 @@ like_openfaas = like_flask or template == "python3"
 
 packages = [path for path in setting("BRAMBLE_PYTHON_PACKAGES").split(":") if path]
 kit_folders = [path for path in setting("BRAMBLE_PYTHON_KIT").split(":") if path]
-# The function's own files come after the standard library, so that an `email.py` cannot break `urllib`.
-sys.path = [*packages, *sys.path, folder[:-1], *kit_folders]
+# The standard library comes first, so that neither an `email.py` nor an obsolete wheel of `typing` can break it.
+sys.path = [*sys.path, *packages, folder[:-1], *kit_folders]
 sys.meta_path.insert(0, Importer)
