@@ -29,6 +29,9 @@ use crate::http::ApiError;
 /// The maximum size of a package's page in an index.
 const MAX_PAGE_BYTES: u64 = 32 << 20;
 
+/// The maximum size of a wheel's metadata that is downloaded separately.
+const MAX_METADATA_BYTES: u64 = 1 << 20;
+
 /// The maximum number of pages and wheels that one run may ask for.
 const MAX_QUESTIONS: usize = 1000;
 
@@ -37,6 +40,7 @@ const MAX_QUESTIONS: usize = 1000;
 #[serde(rename_all = "snake_case")]
 enum Question {
     Page(String),
+    Metadata(String),
     Wheel {
         url: String,
         file: String,
@@ -127,6 +131,7 @@ impl<'a> Run<'a> {
             let line = output.next_line().await.ok().flatten().unwrap_or_default();
             reply = match serde_json::from_str(&line) {
                 Ok(Question::Page(package)) => self.pages(&package).await?,
+                Ok(Question::Metadata(url)) => self.metadata(&url).await?.into(),
                 Ok(Question::Wheel { url, file, sha256 }) => self.wheel(&url, &file, sha256).await?,
                 Ok(Question::Done(wheels)) => return Ok(wheels),
                 Ok(Question::Failed { kind, detail, target }) => {
@@ -167,6 +172,19 @@ impl<'a> Run<'a> {
             self.pages.push(page);
         }
         Ok(found.into())
+    }
+
+    /// Downloads a wheel's metadata. Returns `None` if the index does not deliver it.
+    async fn metadata(&mut self, url: &str) -> Result<Option<String>, ApiError> {
+        let Ok(url) = Url::parse(url) else {
+            return Ok(None);
+        };
+        let Ok(Some((url, body))) = self.indexes.get(url).await else {
+            return Ok(None);
+        };
+        let file = self.download(&url, body, MAX_METADATA_BYTES).await?;
+        let bytes = file.and_then(|file| fs::read(&file.path.0).ok());
+        Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
     /// Downloads, checks and stores a wheel. `expected` is its SHA-256 according to the index.
@@ -272,6 +290,11 @@ impl<'a> Run<'a> {
             "standard" => message!(
                 "packages.standard-module",
                 "{package} is part of Python; remove it from requirements.txt",
+                package = detail
+            ),
+            "needs_display" => message!(
+                "packages.needs-display",
+                "{package} needs a desktop's libraries; use {package}-headless in requirements.txt instead",
                 package = detail
             ),
             "unknown" if self.indexes.is_empty() => message!(

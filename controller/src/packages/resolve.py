@@ -5,11 +5,14 @@ contain nothing but metadata. The controller does all downloads, through one lin
 
     (first line from the controller)                      the job
     {"page": NAME}                                        [{"url", "path"}], one for each index that has the package
+    {"metadata": URL}                                     its text, or null if the index does not deliver it
     {"wheel": {"url", "file", "sha256"}}                  {"file", "sha256", "path"}
     {"done": {TARGET: [SHA256]}}, {"failed": {…}}         no reply
 
 The working directory is a temporary folder.
 """
+
+from __future__ import annotations
 
 import contextlib
 import email
@@ -78,7 +81,10 @@ class Links(HTMLParser):
         file = unquote(urlsplit(url).path.rpartition("/")[2])
         sha256 = fragment[len("sha256=") :].lower() if fragment.startswith("sha256=") else None
         python = found.get("data-requires-python") or ""
-        self.wheels.append({"url": url, "file": file, "sha256": sha256, "python": python, "yanked": "data-yanked" in found})
+        # PEP 658 and 714: the index may serve the wheel's metadata separately.
+        has_metadata = any(found.get(name, "false") != "false" for name in ("data-core-metadata", "data-dist-info-metadata"))
+        wheel = {"url": url, "file": file, "sha256": sha256, "python": python}
+        self.wheels.append(wheel | {"yanked": "data-yanked" in found, "has_metadata": has_metadata})
 
 
 class Target:
@@ -127,16 +133,20 @@ class Target:
             (info / "METADATA").write_text("\n".join(lines) + "\n")
 
 
-def metadata_only(wheel: Json, target: Target) -> bytes:
-    """Returns a wheel with the same dependencies and no code."""
+def read_metadata(wheel: Json) -> str:
     with zipfile.ZipFile(wheel["path"]) as archive:
         path = next(name for name in archive.namelist() if re.fullmatch(r"[^/]+\.dist-info/METADATA", name))
-        metadata = email.message_from_string(archive.read(path).decode(errors="replace"))
+        return archive.read(path).decode(errors="replace")
+
+
+def metadata_only(file: str, text: str, target: Target) -> bytes:
+    """Returns a wheel with the dependencies in this metadata, and no code."""
+    metadata = email.message_from_string(text)
 
     def values(field: str) -> list[str]:
         return [" ".join(str(value).split()) for value in metadata.get_all(field) or []]
 
-    name, version = wheel["file"].split("-")[:2]
+    name, version = file.split("-")[:2]
     lines = ["Metadata-Version: 2.1", f"Name: {name}", f"Version: {version}"]
     lines += [f"Provides-Extra: {extra}" for extra in values("Provides-Extra")]
     if not all(map(target.allows, values("Requires-Python"))):
@@ -146,7 +156,7 @@ def metadata_only(wheel: Json, target: Target) -> bytes:
         if "@" not in line:
             lines.append(f"Requires-Dist: {line}")
         elif not re.search(r";.*\bextra\b", line):
-            fail("url", wheel["file"])
+            fail("url", file)
     stub = io.BytesIO()
     with zipfile.ZipFile(stub, "w") as archive:
         archive.writestr(f"{name}-{version}.dist-info/METADATA", "\n".join(lines) + "\n")
@@ -167,6 +177,7 @@ class Mirror(socketserver.TCPServer):
         self.stored = {wheel["file"]: wheel for wheel in stored}
         self.remote: dict[str, list[Json]] = {}
         self.known: set[str] = set()
+        self.metadata: dict[str, str | None] = {}
 
     def begin(self, target: Target, *, prefers_stored: bool) -> None:
         self.target = target
@@ -208,9 +219,16 @@ class Mirror(socketserver.TCPServer):
                 # pip is trying older versions to suit the stored wheels. Lifting that restriction is cheaper.
                 return b""
             self.downloaded.add(package)
-            wanted = self.offered[file]
-            self.stored[file] = ask({"wheel": {key: wanted[key] for key in ("url", "file", "sha256")}})
-        return metadata_only(self.stored[file], self.target)
+            # pip may reject this candidate, so the wheel is downloaded only if there is no other way to see its metadata.
+            if self.offered[file]["has_metadata"] and file not in self.metadata:
+                self.metadata[file] = ask({"metadata": self.offered[file]["url"] + ".metadata"})
+        return metadata_only(file, self.metadata.get(file) or read_metadata(self.download(file)), self.target)
+
+    def download(self, file: str) -> Json:
+        """Returns a wheel on the card, and downloads it first if necessary."""
+        if file not in self.stored:
+            self.stored[file] = ask({"wheel": {key: self.offered[file][key] for key in ("url", "file", "sha256")}})
+        return self.stored[file]
 
     def handle_error(self, *_: object) -> None:
         if not isinstance(sys.exc_info()[1], (ConnectionError, TimeoutError)):
@@ -338,9 +356,11 @@ def main() -> None:
         fail("no_pip")
     for line in job["requirements"]:
         try:
-            vendored("requirements").Requirement(line)
+            package = plain(vendored("requirements").Requirement(line).name)
         except ValueError:
             fail("invalid", line)
+        if package in ("opencv-python", "opencv-contrib-python"):
+            fail("needs_display", package)
 
     mirror = Mirror(job["stored"])
     locked = job["locked"]
@@ -349,7 +369,7 @@ def main() -> None:
         pins = {plain(file.split("-")[0]): file.split("-")[1] for file in reversed(locked)}
         files = resolve(mirror, Target(name, {"kit": {}} | facts), job["requirements"], pins)
         locked += files
-        done[name] = [mirror.stored[file]["sha256"] for file in files]
+        done[name] = [mirror.download(file)["sha256"] for file in files]
     ask({"done": done})
 
 

@@ -78,6 +78,19 @@ fn index() -> (String, Arc<Mutex<Vec<String>>>) {
         files.insert(format!("/simple/{name}/"), page.into_bytes());
         files.insert(format!("/files/{file}"), content);
     }
+    // Only the metadata shows that the newer version needs another Python.
+    let links = ["2.0", "1.0"].map(|version| {
+        format!(
+            r#"<a href="../../files/tokens-{version}-py3-none-any.whl" data-core-metadata="true">tokens</a>"#
+        )
+    });
+    files.insert("/simple/tokens/".to_owned(), links.concat().into_bytes());
+    let unsuitable = "Metadata-Version: 2.1\nName: tokens\nVersion: 2.0\nRequires-Python: <3\n";
+    files.insert(
+        "/files/tokens-2.0-py3-none-any.whl.metadata".to_owned(),
+        unsuitable.into(),
+    );
+    files.insert(format!("/files/{}", file("tokens")), wheel("tokens", ""));
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://anna:secret@{}/simple", server.local_addr().unwrap());
     let asked = Arc::new(Mutex::new(Vec::new()));
@@ -175,6 +188,16 @@ fn packages_are_downloaded_once_and_failures_leave_the_running_version_alone() {
         responds(&demo, 2, "pips");
     }
     assert_eq!(asked.lock().unwrap().len(), 4);
+    let saved = save(&demo, "pips", "pips\ntokens");
+    assert_eq!(saved.status, 200, "{}", saved.text());
+    let wheels = Vec::from_iter(
+        asked
+            .lock()
+            .unwrap()
+            .drain(4..)
+            .filter(|path| path.ends_with(".whl")),
+    );
+    assert_eq!(wheels, [format!("/files/{}", file("tokens"))]);
 
     let version = demo.function("game")["source"]["version"].clone();
     let fails = |requirements: &str, status: u16, reason: &str| {
@@ -190,6 +213,7 @@ fn packages_are_downloaded_once_and_failures_leave_the_running_version_alone() {
     fails("nothing", 400, "the package nothing was not found");
     fails("foreign", 400, "no wheel of foreign for Python 3.");
     fails("unbuilt", 400, "no wheel of unbuilt");
+    fails("opencv-python", 400, "use opencv-python-headless");
     fails("forged", 502, "does not match its SHA-256");
     fails("linked", 400, "depends on a URL");
     let closed = Reserved::new();
