@@ -150,7 +150,7 @@ async fn start(args: DemoArgs) -> Result<()> {
         None => None,
     };
 
-    let docker_socket = std::env::var("DOCKER_HOST").ok();
+    let docker_socket = std::env::var("DOCKER_HOST").ok().or_else(context_socket);
     let (engine, words) = choose_engine(args.engine, docker_socket.as_deref()).await?;
     let power = match engine {
         EngineKind::Docker => PowerStrip::with_docker(docker_socket.as_deref()).await?,
@@ -250,6 +250,15 @@ async fn start(args: DemoArgs) -> Result<()> {
     }
     drop(notice);
     outcome
+}
+
+/// Returns the socket of the `docker` command's current context, which rootless Docker and Docker Desktop set.
+fn context_socket() -> Option<String> {
+    let output = std::process::Command::new("docker")
+        .args(["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"])
+        .output();
+    let host = String::from_utf8(output.ok()?.stdout).ok()?;
+    host.starts_with("unix://").then(|| host.trim().to_owned())
 }
 
 /// The engine for the nodes, and a note about the choice.
