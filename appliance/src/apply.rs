@@ -396,20 +396,15 @@ fn hosts(hostname: &str, portal: &str, access_point: bool) -> String {
     text
 }
 
+/// Returns Docker's `daemon.json`: this card's addresses and proxy, followed by the options that the tests also use.
 fn docker(block: [u8; 2], proxies: &str) -> String {
     let [first, second] = block;
+    let shared = include_str!("../docker.json").trim_start_matches("{\n");
     format!(
         r#"{{
   "bip": "{first}.{second}.0.1/24",
   "default-address-pools": [{{"base": "{first}.{second}.128.0/17", "size": 24}}],
-  "live-restore": true,
-  "log-driver": "local",
-  "log-opts": {{"max-size": "1m", "max-file": "2"}},
-  "max-concurrent-downloads": 1,
-  "no-new-privileges": true,
-{proxies}  "userland-proxy": false
-}}
-"#
+{proxies}{shared}"#
     )
 }
 

@@ -26,10 +26,14 @@ pub const EPOCH: u64 = 1_764_547_200;
 /// The year, month and day of [`EPOCH`].
 pub const EPOCH_DATE: [u16; 3] = [2025, 12, 1];
 
-/// [`EPOCH_DATE`] as YYYY-MM-DD.
-pub fn epoch_date() -> String {
-    let [year, month, day] = EPOCH_DATE;
-    format!("{year}-{month:02}-{day:02}")
+/// Returns the time of this release: `SOURCE_DATE_EPOCH`, which the build scripts set to the last commit's, or else [`EPOCH`].
+///
+/// # Errors
+/// When that variable is not a number.
+pub fn release_date() -> Result<api::Timestamp> {
+    let seconds = std::env::var("SOURCE_DATE_EPOCH").map_or(Ok(EPOCH), |text| text.parse());
+    let seconds = seconds.context("SOURCE_DATE_EPOCH must be a number of seconds since 1970")?;
+    Ok(api::Timestamp::from_millis(seconds.saturating_mul(1000)))
 }
 
 const MIRROR: &str = "http://deb.debian.org/debian";
@@ -71,23 +75,15 @@ const PACKAGES: &[&str] = &[
     "python3",
     // downloads the packages in a function's requirements.txt
     "python3-pip",
-    // the Python kit
-    "python3-requests",
-    "python3-numpy",
-    "python3-pil",
-    "fonts-dejavu-core",
-    "python3-pygal",
-    "python3-gpiozero",
-    "python3-libgpiod",
-    "python3-smbus2",
-    "python3-serial",
-    "python3-paho-mqtt",
     // the store's broker, which must work offline
     "mosquitto",
     // the card, and USB disks for volumes
     "e2fsprogs",
     "dosfstools",
 ];
+
+/// The packages of the Python kit, one per line. `scripts/test-needs` installs the same ones for the tests.
+const KIT_PACKAGES: &str = include_str!("base/kit-packages.txt");
 
 /// Options for dpkg. Most exclude files that no Pi reads.
 const DPKG_RULES: &[&str] = &[
@@ -116,7 +112,7 @@ const DPKG_RULES: &[&str] = &[
     "path-exclude=/usr/bin/containerd-shim-runc-v1",
     "path-exclude=/usr/bin/containerd-stress",
     // Headers and static libraries for compiling against numpy. Python files cannot be excluded here, because compiling
-    // a package stops at its first missing file; system-after.sh removes them.
+    // a package stops at its first missing file; prune-kit.sh removes them.
     "path-exclude=/usr/lib/*/python3-numpy/*.h",
     "path-exclude=/usr/lib/*/python3-numpy/*.a",
     // gpiozero depends on RPi.GPIO, whose rules would hand the pins to the group dialout.
@@ -179,13 +175,15 @@ impl Layer {
         }
         match self.kernel {
             None => {
+                let packages = Vec::from_iter(PACKAGES.iter().copied().chain(KIT_PACKAGES.lines()));
                 arguments.extend([
                     "--variant=apt".to_owned(),
                     "--format=tar".to_owned(),
                     format!("--aptopt=APT::Default-Release \"/^{SUITE}(|-security|-updates)$/\""),
-                    format!("--include={},raspi-firmware/{FIRMWARE_SUITE}", PACKAGES.join(",")),
+                    format!("--include={},raspi-firmware/{FIRMWARE_SUITE}", packages.join(",")),
                     format!("--essential-hook={}", include_str!("base/system-before.sh")),
                     format!("--customize-hook={}", include_str!("base/system-after.sh")),
+                    format!("--customize-hook={}", include_str!("base/prune-kit.sh")),
                 ]);
                 arguments.extend(DPKG_RULES.iter().map(|rule| format!("--dpkgopt={rule}")));
                 arguments.extend([SUITE.to_owned(), out.to_owned()]);
@@ -316,7 +314,11 @@ mod tests {
     #[test]
     fn the_epoch_and_its_date_agree() {
         let epoch = api::Timestamp::from_millis(EPOCH * 1000);
-        assert_eq!(epoch.to_rfc3339(), format!("{}T00:00:00Z", epoch_date()));
+        let [year, month, day] = EPOCH_DATE;
+        assert_eq!(
+            epoch.to_rfc3339(),
+            format!("{year}-{month:02}-{day:02}T00:00:00Z")
+        );
     }
 
     #[test]

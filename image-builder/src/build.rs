@@ -127,6 +127,7 @@ pub fn build(wanted: &Wanted) -> Result<()> {
         arch: wanted.arch,
         version: version.to_owned(),
         url: release::url(wanted.url.as_deref(), &wanted.out)?,
+        date: crate::base::release_date()?,
         icon: release::url(wanted.url.as_deref(), &made.target(ICON))?,
         image: sum.clone(),
         download: sum,

@@ -20,7 +20,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::{arch::Arch, base::epoch_date};
+use crate::arch::Arch;
 
 /// Size and SHA-256 of a file.
 ///
@@ -98,6 +98,8 @@ pub struct Facts {
     pub version: String,
     /// URL of the compressed image.
     pub url: String,
+    /// The time of the release.
+    pub date: api::Timestamp,
     /// URL of its icon.
     pub icon: String,
     /// Bytes and SHA-256 of the image.
@@ -133,7 +135,7 @@ pub fn manifest(facts: &Facts) -> Value {
             "extract_sha256": facts.image.1,
             "image_download_size": facts.download.0,
             "image_download_sha256": facts.download.1,
-            "release_date": epoch_date(),
+            "release_date": facts.date.to_rfc3339().split('T').next(),
             "devices": tags,
             // The first start reads user-data and network-config, without cloud-init being installed.
             "init_format": "cloudinit",
@@ -151,6 +153,7 @@ mod tests {
             arch,
             version: "0.1.0".to_owned(),
             url: "file:///bramble.img.xz".to_owned(),
+            date: api::Timestamp::from_rfc3339("2027-03-04T05:06:07Z").unwrap(),
             icon: "file:///icon.svg".to_owned(),
             image: (1024, "a".to_owned()),
             download: (512, "b".to_owned()),
@@ -170,7 +173,7 @@ mod tests {
             for tag in manifest["os_list"][0]["devices"].as_array().unwrap() {
                 assert!(known.contains(&tag), "{tag}");
             }
-            assert_eq!(manifest["os_list"][0]["release_date"], "2025-12-01");
+            assert_eq!(manifest["os_list"][0]["release_date"], "2027-03-04");
         }
     }
 

@@ -8,10 +8,14 @@ use std::{
 
 pub use fixtures::programs::builtin_dir;
 use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
 
 use crate::demo::wait_for;
 
-/// A running Docker Engine.
+/// The options of a card's Docker Engine.
+const CARD_OPTIONS: &str = include_str!("../../appliance/docker.json");
+
+/// A running Docker Engine with the same options as a card's.
 #[derive(Debug)]
 pub struct DockerEngine {
     command: Command,
@@ -27,7 +31,11 @@ impl DockerEngine {
         fs::create_dir_all(&folder).expect("the test's folder is its own");
         let place = format!("unix://{}/docker.sock", folder.display());
         let log = File::create(folder.join("dockerd.log")).expect("made above");
+        let config = folder.join("daemon.json");
+        fs::write(&config, CARD_OPTIONS).expect("made above");
         let child = dockerd
+            .arg("--config-file")
+            .arg(config)
             .arg("--data-root")
             .arg(folder.join("data"))
             .arg("--exec-root")
@@ -57,11 +65,18 @@ impl DockerEngine {
         _ = self.child.wait();
     }
 
-    /// Starts it again after [`stop`](Self::stop), with `more` arguments from now on, and waits until it answers.
-    pub fn start_again(&mut self, more: &[&str]) {
+    /// Makes the next start use this value for one option, instead of the card's.
+    pub fn set_option(&self, name: &str, value: Value) {
+        let mut options: Value = serde_json::from_str(CARD_OPTIONS).expect("the card's options are JSON");
+        options[name] = value;
+        fs::write(self.folder.join("daemon.json"), options.to_string()).expect("the folder exists");
+    }
+
+    /// Starts it again after [`stop`](Self::stop), and waits until it responds.
+    pub fn start_again(&mut self) {
         // A killed dockerd takes its containerd along. The next one would wait for that in vain until it has been reaped.
         _ = fs::remove_file(self.folder.join("exec/containerd/containerd.pid"));
-        self.child = self.command.args(more).spawn().expect("it has started before");
+        self.child = self.command.spawn().expect("it has started before");
         self.wait();
     }
 

@@ -17,6 +17,9 @@ def use_numpy() -> None:
     matrix = numpy.random.default_rng(1).random((60, 60)) + 60 * numpy.eye(60)
     assert numpy.allclose(matrix @ numpy.linalg.inv(matrix), numpy.eye(60))
     assert numpy.fft.fft([1, 1])[0] == 2
+    # SciPy starts with the same import.
+    exec("from numpy import *", {})
+    import_module("numpy.testing").assert_equal(1, 1)
     assert metadata.version("numpy") == numpy.__version__
 
 

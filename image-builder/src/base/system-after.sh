@@ -6,12 +6,6 @@ rm -f "$1"/etc/ssh/ssh_host_* "$1/etc/hostname" "$1/etc/resolv.conf" "$1"/var/lo
 rm -f "$1/etc/apt/apt.conf.d/99mmdebstrap"
 # The package has copied the firmware to /boot/firmware.
 rm -r "$1/usr/lib/raspi-firmware"
-# No function needs numpy's tests, type stubs or Fortran tools, and RPi.GPIO only works through /dev/mem.
-python="$1/usr/lib/python3/dist-packages"
-# numpy.testing imports _natype.py.
-find "$python/numpy" -type f \( -path '*/numpy/tests/*' -o -path '*/numpy/*/tests/*' -o -name '*.pyi' \) ! -name '_natype.*' -delete
-find "$python/numpy" -type d -empty -delete
-rm -rf "$python/numpy/f2py" "$python/pygal/test" "$python"/RPi* "$1"/usr/bin/f2py*
 # Both system slots share /var, so each keeps its own list of packages.
 mkdir -p "$1/usr/lib/sysimage"
 mv "$1/var/lib/dpkg" "$1/usr/lib/sysimage/dpkg"

@@ -7,7 +7,6 @@ use percent_encoding::utf8_percent_encode;
 use serde_json::{Value, json};
 
 use super::{Facts, PLAIN};
-use crate::base::epoch_date;
 
 /// Every crate that is built from this repository.
 const LOCK: &str = include_str!("../../../Cargo.lock");
@@ -74,7 +73,7 @@ pub fn bill(facts: &Facts, dpkg_status: &str, os_release: &str) -> Result<Value>
         "name": format!("bramble-{}-{}", facts.version, facts.arch.name()),
         "documentNamespace": format!("urn:sha256:{}", facts.image.1),
         "creationInfo": {
-            "created": format!("{}T00:00:00Z", epoch_date()),
+            "created": facts.date.to_rfc3339(),
             "creators": [format!("Tool: bramble-image-{}", facts.version)],
         },
         "packages": packages,
@@ -166,6 +165,7 @@ mod tests {
             arch: Arch::Arm64,
             version: "0.1.0".to_owned(),
             url: String::new(),
+            date: api::Timestamp::default(),
             icon: String::new(),
             image: (1024, "a".to_owned()),
             download: (512, "b".to_owned()),

@@ -309,6 +309,7 @@ fn a_network_that_is_known_needs_its_password_only_once() {
 /// The manifest that `build` writes for Imager about the image of this name in the folder.
 fn manifest(folder: &TempDir, base: Option<&str>, name: &str) -> String {
     let facts = Facts {
+        date: api::Timestamp::default(),
         arch: Arch::Arm64,
         version: "0.1.0".to_owned(),
         url: release::url(base, &folder.path().join(name)).unwrap(),

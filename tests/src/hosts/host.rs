@@ -145,7 +145,7 @@ impl Host {
 
     /// Starts its Docker Engine and its node after [`Self::cut_power`].
     pub fn restore_power(&mut self) {
-        self.docker.as_mut().expect("it has Docker").start_again(&[]);
+        self.docker.as_mut().expect("it has Docker").start_again();
         self.power_on();
     }
 

@@ -13,7 +13,7 @@ fn containers(world: &World) -> String {
 }
 
 /// Restarts Docker once the node has noticed its absence, and waits until the function answers again.
-fn restart_docker(world: &mut World, signal: Signal, more: &[&str]) {
+fn restart_docker(world: &mut World, signal: Signal, live_restore: bool) {
     let misses_docker = |world: &World| {
         let nodes = world.client(0).get("/api/v1/nodes").text();
         nodes.contains("Docker is not responding")
@@ -22,7 +22,9 @@ fn restart_docker(world: &mut World, signal: Signal, more: &[&str]) {
     world.wait("the node to miss Docker", |world| {
         misses_docker(world).then_some(())
     });
-    world.nodes[0].engine.start_again(more);
+    let engine = &mut world.nodes[0].engine;
+    engine.set_option("live-restore", live_restore.into());
+    engine.start_again();
     world.wait("the function to answer", |world| {
         assert_blameless(world);
         if misses_docker(world) {
@@ -57,13 +59,13 @@ fn a_replica_comes_back_once_after_a_restart_of_docker_and_is_not_blamed() {
         ["start", "stop"].map(|step| log.matches(&format!("step=\"{step}\"")).count())
     };
 
-    restart_docker(&mut world, Signal::KILL, &[]);
+    restart_docker(&mut world, Signal::KILL, false);
     assert_eq!(steps(&world), [2, 0]);
-    restart_docker(&mut world, Signal::TERM, &["--live-restore"]);
+    restart_docker(&mut world, Signal::TERM, true);
     assert_eq!(steps(&world), [3, 0]);
 
     // With live-restore, as on a card, the container stays.
     let container = containers(&world);
-    restart_docker(&mut world, Signal::TERM, &[]);
+    restart_docker(&mut world, Signal::TERM, true);
     assert_eq!((containers(&world), steps(&world)), (container, [3, 0]));
 }
