@@ -78,6 +78,8 @@ pub fn overlay(arch: Arch, programs: &Programs, version: &str) -> Tree {
 
     tree.file("etc/fstab", 0o644, FSTAB);
     tree.file("usr/lib/modules-load.d/tryboot.conf", 0o644, "tryboot\n");
+    // No device makes udev load this module.
+    tree.file("usr/lib/modules-load.d/i2c.conf", 0o644, "i2c-dev\n");
     tree.file("etc/hostname", 0o644, "bramble\n");
     // Every card gets its own at the first start.
     tree.file("etc/machine-id", 0o444, "");

@@ -3,12 +3,14 @@
 # shellcheck disable=SC2154 # scripts/boot-test sets these variables.
 
 # boots_from NAME BOARD MODE DISK QEMU_ARGUMENT…: boots NAME as BOARD, with a firmware that reports the boot mode MODE, and checks
-# that it uses only DISK. The other card has the same partition ids, and the kernel finds it first.
+# that it uses only DISK. The other card has the original disk id, and the kernel finds it first.
 boots_from() {
   local name=$1 board=$2 mode=$3 disk=$4 folder=$work/$1 mounted
   shift 4
   flash "$name" --bramble "$name" --first-visit-code "$code"
   cp --sparse=always "$image" "$folder/other.img"
+  # Windows changes the disk id like this when it sees both cards.
+  printf other | dd of="$folder/card.img" bs=1 seek=440 count=4 conv=notrunc status=none
   "$qemu" -M "virt,gic-version=2,dumpdtb=$folder/virt.tree" -cpu "$cpu" -smp 2 -m 1G -nodefaults -display none 2>/dev/null
   fdtput -p -t u "$folder/virt.tree" /chosen/bootloader boot-mode "$mode"
   power_on_as "$name" "$board" -dtb "$folder/virt.tree" \

@@ -29,6 +29,10 @@ pub(super) fn config(arch: Arch, kernels: &[Kernel]) -> String {
     if arch == Arch::Arm64 && !kernels.is_empty() {
         config += &format!("\n{}", pi_2_b::CONFIG);
     }
+    config += "\n# To enable SPI on GPIO 7 to 11, remove the # from the next line.\n#dtoverlay=spi\n";
+    if kernels.contains(&Kernel::Pi5) {
+        config += "# On a Pi 5, use this line instead.\n#dtoverlay=spi-pi5\n";
+    }
     config
 }
 

@@ -31,14 +31,18 @@ case $(od -An -tx1 -j3 /proc/device-tree/chosen/bootloader/boot-mode 2>/dev/null
   *) preferred="mmcblk vd" ;;
 esac
 
+# has_id DEVICE OFFSET
+has_id() { [ "$(od -An -tx4 -j"$2" -N4 "/dev/$1" 2>/dev/null)" = " $disk_id" ]; }
+
 # find_disk PREFIX…: sets `partitions` to the common start of the partition names on the first matching disk.
 find_disk() {
   local prefix last
   for prefix; do
     for last in "/sys/block/$prefix"*/"$prefix"*4; do
       [ -e "$last" ] || continue
-      [ "$(od -An -tx4 -j440 -N4 "/dev/$(basename "${last%/*}")")" = " $disk_id" ] || continue
       partitions=${last##*/} partitions=${partitions%4}
+      # Windows may change the id of a disk when another one has the same. The first partition's volume id is a copy of it.
+      has_id "$(basename "${last%/*}")" 440 || has_id "${partitions}1" 67 || continue
       [ -b "/dev/$partitions$slot" ] && return 0
     done
   done

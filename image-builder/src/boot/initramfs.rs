@@ -18,8 +18,9 @@ const DRIVERS: &[&str] = &[
     "virtio_mmio virtio_blk",
 ];
 
-/// The card and USB controllers up to the Pi 4.
-const OLDER_BOARDS: &str = "bcm2835 sdhci_iproc phy_generic dwc2 reset_raspberrypi";
+/// The card and USB controllers up to the Pi 4. `onboard_usb_dev` takes over the hubs of a Pi 3 B+, which would disconnect a
+/// USB disk if it were loaded after `dwc2`.
+const OLDER_BOARDS: &str = "bcm2835 sdhci_iproc phy_generic onboard_usb_dev dwc2 reset_raspberrypi";
 
 /// The Pi 5's card controller and its pins, then its PCIe interrupts and the RP1 chip with the USB ports.
 const PI_5: &str = "pinctrl_brcmstb_bcm2712 gpio_brcmstb sdhci_brcmstb \

@@ -98,35 +98,55 @@ fn add_overlays(boot: &Path, slot: &Path) -> Result<()> {
 }
 
 fn add_main_trees(arch: Arch, source: &Path, slot: &Path) -> Result<()> {
-    for entry in fs::read_dir(source)? {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        // This kernel's tree for the Pi 5 is only a stub.
-        if name.starts_with("bcm2") && !name.starts_with("bcm2712") {
-            fs::copy(source.join(&name), slot.join(&name))?;
-        }
+    for name in trees_in(source)? {
+        let tree = slot.join(&name);
+        fs::copy(source.join(&name), &tree)?;
+        // Programs expect the header's I²C bus at /dev/i2c-1. Without an alias, buses are numbered as they are found.
+        let mut alias = tools::command("fdtput");
+        alias.args(["-p", "-t", "s"]).arg(&tree);
+        tools::run(alias.args(["/aliases", "i2c1", "/soc/i2c@7e804000"]))?;
     }
     if arch == Arch::Arm64 {
         tools::run(tools::command("sh").args(["-c", pi_2_b::SCRIPT, "sh"]).arg(slot))?;
     }
-    Ok(())
+    // The firmware ignores a slot that lacks the board's tree, and may look for it under Raspberry Pi's own name.
+    for name in trees_in(slot)? {
+        let vendor_name = name.replace("bcm2837", "bcm2710").replace("bcm2836", "bcm2709");
+        if vendor_name != name {
+            fs::copy(slot.join(name), slot.join(vendor_name))?;
+        }
+    }
+    compile(include_str!("spi.dts"), source, &slot.join("overlays/spi.dtbo"))
+}
+
+/// Returns the names of the device trees in `folder`, except for the Pi 5's, which is only a stub in the main kernel.
+fn trees_in(folder: &Path) -> Result<Vec<String>> {
+    let entries = fs::read_dir(folder)?.collect::<Result<Vec<_>, _>>()?;
+    let names = entries
+        .iter()
+        .map(|entry| entry.file_name().to_string_lossy().into_owned());
+    Ok(names
+        .filter(|name| name.starts_with("bcm2") && !name.starts_with("bcm2712"))
+        .collect())
+}
+
+/// Compiles the source of an overlay, through a temporary file in `work`.
+fn compile(text: &str, work: &Path, overlay: &Path) -> Result<()> {
+    let input = work.join("overlay.dts");
+    fs::write(&input, text)?;
+    let mut dtc = tools::command("dtc");
+    tools::run(dtc.args(["-q", "-O", "dtb", "-o"]).args([overlay, &input])).map(drop)
 }
 
 fn add_pi_5_trees(source: &Path, slot: &Path) -> Result<()> {
-    let compile = |text: &str, overlay: &Path| {
-        let input = source.join("overlay.dts");
-        fs::write(&input, text)?;
-        tools::run(
-            tools::command("dtc")
-                .args(["-q", "-O", "dtb", "-o"])
-                .args([overlay, &input]),
-        )
-    };
-    compile(
-        include_str!("bcm2712d0.dts"),
-        &slot.join("overlays/bcm2712d0.dtbo"),
-    )?;
+    for (name, text) in [
+        ("bcm2712d0", include_str!("bcm2712d0.dts")),
+        ("spi-pi5", include_str!("spi-pi5.dts")),
+    ] {
+        compile(text, source, &slot.join(format!("overlays/{name}.dtbo")))?;
+    }
     let additions = source.join("additions.dtbo");
-    compile(include_str!("pi5.dts"), &additions)?;
+    compile(include_str!("pi5.dts"), source, &additions)?;
     let mut apply = tools::command("fdtoverlay");
     apply.arg("-i").arg(source.join(PI_5_TREE));
     apply.arg("-o").arg(slot.join(PI_5_TREE)).arg(additions);
