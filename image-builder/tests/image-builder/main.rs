@@ -6,6 +6,7 @@ mod bench;
 mod class;
 mod customise;
 mod debian;
+mod emulator;
 mod environment;
 mod image;
 mod in_place;
