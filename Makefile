@@ -29,7 +29,7 @@ builtin:
 	CARGO_PROFILE_RELEASE_LTO=fat RUSTFLAGS="-C target-feature=+crt-static" $(CARGO) build --locked --release --target $(HOST) -p watchdog -p functions
 	install -D -t target/builtin target/$(HOST)/release/fwatchdog target/$(HOST)/release/functions
 
-test: ## Run the main tests, with one end-to-end test per component (as root on Debian, installs what they need)
+test: ## Run the main tests, with one end-to-end test per component (on Debian, uses sudo to install what they need)
 	scripts/test
 
 test-quick: ## Run the unit tests (CRATE=api limits them to that crate and the crates that use it)
@@ -103,12 +103,13 @@ release: ## Build, sign and verify all downloads in target/releases, as root (ne
 	scripts/release
 
 boot-test: ## Boot the images in emulators, which takes hours (IMAGE=… boots one; see scripts/boot-test)
+	scripts/test-needs emulators
 	$(CARGO) build --locked --release -p image-builder
 	for image in $(or $(IMAGE:%=target/images/bramble-%.img),$(wildcard target/images/bramble-*.img),target/images/bramble-arm64.img); do \
 		scripts/boot-test $$image || exit 1; done
 
-screenshot: build ## Update the portal screenshots in docs/pictures (needs chromium-headless-shell and chromium-driver)
-	$(CARGO) run --locked -p tests --example screenshot
+screenshot: build ## Update the portal screenshots in docs/pictures (PART=race takes one; needs chromium-headless-shell and chromium-driver)
+	$(CARGO) run --locked -p tests --example screenshot $(PART)
 
 plot: build ## Put a demo under load, and plot calls, replicas and latency in docs/pictures/scaling.svg
 	$(CARGO) run --locked -p tests --example plot

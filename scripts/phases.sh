@@ -20,9 +20,10 @@ count_tests() {
     /^ +Summary \[.* tests? run: / {
       for (i = 2; i <= NF; i++) {
         if ($i == "run:") run = $(i - 2)
-        if ($i ~ /^passed,?$/) passed = $(i - 1)
+        if ($i ~ /^passed,?$/) ok = $(i - 1)
       }
-      failed = run - passed
+      passed += ok
+      failed += run - ok
     }
     /^test result: / { passed += $4; failed += $6 }
     END { print passed + 0, failed + 0 }' "$1"
@@ -42,8 +43,11 @@ finish() {
   [ "$BRAMBLE_PHASES_OWNER" = $$ ] || exit 0
   ! grep -q ' FAILED ' "$results/phases" || failed=1
   echo
-  # A test that cannot run on this machine prints the reason and passes.
-  grep -rahoE --include='*.log' --include='*.xml' '^not run: [^<]*' "$results" | sort -u || true
+  # A test that cannot run on this machine prints the reason and passes, except in the gate.
+  if grep -rahoE --include='*.log' --include='*.xml' '^not run: [^<]*' "$results" | sort -u | grep . && [ -n "${BRAMBLE_GATE-}" ]; then
+    echo "The gate fails, because every test must run."
+    failed=1
+  fi
   awk -v seconds="$SECONDS" -v verdict="$([ "$failed" = 0 ] && echo ok || echo FAILED)" '
     function duration(s) { return sprintf("%d:%02d", s / 60, s % 60) }
     {
