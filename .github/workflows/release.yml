@@ -14,8 +14,19 @@ defaults:
     shell: bash
 
 jobs:
+  test:
+    strategy:
+      matrix:
+        command: [.ci/run, scripts/test long, scripts/test-all versions]
+    uses: ./.github/workflows/in-debian.yml
+    permissions:
+      contents: read
+    with:
+      command: ${{ matrix.command }}
+
   # This job has the signing key, but cannot write to the repository.
   build:
+    needs: test
     runs-on: ubuntu-24.04
     # GitHub stops a job after six hours.
     timeout-minutes: 355
@@ -48,11 +59,10 @@ jobs:
           printf '%s\n' "$SIGNING_KEY" >"$key"
           unset SIGNING_KEY
 
-          rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
           docker run --rm --privileged --volume "$PWD:/bramble" --workdir /bramble \
             --volume "$key:/run/update-key.pem:ro" --env BRAMBLE_SIGNING_KEY=/run/update-key.pem \
             --env RELEASE_TAG --env RELEASE_URL --env "SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)" \
-            "rust:$rust-bookworm" bash -ec '
+            --env RELEASE_BOOT_TEST=1 rust:1.95.0-bookworm bash -ec '
               rustup target add aarch64-unknown-linux-gnu armv7-unknown-linux-gnueabihf
               make release'
 

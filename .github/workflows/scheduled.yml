@@ -1,0 +1,27 @@
+# Runs the tests that are too slow for the gate, or whose results can change without a commit (docs/internals/testing.md).
+name: Scheduled tests
+
+on:
+  schedule:
+    - cron: "17 2 * * 1,4"
+  workflow_dispatch:
+
+permissions: {}
+
+jobs:
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - scripts/test long
+          - scripts/test-all versions
+          - scripts/tool cargo-deny --locked check advisories
+          - >-
+            make image IMAGE=arm64 && scripts/test-needs emulators &&
+            scripts/boot-test target/images/bramble-arm64.img boards start journeys buses
+    uses: ./.github/workflows/in-debian.yml
+    permissions:
+      contents: read
+    with:
+      command: ${{ matrix.command }}
