@@ -2,13 +2,16 @@
 //!
 //! Each archive in `released/` is the data folder of a four-node demo of that release, with throwaway keys and passwords.
 //! The JSON file beside it records what the API of 0.6 returns for that data, without the values that change at run time.
-//! These files never change.
+//! These files never change. The data of 0.7 is that of 0.6 with additions, so it shares that record.
 
 use std::{fs, path::Path, process::Command};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tests::demo::{Client, Demo};
+use tests::{
+    classroom::{change, python},
+    demo::{Client, Demo},
+};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/brambles/released");
 
@@ -16,12 +19,14 @@ const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/brambles/re
 fn unpack(release: &str) -> (TempDir, Value) {
     let folder = tempfile::tempdir().unwrap();
     let unpacked = Command::new("tar")
-        .args(["--extract", "--no-same-owner", "--file"])
+        // The files in an app's volume must keep their owners.
+        .args(["--extract", "--numeric-owner", "--file"])
         .arg(format!("{FOLDER}/{release}-bramble.tar.xz"))
         .current_dir(&folder)
         .status();
     assert!(unpacked.unwrap().success());
-    let record = fs::read(format!("{FOLDER}/{release}.json")).unwrap();
+    let recorded = release.replace("982c826a", "869adf19");
+    let record = fs::read(format!("{FOLDER}/{recorded}.json")).unwrap();
     (folder, serde_json::from_slice(&record).unwrap())
 }
 
@@ -142,20 +147,69 @@ fn the_data_of_869adf19_opens_without_loss() {
     assert_eq!(script.get("/api/v1/session").status, 200);
 }
 
+/// A backup contains no nodes, and the new bramble keeps its own admin, without the old admin's token. Functions and queued
+/// calls get the time of the restore.
+const NOT_RESTORED: [&str; 4] = ["/api/v1/nodes", "/api/v1/tokens", "createdAt", "queued_at"];
+
+fn restore(demo: &Demo, backup: &Path) {
+    let admin = demo
+        .client()
+        .with("x-bramble-passphrase", "released%20backup%20passphrase");
+    let restored = admin.post("/api/v1/restore?confirmed=false", fs::read(backup).unwrap());
+    assert_eq!(restored.status, 200, "{}", restored.text());
+}
+
 #[test]
 fn the_backup_of_869adf19_is_restored_without_loss() {
     let (folder, record) = unpack("869adf19");
     let demo = Demo::builder().nodes(1).engine("process").start();
-    let backup = fs::read(folder.path().join("869adf19.bramble")).unwrap();
-    let admin = demo
-        .client()
-        .with("x-bramble-passphrase", "released%20backup%20passphrase");
-    let restored = admin.post("/api/v1/restore?confirmed=false", backup);
-    assert_eq!(restored.status, 200, "{}", restored.text());
-
-    // A backup contains no nodes, and the new bramble keeps its own admin, without the old admin's token. Functions and
-    // queued calls get the time of the restore.
-    let ignored = ["/api/v1/nodes", "/api/v1/tokens", "createdAt", "queued_at"];
-    assert_responses(&demo, &record, &ignored);
+    restore(&demo, &folder.path().join("869adf19.bramble"));
+    assert_responses(&demo, &record, &NOT_RESTORED);
     assert_contents_of_0_6_work(&demo);
+}
+
+/// This list has gained the function `wheel` since the record was made.
+const FUNCTIONS: &str = "/system/functions?namespace=openfaas-fn";
+
+const READ_RETAINED: &str = r#"
+from paho.mqtt import subscribe
+login = {"username": "bramble", "password": "released-broker"}
+print(subscribe.simple("kept", hostname="mosquitto.broker", auth=login).payload.decode())
+"#;
+
+/// Uses the wheel, share, topic prefix and app that both the data and the backup of 0.7 contain.
+fn assert_contents_of_0_7_work(demo: &Demo) {
+    assert_contents_of_0_6_work(demo);
+    assert_eq!(call(demo, "wheel", "Ada"), "hello from a wheel Ada\n");
+    let lab = demo.client().get("/api/v1/namespaces/lab").json();
+    assert_eq!(lab["publish_prefixes"], json!(["garden"]));
+    assert_eq!(lab["shares"]["queued_calls"]["limit"], 77);
+    change(
+        &demo.client(),
+        "POST",
+        "/system/functions",
+        &python("retained", "lab", READ_RETAINED),
+    );
+    assert_eq!(call(demo, "retained.lab", ""), "still here\n");
+}
+
+#[test]
+fn the_data_of_982c826a_opens_without_loss() {
+    // Its nodes have the same ids, and the app has a fixed port.
+    let _lock = fixtures::lock("released-869adf19");
+    let (folder, record) = unpack("982c826a");
+    let demo = Demo::builder().data(&folder.path().join("data"));
+    let demo = demo.nodes(4).controllers(3).engine("docker").start();
+    assert_responses(&demo, &record, &[FUNCTIONS]);
+    assert_contents_of_0_7_work(&demo);
+}
+
+#[test]
+fn the_backup_of_982c826a_is_restored_without_loss() {
+    let _lock = fixtures::lock("released-869adf19");
+    let (folder, record) = unpack("982c826a");
+    let demo = Demo::builder().nodes(1).engine("docker").start();
+    restore(&demo, &folder.path().join("982c826a.bramble"));
+    assert_responses(&demo, &record, &[&NOT_RESTORED[..], &[FUNCTIONS]].concat());
+    assert_contents_of_0_7_work(&demo);
 }
