@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# the Python kit and the turtle, with idle memory and image sizes; uses the Pi of the part start
+# idle memory and image sizes of the runtimes, and the advice for pins; uses the Pi of the part start
 # shellcheck disable=SC2154 # scripts/boot-test and scripts/emulated-pi define the variables.
 
 # deploy_code NAME FUNCTION RUNTIME FILE [JSON]: deploys standard input as the function's only file, with more fields for its spec.
@@ -32,7 +32,7 @@ SH
 }
 
 part_kit() {
-  local began name
+  local name
   deploy_code one idle-python python handler.py <<<'def handle(event, context): return "resting"'
   deploy_code one idle-javascript javascript handler.js <<<'module.exports = async () => "resting";'
   for name in idle-python idle-javascript; do
@@ -41,20 +41,11 @@ part_kit() {
     replica_memory one "$name"
   done
 
-  deploy_code one kit python handler.py '{"envVars": {"GPIOZERO_PIN_FACTORY": "mock"}}' <"$here/../agent/tests/engines/kit_handler.py"
-  began=$SECONDS
-  until_it "$patience" "a function that uses the whole kit" responds one kit "" "the kit works"
-  echo "every library of the kit was used $((SECONDS - began)) s after the deployment"
-  responds one kit "" "the kit works" || fail "the second call that uses the kit failed"
-  replica_memory one kit
-
-  deploy_code one drawing python handler.py <<<$'import turtle\nturtle.forward(int(input()))'
-  until_it "$patience" "a turtle's drawing" responds one drawing 70 'points="0,0 70,0"'
   deploy_code one no-pins python handler.py <<<$'import gpiod, gpiozero\ngpiozero.LED(17)'
   until_it "$patience" "advice on how to get pins" responds one no-pins "" bramble.devices=gpio
 
   on one 'docker image ls --format "{{.Repository}} {{.Size}}"' | grep -E '^bramble/(python|javascript) '
-  for name in idle-python idle-javascript kit drawing no-pins; do
+  for name in idle-python idle-javascript no-pins; do
     ask one DELETE /system/functions "{\"functionName\":\"$name\"}"
   done
 }

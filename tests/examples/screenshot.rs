@@ -33,7 +33,11 @@ fn main() {
     for folder in [&pictures.join("pages"), &all] {
         fs::create_dir_all(folder).expect("the repository can be written");
     }
-    first_visit(&pictures.join("pages"));
+    // The README's picture needs a quiet computer, so it can be taken alone.
+    let only_race = std::env::args().any(|argument| argument == "race");
+    if !only_race {
+        first_visit(&pictures.join("pages"));
+    }
     let demo = Demo::builder()
         .nodes(4)
         .controllers(3)
@@ -47,6 +51,9 @@ fn main() {
     browser.click("form button");
     browser.wait("the overview", "!!document.querySelector('.board')");
     race(&demo, &browser, &pictures);
+    if only_race {
+        return;
+    }
 
     for (name, replicas) in FUNCTIONS {
         demo.deploy(json!({"service": name, "image": format!("bramble/{name}:latest")}));

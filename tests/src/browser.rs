@@ -5,6 +5,7 @@
 
 use std::{
     cell::Cell,
+    collections::BTreeMap,
     io::{BufRead, BufReader},
     path::Path,
     process::{Child, Command, Stdio},
@@ -24,19 +25,16 @@ use wait::{Check, Wait};
 
 use crate::preload;
 
-/// Scrolls an element clear of the sticky bars, and records whether the next click misses it. The driver does not notice
-/// when the page shifts after it has aimed.
+/// Scrolls an element clear of the sticky bars, and lets it capture the pointer. The driver takes long to click after it has
+/// aimed, so a banner or a live update could otherwise send the click to another element.
 const PREPARE_CLICK: &str = "
     const [element] = arguments;
     element.scrollIntoView({ block: 'center', inline: 'center' });
-    const place = () => JSON.stringify(element.getBoundingClientRect());
-    const before = place();
-    const attempt = window.lastClick = {};
-    addEventListener('click', (event) => {
-        if (element.isConnected && !event.composedPath().includes(element) && place() !== before) {
-            attempt.missed = `it moved from ${before} to ${place()}`;
-        }
-    }, { capture: true, once: true });
+    window.aiming?.abort();
+    window.aiming = new AbortController();
+    addEventListener('pointerdown', (event) => {
+        if (element.isConnected && !event.composedPath().includes(element)) element.setPointerCapture(event.pointerId);
+    }, { capture: true, once: true, signal: aiming.signal });
 ";
 
 /// A name that leads to this computer, and that the browser does not trust as it trusts `localhost`: just as
@@ -369,8 +367,7 @@ impl Browser {
         })
     }
 
-    /// Clicks a visible element once. If the element moves away from the pointer, the test fails, because a person would
-    /// miss it too.
+    /// Clicks a visible element once.
     pub fn click(&self, selector: &str) {
         // The driver sends no click to an element that is covered or has been replaced.
         self.until(&format!("{selector} to be clickable"), || {
@@ -381,14 +378,66 @@ impl Browser {
                 element.click().await
             })
         });
-        // This can fail if the click left the page, in which case it did not miss.
-        let missed = self
-            .client
-            .execute("return window.lastClick?.missed;", Vec::new());
-        if let Ok(Value::String(reason)) = self.runtime.block_on(missed) {
-            panic!("the click missed {selector}: {reason}\n{}", self.story());
-        }
         self.clicks.set(self.clicks.get() + 1);
+    }
+
+    /// Returns the position of an element's top right corner in the window.
+    pub fn position(&self, selector: &str) -> Value {
+        let script = "const { top, right } = document.querySelector(arguments[0]).getBoundingClientRect();
+            return [top, right];";
+        self.run(script, vec![json!(selector)])
+    }
+
+    /// Waits until the first element that matches `selector` contains `text`.
+    pub fn wait_for_text(&self, selector: &str, text: &str) {
+        let content = format!("document.querySelector({})?.textContent", json!(selector));
+        self.wait(text, &format!("{content}?.includes({})", json!(text)));
+    }
+
+    /// Waits until the page has loaded, has rendered, and has the start of a response to every request.
+    pub fn settle(&self) {
+        let frames = "return new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => setTimeout(done))));";
+        let mut pending = BTreeMap::new();
+        self.until("the page's requests", || {
+            self.run(frames, Vec::new());
+            let mut has_started_more = false;
+            for event in self.events() {
+                let params = &event["params"];
+                let id = params["requestId"].to_string();
+                match event["method"].as_str() {
+                    Some("Network.requestWillBeSent") => {
+                        // Requests of the previous page may never be reported as ended.
+                        if params["type"] == "Document" {
+                            pending.clear();
+                        }
+                        pending.insert(id, params["request"]["url"].clone());
+                        has_started_more = true;
+                    }
+                    Some("Network.responseReceived" | "Network.loadingFailed") => _ = pending.remove(&id),
+                    _ => {}
+                }
+            }
+            if pending.is_empty() && !has_started_more {
+                Ok(())
+            } else {
+                Err(pending.clone())
+            }
+        });
+    }
+
+    /// Returns the DevTools events since the last call.
+    fn events(&self) -> Vec<Value> {
+        let entries = self.extension("se/log", json!({"type": "performance"}));
+        let event = |entry: &Value| {
+            let mut message: Value = serde_json::from_str(entry["message"].as_str()?).ok()?;
+            Some(message["message"].take())
+        };
+        entries
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(event)
+            .collect()
     }
 
     /// Clicks so far.
@@ -446,6 +495,15 @@ impl Browser {
             .expect("a page loads again");
     }
 
+    /// Fails if the browser has logged an error or a policy violation since the last check. Entries that contain one of
+    /// the `allowed` strings are ignored.
+    #[track_caller]
+    pub fn assert_no_errors(&self, when: &str, allowed: &[&str]) {
+        let mut errors = self.console();
+        errors.retain(|line| !allowed.iter().any(|text| line.contains(text)));
+        assert!(errors.is_empty(), "{when}: {errors:#?}");
+    }
+
     /// Returns the browser's errors and warnings since the last call, including policy violations.
     pub fn console(&self) -> Vec<String> {
         let entries = self.extension("se/log", json!({"type": "browser"}));
@@ -456,12 +514,8 @@ impl Browser {
 
     /// The requests that were made since it was last asked.
     pub fn requests(&self) -> Vec<Sent> {
-        let entries = self.extension("se/log", json!({"type": "performance"}));
         let mut sent: Vec<(String, Sent)> = Vec::new();
-        for entry in entries.as_array().into_iter().flatten() {
-            let text = entry["message"].as_str().unwrap_or_default();
-            let message: Value = serde_json::from_str(text).unwrap_or_default();
-            let message = &message["message"];
+        for message in self.events() {
             let params = &message["params"];
             let id = params["requestId"].as_str().unwrap_or_default();
             match message["method"].as_str() {

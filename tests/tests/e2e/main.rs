@@ -12,6 +12,7 @@ mod commands;
 mod engines;
 mod hosts;
 mod images;
+mod journeys;
 mod main_job;
 mod portal;
 mod secrets;

@@ -257,8 +257,15 @@ fn mariadb_from_the_store_starts_and_stays_healthy_after_a_backup() {
         "/api/v1/backup",
         &json!({"passphrase": "five random words are good"}),
     );
-    for _ in 0..20 {
+    let (_, id) = bramble.containers("db").remove(0);
+    let host = bramble.wait_for_status("db", "running");
+    let last_check = || {
+        let format = "{{range .State.Health.Log}}{{.End}}{{end}}";
+        bramble.engine(host).docker(&["inspect", "--format", format, &id])
+    };
+    let before = last_check();
+    bramble.wait("the next health check", || {
         assert_eq!(bramble.app("db")["status"], "running");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+        last_check() != before
+    });
 }

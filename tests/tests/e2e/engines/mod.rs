@@ -1,7 +1,7 @@
 //! Tests that run twice: with functions in Docker containers, and with functions as processes.
 
 mod callbacks;
-mod contract;
+pub(crate) mod contract;
 mod demo_command;
 mod demo_cpu;
 mod log_floods;

@@ -4,7 +4,6 @@ use serde_json::json;
 use tests::{
     browser::{Browser, Screen},
     demo::{Client, Demo},
-    reserved::Reserved,
 };
 
 use super::visit::Visit;
@@ -24,6 +23,7 @@ services:
         echo x >> /data/starts
         while read line; do starts=$$((starts + 1)); done < /data/starts
         echo "start $$starts with $$WORD and $${#PASSWORD} characters"
+        grep NoNewPrivs /proc/self/status | while read name value; do echo "$$name $$value"; done
         exec /usr/sbin/mosquitto -c /run/secrets/settings
     environment:
       WORD: ${WORD}
@@ -80,8 +80,11 @@ fn a_pasted_compose_file_becomes_an_app_that_is_moved_and_cannot_use_the_portals
     assert_eq!(unbound.get("/api/v1/nodes").status, 200, "before the first app");
 
     browser.click("#new");
+    paste(browser, "");
+    let button = browser.position("#deploy");
     paste(browser, COMPOSE);
     says(browser, "#findings li", "Line 5");
+    assert_eq!(browser.position("#deploy"), button, "the check moved Deploy");
     says(browser, "#findings li", "Refused");
     is_accessible(browser);
     paste(browser, &COMPOSE.replace("    privileged: true\n", ""));
@@ -112,6 +115,8 @@ fn a_pasted_compose_file_becomes_an_app_that_is_moved_and_cannot_use_the_portals
     let first = home();
     browser.click("#tab-logs");
     says(browser, "#lines", "start 1 with blackberry and 32 characters");
+    // Images that use sudo need this, although a card's Docker defaults to the opposite.
+    says(browser, "#lines", "NoNewPrivs: 0");
 
     browser.click("#tab-overview");
     browser.click("#move .primary");
@@ -230,31 +235,9 @@ fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {
 }
 
 #[test]
-fn mosquitto_from_the_store_becomes_the_brambles_broker() {
+fn the_stores_grafana_gets_a_user_that_can_only_read() {
     let visit = start(1);
     let browser = &visit.browser;
-    let reserved = Reserved::new();
-    says(browser, "#ready-made li", "Works offline");
-    browser.click("#ready-made a[href$=mosquitto]");
-    says(browser, "#verdict", "still missing");
-    let port = format!("{}:1883", reserved.address.port());
-    paste(browser, &browser.typed("#compose").replace("1883:1883", &port));
-    browser.click("#variable-MQTT_PASSWORD + button");
-    browser.click("#deploy");
-    says(browser, "#status", "Running");
-
-    browser.click("#broker button");
-    says(browser, "#broker-state", "This app is the bramble's broker");
-    let function =
-        json!({"service": "log", "image": "bramble/env:latest", "annotations": {"topic": "garden/#"}});
-    visit.demo.deploy(function);
-    visit.demo.wait("the connection", || {
-        (visit.demo.client().get("/api/v1/mqtt").json()["is_connected"] == true).then_some(())
-    });
-    browser.click("#tab-options");
-    browser.click("#remove");
-    says(browser, "dialog", "MQTT triggers will stop working");
-
     visit.open("/ui/new-app?store=grafana");
     says(browser, "#variables", "BRAMBLE_LOGIN");
     browser.click("#variable-BRAMBLE_LOGIN + button");

@@ -1,7 +1,5 @@
 //! The `load-page` function, which generates load from the browser.
 
-use std::{thread::sleep, time::Duration};
-
 use serde_json::Value;
 
 use super::visit::Visit;
@@ -14,6 +12,16 @@ fn counter(visit: &Visit, id: &str) -> u64 {
 fn invocations(visit: &Visit, function: &str) -> f64 {
     let answer = visit.demo.client().get(&format!("/system/function/{function}"));
     answer.json()["invocationCount"].as_f64().unwrap_or_default()
+}
+
+/// Counts the page's calls in progress in `calling`.
+const COUNT_CALLS: &str = "window.calling = 0; const original = call;
+    call = () => { calling += 1; return original().finally(() => { calling -= 1; }); };";
+
+/// Waits until no call is in progress, which happens only after a stop, and the page shows the result.
+fn wait_for_calls(visit: &Visit) {
+    let is_shown = "calling === 0 && document.querySelector('#answered').textContent === String(answered)";
+    visit.browser.wait("the last calls", is_shown);
 }
 
 /// Presses start, waits for this many responses, and presses stop.
@@ -36,14 +44,13 @@ fn the_load_page_starts_stops_and_counts_calls() {
     visit.deploy("load-page", "load-page");
     visit.deploy("env", "env");
     visit.open("/function/load-page");
+    browser.run(COUNT_CALLS, Vec::new());
     browser.fill("#work", "100");
     make_load(&visit, 40);
 
     // Calls that were in progress at the stop are still counted.
-    sleep(Duration::from_secs(1));
+    wait_for_calls(&visit);
     let answered = counter(&visit, "#answered");
-    sleep(Duration::from_secs(1));
-    assert_eq!(counter(&visit, "#answered"), answered, "it has stopped");
     assert_eq!(counter(&visit, "#failed"), 0, "{:?}", browser.console());
     let by: Value = browser.value(
         "[...document.querySelectorAll('#who td.n')].reduce((sum, td) => sum + Number(td.textContent), 0)",
@@ -56,6 +63,7 @@ fn the_load_page_starts_stops_and_counts_calls() {
 
     browser.fill("#target", "env");
     make_load(&visit, 20);
+    wait_for_calls(&visit);
     visit.demo.wait("the other function to have been called", || {
         (invocations(&visit, "env") >= 20.0).then_some(())
     });

@@ -8,12 +8,6 @@ use crate::engines::packages::{file, prevent_installation, set_index, wheel};
 
 const INDEX: &str = "/api/v1/packages/index";
 
-/// Waits until the element contains `text`.
-fn contains(browser: &Browser, selector: &str, text: &str) {
-    let content = format!("document.querySelector({})?.textContent", json!(selector));
-    browser.wait(text, &format!("{content}?.includes({})", json!(text)));
-}
-
 fn open_settings(visit: &Visit) {
     visit.open("/ui/settings");
     let is_loaded = "document.querySelectorAll('#packages fieldset:enabled').length === 2";
@@ -34,7 +28,9 @@ fn fails_to_import(visit: &Visit, package: &str) {
     visit.open("/ui/functions/openfaas-fn/game/code");
     shows(&visit.browser, &format!("import {package}"));
     visit.invoke();
-    contains(&visit.browser, "#add-package", &format!("Add package {package}"));
+    visit
+        .browser
+        .wait_for_text("#add-package", &format!("Add package {package}"));
 }
 
 fn saved_files(visit: &Visit) -> Value {
@@ -60,29 +56,29 @@ fn an_unknown_import_offers_a_package_that_an_admin_has_uploaded() {
 
     fails_to_import(&visit, "dice");
     browser.click("#add-package");
-    contains(browser, "#add-package + .problem", "downloads are turned off");
+    browser.wait_for_text("#add-package + .problem", "downloads are turned off");
     assert_eq!(browser.text("#names").trim(), "handler.py");
     assert_eq!(browser.barriers(), [""; 0]);
 
     open_settings(&visit);
-    contains(browser, "#wheel-state", "No wheels are stored.");
-    contains(browser, "#pythons", "Python 3.");
+    browser.wait_for_text("#wheel-state", "No wheels are stored.");
+    browser.wait_for_text("#pythons", "Python 3.");
     upload(browser, "dice", b"not a zip");
-    contains(browser, "#wheel-upload .problem", "is damaged");
+    browser.wait_for_text("#wheel-upload .problem", "is damaged");
     for package in ["dice", "pips"] {
         upload(browser, package, &wheel(package, ""));
-        contains(browser, "#wheels", &file(package));
+        browser.wait_for_text("#wheels", &file(package));
     }
 
     fails_to_import(&visit, "dice");
     browser.click("#add-package");
-    contains(browser, "#answer pre", "Loaded dice");
+    browser.wait_for_text("#answer pre", "Loaded dice");
     assert_eq!(saved_files(&visit)["requirements.txt"], "dice\n");
 
     open_settings(&visit);
-    contains(browser, "#wheels", "used by 1 function");
+    browser.wait_for_text("#wheels", "used by 1 function");
     assert_eq!(browser.barriers(), [""; 0]);
-    // Only the unused wheel can be removed. Both presses come from one script, because the first one expires.
+    // Only the unused wheel can be removed.
     assert_eq!(
         browser.value("document.querySelectorAll('#wheels button').length"),
         1
@@ -93,11 +89,11 @@ fn an_unknown_import_offers_a_package_that_an_admin_has_uploaded() {
         "one wheel",
         "document.querySelectorAll('#wheels li').length === 1",
     );
-    contains(browser, "#wheels", &file("dice"));
+    browser.wait_for_text("#wheels", &file("dice"));
 
     browser.fill("#index-urls", "mirror");
     browser.click("#package-index button");
-    contains(browser, "#package-index .problem", "invalid index address");
+    browser.wait_for_text("#package-index .problem", "invalid index address");
     browser.fill("#index-urls", "http://anna:secret@127.0.0.1:9/simple");
     browser.click("#package-index button");
     let is_masked = "document.querySelector('#index-urls').value === 'http://***@127.0.0.1:9/simple/'";
@@ -125,8 +121,8 @@ fn the_editor_shows_why_a_pi_cannot_install_a_package() {
     fails_to_import(&visit, "dice");
     browser.click("#add-package");
     let reason = "cannot run it yet: failed to install its packages";
-    contains(browser, "#add-package + .problem", reason);
+    browser.wait_for_text("#add-package + .problem", reason);
     visit.invoke();
-    contains(browser, "#request-problem", reason);
+    browser.wait_for_text("#request-problem", reason);
     visit.no_complaints("a failed installation", &["500 (Internal Server Error)"]);
 }

@@ -1,7 +1,5 @@
 //! The race, the list of jobs and their limits.
 
-use std::time::Duration;
-
 use serde_json::json;
 use tests::{browser::Browser, demo::Demo};
 
@@ -23,16 +21,10 @@ def handle(event, context):
     return f'<b>{sum(grid[0][0] for grid in bramble.map(square, range(24)))}'
 ";
 
-fn says(browser: &Browser, selector: &str, words: &str) {
-    let script = format!("document.querySelector({selector:?})?.textContent.includes({words:?})");
-    // This may take several rounds.
-    browser.wait_up_to(Duration::from_secs(120), words, &script);
-}
-
 fn python(demo: &Demo, name: &str, code: &str) {
     demo.deploy(json!({
         "service": name,
-        "envVars": {"handler_template": "bramble", "exec_timeout": "60s"},
+        "envVars": {"handler_template": "bramble", "exec_timeout": "10m"},
         "source": {"runtime": "python", "files": {"handler.py": code}},
     }));
 }
@@ -55,13 +47,13 @@ fn a_race_survives_pulled_plugs_and_its_jobs_can_be_shown_and_cancelled() {
     browser.open(&format!("{origin}/ui/"));
     visit.sign_in();
     browser.open(&format!("{origin}/ui/race"));
-    says(browser, "#written", "squares");
+    browser.wait_for_text("#written", "squares");
     browser.choose("#program", "squares");
     browser.click("#race:enabled");
 
-    says(browser, "#shared-cores", "not real");
-    says(browser, "#rounds .factor", "1.0×");
-    says(browser, "#caption", "Running on 4 Pis");
+    browser.wait_for_text("#shared-cores", "not real");
+    browser.wait_for_text("#rounds .factor", "1.0×");
+    browser.wait_for_text("#caption", "Running on 4 Pis");
     browser.wait(
         "held items",
         "document.querySelector('#progress').textContent === '4 of 24'",
@@ -71,14 +63,14 @@ fn a_race_survives_pulled_plugs_and_its_jobs_can_be_shown_and_cancelled() {
     });
     let worker = pi(browser, &format!(":not(.coordinator, [data-pi='{leader}'])"));
     browser.click(&format!("[aria-label='Pull the plug: {worker}']"));
-    says(browser, &format!("[data-pi='{worker}'] .problem"), "lost");
+    browser.wait_for_text(&format!("[data-pi='{worker}'] .problem"), "lost");
     browser.run(
         "fetch('/api/v1/functions/openfaas-fn/squares/kv/hold', { method: 'DELETE' })",
         vec![],
     );
-    says(browser, "#caption.good", "ran again");
+    browser.wait_for_text("#caption.good", "ran again");
     assert_eq!(browser.text("#progress"), "24 of 24");
-    says(browser, "#output", "<b>4324");
+    browser.wait_for_text("#output", "<b>4324");
     assert_eq!(
         browser.value("document.querySelectorAll('#curve circle').length"),
         3
@@ -97,25 +89,25 @@ fn a_race_survives_pulled_plugs_and_its_jobs_can_be_shown_and_cancelled() {
     visit.open("/ui/sign-in");
     visit.sign_in();
     visit.open("/ui/race");
-    says(browser, "#written", "squares");
+    browser.wait_for_text("#written", "squares");
     browser.choose("#program", "squares");
     browser.click("#race:enabled");
-    says(browser, "#progress", "4 of 24");
+    browser.wait_for_text("#progress", "4 of 24");
     browser.click("#lanes > .coordinator .plug");
-    says(browser, "#caption", "Repeating this round");
-    says(browser, "#rounds .factor", "1.0×");
-    says(browser, "#caption.good", " Pis");
-    says(browser, "#output", "<b>4324");
+    browser.wait_for_text("#caption", "Repeating this round");
+    browser.wait_for_text("#rounds .factor", "1.0×");
+    browser.wait_for_text("#caption.good", " Pis");
+    browser.wait_for_text("#output", "<b>4324");
 
     browser.run("fetch('/function/squares?hold=1', { method: 'POST' })", vec![]);
     browser.click("#open-jobs");
-    says(browser, "#jobs > li", "running");
+    browser.wait_for_text("#jobs > li", "running");
     assert_eq!(browser.barriers(), Vec::<String>::new());
     browser.click("#jobs [data-action=show]");
-    says(browser, "#caption", "squares: running");
+    browser.wait_for_text("#caption", "squares: running");
     browser.click("#open-jobs");
     browser.click("#jobs [data-action=cancel]");
-    says(browser, "#caption", "squares: cancelled");
+    browser.wait_for_text("#caption", "squares: cancelled");
 }
 
 #[test]
@@ -126,16 +118,16 @@ fn an_example_races_without_replacing_a_function_and_limits_are_saved() {
     visit.open("/ui/");
     visit.sign_in();
     visit.open("/ui/race");
-    says(browser, "#written", "race-amdahl");
+    browser.wait_for_text("#written", "race-amdahl");
     browser.choose("#program", "race-amdahl");
     browser.click("#race:enabled");
-    says(browser, "#output", "race-amdahl did not start a job");
+    browser.wait_for_text("#output", "race-amdahl did not start a job");
 
     browser.run("document.querySelector('#program').value = 'amdahl'", vec![]);
     browser.click("#race");
-    says(browser, "#caption.good", "Add another Pi");
-    says(browser, "#output", "24 biscuits");
-    says(browser, "#written", "race-amdahl-2");
+    browser.wait_for_text("#caption.good", "Add another Pi");
+    browser.wait_for_text("#output", "24 biscuits");
+    browser.wait_for_text("#written", "race-amdahl-2");
     assert_eq!(demo.client().get("/function/race-amdahl").text(), "mine\n");
 
     visit.open("/ui/settings");

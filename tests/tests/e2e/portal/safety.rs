@@ -59,7 +59,7 @@ fn untrusted_text_is_never_executed() {
         &format!("/ui/sign-in?to=/ui/{name}"),
     ] {
         visit.open(page);
-        thread::sleep(std::time::Duration::from_millis(700));
+        browser.settle();
         assert_eq!(browser.value("window.caught ?? null"), json!(null), "{page}");
         assert_eq!(
             browser.value("document.querySelectorAll('img[src=x], script:not([nonce])').length"),
@@ -92,7 +92,7 @@ fn untrusted_text_is_never_executed() {
         "its preview",
         "document.querySelector('#answer iframe').checkVisibility()",
     );
-    thread::sleep(std::time::Duration::from_millis(500));
+    browser.settle();
     assert_eq!(browser.value("window.caught ?? null"), json!(null));
     assert_eq!(
         browser.value("document.querySelector('#answer iframe').contentDocument"),

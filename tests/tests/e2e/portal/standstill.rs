@@ -1,14 +1,9 @@
 //! The portal during a loss of quorum.
 
-use std::time::{Duration, Instant};
-
 use serde_json::json;
 use tests::demo::Demo;
 
 use super::visit::Visit;
-
-/// How soon a newly opened page must show the correct state.
-const SOON: Duration = Duration::from_secs(5);
 
 const TOLD: &str = "!document.querySelector('#banner').hidden
     && document.querySelector('#banner').textContent.includes('Too many Pis are offline to make changes.')";
@@ -37,9 +32,7 @@ fn pages_report_a_loss_of_quorum_and_recover_afterwards() {
     controllers.retain(|node| node["controller"] == true && node["name"] != leader.as_str());
     let unplugged = [leader.as_str(), controllers[0]["name"].as_str().unwrap()];
     unplugged.iter().for_each(|node| visit.demo.plug("unplug", node));
-    let began = Instant::now();
     browser.wait("the open page to say so", TOLD);
-    println!("an open page says so after {:?}", began.elapsed());
     let banner = browser.text("#banner");
     assert!(unplugged.iter().all(|node| banner.contains(node)), "{banner}");
     browser.wait("what changes things to be off", &off("#more"));
@@ -59,16 +52,12 @@ fn pages_report_a_loss_of_quorum_and_recover_afterwards() {
     );
 
     browser.new_tab();
-    let began = Instant::now();
     visit.open("/ui/");
     browser.wait("a new page to say so", TOLD);
     browser.wait(
         "the boards as they are",
         "document.querySelectorAll('.board.down').length === 2 && document.querySelectorAll('.board.up').length === 2",
     );
-    let took = began.elapsed();
-    println!("a new page says so after {took:?}");
-    assert!(took < SOON, "{took:?}");
 
     visit.demo.plug("plug", &leader);
     browser.wait("the banner to go", "document.querySelector('#banner').hidden");

@@ -85,12 +85,9 @@ impl Visit {
             .deploy(json!({"service": name, "image": format!("bramble/{image}:latest")}));
     }
 
-    /// Fails if the browser has logged an error or a policy violation since the last check. Entries that contain one of
-    /// the `allowed` strings are ignored.
+    /// See [`Browser::assert_no_errors`].
     pub(crate) fn no_complaints(&self, when: &str, allowed: &[&str]) {
-        let mut complaints = self.browser.console();
-        complaints.retain(|line| !allowed.iter().any(|words| line.contains(words)));
-        assert!(complaints.is_empty(), "{when}: {complaints:#?}");
+        self.browser.assert_no_errors(when, allowed);
     }
 
     /// Returns the function as the API reports it.

@@ -7,7 +7,7 @@ mod kv;
 mod queued;
 mod store;
 mod syntax;
-mod table;
+pub(crate) mod table;
 
 use serde_json::json;
 use tests::demo::{Client, Demo};

@@ -1,0 +1,58 @@
+# shellcheck shell=bash
+# The journeys of tests/tests/e2e/journeys, on two Pis with a cable between them.
+# shellcheck disable=SC2154 # scripts/boot-test sets these variables.
+
+# journey_power_on NAME: this -m replaces the smaller one of power_on_cabled.
+journey_power_on() {
+  if [ "$1" = near ]; then
+    power_on_cabled near "$cable" $((cable + 1)) -m 1G
+  else
+    power_on_cabled far $((cable + 1)) "$cable" -m 1G
+  fi
+}
+
+# run_journeys: JOURNEYS may name a test program that is already built.
+run_journeys() {
+  local command=(cargo test --locked --workspace --test e2e --)
+  [ -z "${JOURNEYS-}" ] || command=("$JOURNEYS")
+  BRAMBLE_JOURNEY_URL=http://127.0.0.1:${portal_port[near]} BRAMBLE_JOURNEY_PASSWORD=$password \
+    env -C "$here/.." "${command[@]}" --nocapture journeys::
+}
+
+part_journeys() {
+  local cable=$((30000 + RANDOM % 2000)) name line action node has_passed=
+  local -A pi_of
+  "$here/test-needs" chromium-headless-shell:chromium-headless-shell chromedriver:chromium-driver python3:python3
+  cut_power one
+  for name in near far; do
+    flash "$name" --bramble journeys --join-key "green otter paper violet" --first-visit-code "$code"
+    journey_power_on "$name"
+  done
+  for name in near far; do
+    comes_up "$name"
+    until_it "$patience" "the end of the boot" settled "$name"
+  done
+  until_it "$patience" "the first visit" first_visit near
+  until_it "$patience" "one bramble with two nodes" is_one near 2
+  for name in near far; do
+    pi_of[$(on "$name" hostname)]=$name
+  done
+
+  # The test prints its requests to switch the power, and waits for a line in return.
+  rm -f "$work/replies"
+  mkfifo "$work/replies"
+  while IFS= read -r -u 3 line; do
+    echo "$line"
+    [[ $line != "test result: ok. 1 passed"* ]] || has_passed=1
+    [[ $line == "power: "* ]] || continue
+    read -r _ action node <<<"$line"
+    if [ "$action" = cut ]; then cut_power "${pi_of[$node]}"; else journey_power_on "${pi_of[$node]}" 3<&-; fi
+    echo >&4
+  done 4<>"$work/replies" 3< <(run_journeys <"$work/replies")
+  [ -n "$has_passed" ] || fail "the journeys failed"
+
+  for name in near far; do
+    check_system "$name"
+    cut_power "$name"
+  done
+}

@@ -1,0 +1,180 @@
+//! A homelab owner runs a broker as an app, connects functions to it, and recovers from a mistake and from power cuts.
+
+use serde_json::{Value, json};
+
+use super::target::{Target, python};
+
+const APP: &str = "/api/v1/apps/mosquitto";
+const BROKER_PASSWORD: &str = "violet-paper-otter";
+const PASSPHRASE: &str = "green-otter-paper-violet";
+
+/// Uses the app directly. `TOPIC TEXT` publishes a retained message, and `TOPIC` reads it.
+const GARDEN: &str = r#"
+from paho.mqtt import publish, subscribe
+
+def handle(event, context):
+    with open("/var/openfaas/secrets/broker-password") as secret:
+        broker = {"hostname": "mosquitto.mosquitto", "auth": {"username": "bramble", "password": secret.read()}}
+    topic, _, text = event.body.decode().partition(" ")
+    if text:
+        publish.single(topic, text, qos=1, retain=True, **broker)
+        return "published"
+    return subscribe.simple(topic, **broker).payload.decode()
+"#;
+
+/// Stores each MQTT message, and counts its scheduled calls.
+const DIARY: &str = r#"
+import bramble
+
+def handle(event, context):
+    if event.body == b"read":
+        return f"moisture {bramble.kv.get('moisture')}, ticks {bramble.kv.get('ticks', 0)}"
+    if event.body:
+        bramble.kv.set("moisture", event.body.decode())
+    else:
+        bramble.kv.add("ticks")
+"#;
+
+pub(super) fn journey(target: &mut Target) {
+    set_up_the_broker(target);
+    let secret = json!({"name": "broker-password", "value": BROKER_PASSWORD});
+    target.send("POST", "/system/secrets", &secret);
+    let mut garden = python("garden", "openfaas-fn", GARDEN);
+    garden["secrets"] = json!(["broker-password"]);
+    garden["labels"] = json!({"com.openfaas.scale.min": target.nodes().len().to_string()});
+    target.deploy(&garden);
+    let mut diary = python("diary", "openfaas-fn", DIARY);
+    let schedule = if target.is_slow() {
+        "@every 40s"
+    } else {
+        "@every 5s"
+    };
+    diary["annotations"] = json!({"topic": "garden/moisture", "schedule": schedule});
+    target.deploy(&diary);
+    target.expect("garden", "notes water the roses", "published");
+    assert_everything_works(target);
+
+    restore_after_a_mistake(target);
+    assert_everything_works(target);
+    survive_a_blackout(target);
+    assert_everything_works(target);
+    survive_the_loss_of_the_leader(target);
+}
+
+/// Checks the app's data, the function that uses it, the MQTT trigger and the schedule.
+pub(super) fn assert_everything_works(target: &Target) {
+    wait_for_app(target, "running");
+    target.expect("garden", "notes", "water the roses");
+    target.wait("the subscription", || {
+        let function = target.get("/api/v1/functions/openfaas-fn/diary");
+        target.get("/api/v1/mqtt")["is_connected"] == true && function["trigger"]["problem"].is_null()
+    });
+    let moisture = fastrand::u32(..);
+    let read = || {
+        let response = target.visitor().try_send("POST", "/function/diary", "read")?;
+        (response.status == 200).then(|| response.text())
+    };
+    // A sensor keeps publishing.
+    target.wait("a message to reach the function", || {
+        target.expect("garden", &format!("garden/moisture {moisture}"), "published");
+        read().is_some_and(|text| text.starts_with(&format!("moisture {moisture},")))
+    });
+    let ticks = || read()?.rsplit(' ').next()?.parse::<u32>().ok();
+    let before = target.wait("the number of ticks", ticks);
+    target.wait("a scheduled call", || ticks() > Some(before));
+}
+
+fn wait_for_app(target: &Target, status: &str) {
+    target.wait(&format!("the app to be {status}"), || {
+        let app = target.get(APP);
+        if app["status"] == status { Ok(()) } else { Err(app) }
+    });
+}
+
+fn set_up_the_broker(target: &Target) {
+    let browser = target.browser();
+    target.sign_in(&browser, "admin", &target.password);
+    target.open(&browser, "/ui/apps");
+    browser.wait_for_text("#ready-made li", "Works offline");
+    browser.click("#ready-made a[href$=mosquitto]");
+    browser.wait_for_text("#verdict", "still missing");
+    browser.type_into("#variable-MQTT_PASSWORD", BROKER_PASSWORD);
+    browser.click("#namespaces [value=openfaas-fn]");
+    browser.click("#deploy");
+    browser.wait_for_text("#status", "Running");
+
+    browser.click("#broker button");
+    browser.wait_for_text("#broker-state", "This app is the bramble's broker");
+    browser.click("#tab-options");
+    browser.click("#remove");
+    browser.wait_for_text("dialog", "MQTT triggers will stop working");
+    browser.assert_no_errors("setting up the broker", &[]);
+}
+
+fn restore_after_a_mistake(target: &Target) {
+    // Mosquitto saves its messages when it stops.
+    for (action, status) in [("stop", "stopped"), ("start", "running")] {
+        target.send("POST", &format!("{APP}/{action}"), &Value::Null);
+        wait_for_app(target, status);
+    }
+    let backup = target.send("POST", "/api/v1/backup", &json!({"passphrase": PASSPHRASE}));
+
+    target.send("DELETE", &format!("{APP}?volumes=true"), &Value::Null);
+    for name in ["garden", "diary"] {
+        target.remove(name, "openfaas-fn");
+    }
+    target.send("DELETE", "/system/secrets", &json!({"name": "broker-password"}));
+    target.wait("the volumes to be deleted", || {
+        let apps = target.get("/api/v1/apps");
+        apps["apps"] == json!([]) && apps["kept"] == json!([])
+    });
+
+    let admin = target.admin().with("x-bramble-passphrase", PASSPHRASE);
+    let restored = admin.post("/api/v1/restore?confirmed=true", backup.body);
+    assert_eq!(restored.status, 200, "{}", restored.text());
+}
+
+fn name(node: &Value) -> &str {
+    node["name"].as_str().unwrap()
+}
+
+fn wait_for_all_nodes(target: &Target) {
+    target.wait("every Pi", || {
+        target.nodes().iter().all(|node| node["phase"] == "up")
+    });
+}
+
+fn survive_a_blackout(target: &mut Target) {
+    let nodes = target.nodes();
+    // The power fails just after this is acknowledged.
+    target.deploy(&json!({"service": "env", "image": "bramble/env:latest"}));
+    for is_on in [false, true] {
+        for node in &nodes {
+            target.set_power(name(node), is_on);
+        }
+    }
+    target.expect("env", "", "Http_Method=POST");
+    wait_for_all_nodes(target);
+}
+
+fn survive_the_loss_of_the_leader(target: &mut Target) {
+    let nodes = target.nodes();
+    if nodes.iter().filter(|node| node["votes"] == true).count() < 3 {
+        println!("omitted: the loss of the leader, which needs three controllers");
+        return;
+    }
+    let leader = target.wait("a leader", || {
+        target.nodes().into_iter().find(|node| node["leader"] == true)
+    });
+    target.set_power(name(&leader), false);
+    target.wait("another leader", || {
+        let mut nodes = target.nodes().into_iter();
+        nodes.any(|node| node["leader"] == true && node["name"] != leader["name"])
+    });
+    let update = json!({"service": "env", "image": "bramble/env:latest", "envVars": {"LEADER": "new"}});
+    target.send("PUT", "/system/functions", &update);
+    target.expect("env", "", "LEADER=new");
+    target.set_power(name(&leader), true);
+    wait_for_all_nodes(target);
+    assert_everything_works(target);
+}

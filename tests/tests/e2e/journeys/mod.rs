@@ -1,0 +1,34 @@
+//! Three users, one after another on the same bramble, who leave their features in use for the next one.
+//!
+//! The gate runs them on Docker. `scripts/boot-test` runs the same code on emulated cards (see [`target`]).
+
+mod homelab;
+mod network;
+mod openfaas;
+mod target;
+mod teacher;
+mod tour;
+
+use std::time::Instant;
+
+use target::Target;
+
+#[test]
+fn a_homelab_owner_a_teacher_and_an_openfaas_user_share_one_bramble() {
+    let Some(mut target) = Target::start() else {
+        return;
+    };
+    let started = Instant::now();
+    let done = |name: &str| println!("{name}: done after {} s", started.elapsed().as_secs());
+
+    homelab::journey(&mut target);
+    done("the homelab owner's journey");
+    let class = teacher::journey(&target);
+    done("the teacher's journey");
+    openfaas::journey(&target);
+    done("the OpenFaaS user's journey");
+    tour::every_page_as_every_role(&target, &class.pupil);
+    done("the tour of the portal");
+    class.end();
+    homelab::assert_everything_works(&target);
+}

@@ -1,0 +1,173 @@
+//! The bramble that the journeys use. They know only its address and password, and a hook that switches its Pis' power.
+//!
+//! If `BRAMBLE_JOURNEY_URL` and `BRAMBLE_JOURNEY_PASSWORD` are set, they name a new bramble that the caller has started.
+//! The hook then prints `power: cut NODE` or `power: restore NODE`, and waits for a line on standard input.
+
+use std::{env, io, time::Duration};
+
+use serde_json::{Value, json};
+use tests::{
+    apps::Bramble,
+    browser::Browser,
+    demo::{Answer, Client},
+    hosts::PASSWORD,
+};
+use wait::{Check, Wait};
+
+use crate::hosts::docker::has_docker;
+
+enum Harness {
+    /// Three hosts, each with its own network namespace and Docker Engine.
+    Docker(Bramble),
+    /// Pis that the caller controls, at this address.
+    Caller(String),
+}
+
+pub(super) struct Target {
+    harness: Harness,
+    pub(super) password: String,
+    /// The time limit for any step.
+    pub(super) limit: Duration,
+}
+
+impl Target {
+    pub(super) fn start() -> Option<Self> {
+        let (harness, password, minutes) = match env::var("BRAMBLE_JOURNEY_URL") {
+            Ok(url) => (
+                Harness::Caller(url),
+                env::var("BRAMBLE_JOURNEY_PASSWORD").unwrap(),
+                15,
+            ),
+            Err(_) => (
+                Harness::Docker(has_docker().then(|| Bramble::start(3))??),
+                PASSWORD.to_owned(),
+                5,
+            ),
+        };
+        Some(Self {
+            harness,
+            password,
+            limit: Duration::from_mins(minutes),
+        })
+    }
+
+    /// Whether the Pis may be emulated.
+    pub(super) fn is_slow(&self) -> bool {
+        matches!(self.harness, Harness::Caller(_))
+    }
+
+    /// Returns the address of a Pi that is switched on.
+    pub(super) fn url(&self) -> String {
+        match &self.harness {
+            Harness::Docker(bramble) => bramble.lan.hosts.iter().find(|host| host.is_on()).unwrap().url(),
+            Harness::Caller(url) => url.clone(),
+        }
+    }
+
+    pub(super) fn set_power(&mut self, node: &str, is_on: bool) {
+        match &mut self.harness {
+            Harness::Docker(bramble) => {
+                let mut hosts = bramble.lan.hosts.iter_mut();
+                let host = hosts.find(|host| host.name().unwrap() == node).unwrap();
+                if is_on {
+                    host.restore_power();
+                } else {
+                    host.cut_power();
+                }
+            }
+            Harness::Caller(_) => {
+                println!("power: {} {node}", if is_on { "restore" } else { "cut" });
+                assert_ne!(io::stdin().read_line(&mut String::new()).unwrap(), 0);
+            }
+        }
+    }
+
+    pub(super) fn visitor(&self) -> Client {
+        Client::new(&self.url()).patient(self.limit)
+    }
+
+    pub(super) fn admin(&self) -> Client {
+        self.visitor().signed_in("admin", &self.password)
+    }
+
+    /// Waits until `check` succeeds. A timeout shows the latest events.
+    #[track_caller]
+    pub(super) fn wait<C: Check>(&self, what: &str, check: impl FnMut() -> C) -> C::Value {
+        // An emulated Pi has little time to spare for polls.
+        let wait = Wait::up_to(self.limit).every(self.limit / 600);
+        wait.until_or_explain(what, check, || {
+            let events = self.admin().try_send("GET", "/api/v1/activity?limit=15", "");
+            events.map(|events| events.text()).unwrap_or_default()
+        })
+    }
+
+    /// Sends an admin's request, which must succeed once the bramble has a leader.
+    #[track_caller]
+    pub(super) fn send(&self, method: &str, path: &str, body: &Value) -> Answer {
+        let body = Some(body).filter(|body| !body.is_null());
+        let body = body.map(Value::to_string).unwrap_or_default();
+        let response = self.wait(&format!("a response to {method} {path}"), || {
+            match self.admin().try_send(method, path, body.clone()) {
+                Some(response) if response.status != 503 => Ok(response),
+                other => Err(other.map(|response| response.text())),
+            }
+        });
+        assert!(response.status.is_success(), "{method} {path}: {response:?}");
+        response
+    }
+
+    pub(super) fn get(&self, path: &str) -> Value {
+        self.send("GET", path, &Value::Null).json()
+    }
+
+    pub(super) fn nodes(&self) -> Vec<Value> {
+        serde_json::from_value(self.get("/api/v1/nodes")).unwrap()
+    }
+
+    pub(super) fn deploy(&self, function: &Value) {
+        self.send("POST", "/system/functions", function);
+    }
+
+    pub(super) fn remove(&self, name: &str, namespace: &str) {
+        let function = json!({"functionName": name, "namespace": namespace});
+        self.send("DELETE", "/system/functions", &function);
+    }
+
+    /// Calls a function until it succeeds with a response that contains `expected`.
+    #[track_caller]
+    pub(super) fn expect(&self, function: &str, body: &str, expected: &str) {
+        let path = format!("/function/{function}");
+        self.wait(&format!("{function} to respond with {expected}"), || {
+            match self.visitor().try_send("POST", &path, body.to_owned()) {
+                Some(response) if response.status == 200 && response.text().contains(expected) => Ok(()),
+                other => Err(other.map(|response| (response.status, response.text()))),
+            }
+        });
+    }
+
+    /// Starts a browser in which nobody is signed in.
+    pub(super) fn browser(&self) -> Browser {
+        let mut browser = Browser::start();
+        browser.patience = self.limit;
+        browser
+    }
+
+    pub(super) fn open(&self, browser: &Browser, path: &str) {
+        browser.open(&format!("{}{path}", self.url()));
+    }
+
+    pub(super) fn sign_in(&self, browser: &Browser, user: &str, password: &str) {
+        self.open(browser, "/ui/sign-in");
+        browser.fill("input[name=user]", user);
+        browser.fill("input[name=password]", password);
+        browser.click("form button");
+        browser.wait("the portal", "!!document.querySelector('nav.main')");
+    }
+}
+
+/// Returns the deployment of a Python function, with a time limit that allows for an emulated processor.
+pub(super) fn python(name: &str, namespace: &str, code: &str) -> Value {
+    let mut function = tests::classroom::python(name, namespace, code);
+    function["envVars"] = json!({"exec_timeout": "300s"});
+    function
+}

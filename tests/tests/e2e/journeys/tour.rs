@@ -1,0 +1,55 @@
+//! Opens every page of the portal as each role. Any failed request or console error fails the test.
+
+use serde_json::{Value, json};
+use tests::{browser::Browser, portal::PAGES};
+
+use super::target::Target;
+
+/// The pages that [`PAGES`] lacks, because they show what the journeys have created.
+const MORE_PAGES: [&str; 6] = [
+    "/ui/apps/mosquitto",
+    "/ui/apps/mosquitto#logs",
+    "/ui/apps/mosquitto/edit",
+    "/ui/functions/openfaas-fn/diary#data",
+    "/ui/functions/openfaas-fn/diary/code",
+    "/ui/functions/zoe/hello",
+];
+
+pub(super) fn every_page_as_every_role(target: &Target, pupil: &Browser) {
+    let browser = target.browser();
+    let mut errors = Vec::new();
+    for role in ["admin", "deployer", "invoker", "viewer"] {
+        let (name, password) = (format!("the-{role}"), "a password for the tour");
+        let user = json!({"name": name, "password": password, "role": role});
+        target.send("POST", "/api/v1/users", &user);
+        target.sign_in(&browser, &name, password);
+        errors.extend(tour(target, &browser, role));
+        browser.open("about:blank");
+        browser.cdp("Network.clearBrowserCookies", json!({}));
+    }
+    errors.extend(tour(target, pupil, "pupil"));
+
+    let link = target.send("POST", "/api/v1/show-link", &Value::Null).json();
+    target.open(
+        &browser,
+        &format!("/ui/show?code={}", link["code"].as_str().unwrap()),
+    );
+    browser.wait("the Pis", "!!document.querySelector('.pi.on')");
+    browser.assert_no_errors("the projector's link", &[]);
+    assert!(errors.is_empty(), "{errors:#?}");
+}
+
+/// Returns the errors on all pages. The console also reports every response with an error status.
+fn tour(target: &Target, browser: &Browser, role: &str) -> Vec<String> {
+    let mut errors = Vec::new();
+    for path in PAGES.iter().map(|page| page.path).chain(MORE_PAGES) {
+        target.open(browser, path);
+        browser.settle();
+        let has_failed =
+            browser.value("document.querySelector('#failed')?.checkVisibility() ?? false") == true;
+        let found = browser.console().into_iter();
+        let found = found.chain(has_failed.then(|| "a script failed".to_owned()));
+        errors.extend(found.map(|error| format!("{path} as {role}: {error}")));
+    }
+    errors
+}
