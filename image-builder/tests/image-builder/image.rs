@@ -36,9 +36,7 @@ fn the_same_inputs_give_the_same_bytes() {
 
 #[test]
 fn the_same_inputs_give_the_same_bytes_on_another_file_system() {
-    let Ok(elsewhere) = tempfile::tempdir_in("/dev/shm") else {
-        return;
-    };
+    let elsewhere = tempfile::tempdir_in("/dev/shm").unwrap();
     let bench = bench::bench_with(|root| {
         for number in 0..700 {
             fs::create_dir_all(root.join(format!("srv/{number}"))).unwrap();

@@ -2,6 +2,7 @@
 
 use std::{
     fs::{self, File},
+    io::Write as _,
     os::unix::fs::{MetadataExt, chown},
 };
 
@@ -77,7 +78,7 @@ fn an_image_whose_card_cannot_be_drawn_is_not_changed() {
 fn a_drawing_keeps_its_owner_or_gets_that_of_the_folder() {
     let folder = folder();
     if fs::metadata("/proc/self").unwrap().uid() != 0 {
-        // Only root can give files away.
+        _ = std::io::stderr().write_all(b"\nnot run: the owner of a drawing, which only root can change\n");
         return;
     }
     let drawing = folder.path().join("bramble.svg");
