@@ -107,7 +107,9 @@ impl State {
 ///
 /// Versions 0.6 and 0.7 ignore a function's egress until its namespace is stored. Storing it makes nodes restart the
 /// replicas that those versions started on the open network, and keeps the rules in force if one of them leads again.
-pub(crate) fn enforce_default_egress(state: &State) -> Option<Action> {
+///
+/// The action would undo an admin's change of that namespace, so it must not be proposed while any is in progress.
+pub fn enforce_default_egress(state: &State) -> Option<Action> {
     if state.namespaces.contains_key(DEFAULT_NAMESPACE) {
         return None;
     }

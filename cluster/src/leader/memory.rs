@@ -14,7 +14,6 @@ use api::{
 
 use crate::{
     Action, Observed, PlacementAction,
-    access::namespaces::enforce_default_egress,
     access::sessions::Uses,
     apps::{AppReports, place::Nodes},
     functions::{Function, images},
@@ -217,7 +216,6 @@ impl LeaderMemory {
         self.history.look(state, &self.rates, vitals, now);
         let mut actions = self.liveness.losses(state, now);
         actions.extend(self.totals.due(state, now));
-        actions.extend(enforce_default_egress(state));
         self.forget_served(state);
         self.jobs.update(state, &self.reports, now);
         self.waiting_since = self

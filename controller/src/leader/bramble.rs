@@ -39,6 +39,8 @@ pub(crate) struct Bramble {
     /// Wakes the held sync requests while calls are waiting for replicas to start.
     pub(super) urgent: watch::Sender<()>,
     pub(super) claims: PendingClaims,
+    /// Each change by a user holds this for reading until it has been applied.
+    pub(super) user_changes: Arc<tokio::sync::RwLock<()>>,
     state: watch::Receiver<Arc<State>>,
     leadership: watch::Receiver<Leadership>,
     memory: Arc<Mutex<LeaderMemory>>,
@@ -56,6 +58,7 @@ impl Bramble {
             wake: Arc::default(),
             urgent: watch::Sender::default(),
             claims: PendingClaims::default(),
+            user_changes: Arc::default(),
             state,
             leadership: raft.leadership(),
             memory: Arc::new(Mutex::new(memory)),

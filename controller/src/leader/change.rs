@@ -72,8 +72,9 @@ impl Bramble {
         // Run in a task, so that a client that disconnects neither ends the reservation early nor leaves queued calls
         // behind.
         let proposed = tokio::spawn(async move {
+            let in_progress = bramble.user_changes.read().await;
             let proposed = bramble.raft.propose(command).await;
-            drop(reservation);
+            drop((reservation, in_progress));
             if let Some(before) = before {
                 bramble.delete_orphaned_calls(&before).await;
             }

@@ -5,6 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cluster::access::namespaces::enforce_default_egress;
 use futures_util::{StreamExt, stream};
 use raft::Leadership;
 use tokio::sync::watch;
@@ -49,6 +50,7 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
         if term.is_some() && !bramble.standstill.is_on() {
             plans += 1;
             pass(bramble, &mut state).await;
+            store_default_namespace(bramble).await;
         }
     }
     if leading_term(&leadership).is_some() {
@@ -78,4 +80,19 @@ async fn pass(bramble: &Bramble, state: &mut watch::Receiver<Arc<cluster::State>
     proposals
         .for_each_concurrent(PROPOSALS_AT_ONCE, |action| bramble.propose_and_log(action))
         .await;
+}
+
+/// Proposes [`enforce_default_egress`] if it is needed, at a moment when no user's change is in progress.
+async fn store_default_namespace(bramble: &Bramble) {
+    if enforce_default_egress(&bramble.state()).is_none() {
+        return;
+    }
+    // A change that cannot be committed must not hold up the next pass.
+    let Ok(_exclusive) = tokio::time::timeout(TICK * 8, bramble.user_changes.write()).await else {
+        return;
+    };
+    let action = enforce_default_egress(&bramble.state());
+    if let Some(action) = action {
+        bramble.propose_and_log(action).await;
+    }
 }

@@ -13,6 +13,10 @@ pub(super) fn journey(target: &Target) {
         (Some("internet"), "blocked"),
     ];
     assert_access(target, "openfaas-fn", &rounds);
+    target.wait("the leader to record that the rules apply", || {
+        let events = target.get("/api/v1/activity?limit=200").to_string();
+        events.contains("namespaces.egress-enforced")
+    });
 
     let namespace = json!({"name": "certifier", "labels": {"openfaas": "1"}});
     target.send("POST", "/system/namespace/", &namespace);
