@@ -16,7 +16,7 @@ run_journeys() {
   local command=(cargo test --locked --workspace --test e2e --)
   [ -z "${JOURNEYS-}" ] || command=("$JOURNEYS")
   BRAMBLE_JOURNEY_URL=http://127.0.0.1:${portal_port[near]} BRAMBLE_JOURNEY_PASSWORD=$password \
-    env -C "$here/.." "${command[@]}" --nocapture journeys::
+    env -C "$here/.." "${command[@]}" --nocapture --test-threads 2 journeys::
 }
 
 part_journeys() {
