@@ -33,7 +33,8 @@ const PREPARE_CLICK: &str = "
     window.aiming?.abort();
     window.aiming = new AbortController();
     addEventListener('pointerdown', (event) => {
-        if (element.isConnected && !event.composedPath().includes(element)) element.setPointerCapture(event.pointerId);
+        const hasHit = !element.isConnected || event.composedPath().includes(element);
+        (hasHit ? event.target : element).setPointerCapture(event.pointerId);
     }, { capture: true, once: true, signal: aiming.signal });
 ";
 

@@ -47,14 +47,15 @@ fn a_button_is_pressed_exactly_once_whether_or_not_it_moves_during_the_click() {
     let page = "
         const button = document.body.appendChild(document.createElement('button'));
         button.textContent = 'Deploy';
-        window.presses = 0;
-        button.addEventListener('click', () => presses++);
-        button.addEventListener('mousedown', () => button.style.marginTop = '200px');
+        window.clicks = [];
+        addEventListener('click', (event) => clicks.push(event.target === button));
+        window.moveAt = (type, margin) => addEventListener(type, () => button.style.marginTop = margin, { once: true });
     ";
     browser.run(page, Vec::new());
 
-    browser.click("button");
-    assert_eq!(browser.value("presses"), 1, "the first attempt missed");
-    browser.click("button");
-    assert_eq!(browser.value("presses"), 2, "the button stayed in place");
+    for movement in ["", "moveAt('mousedown', '200px')"] {
+        browser.run(movement, Vec::new());
+        browser.click("button");
+    }
+    assert_eq!(browser.value("clicks"), serde_json::json!([true, true]));
 }
