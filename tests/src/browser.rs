@@ -401,17 +401,16 @@ impl Browser {
         let mut pending = BTreeMap::new();
         self.until("the page's requests", || {
             self.run(frames, Vec::new());
+            // The previous page's last requests are never reported as ended, and other frames belong to functions.
+            let page = self.cdp("Page.getFrameTree", json!({}))["frameTree"]["frame"]["loaderId"].take();
+            pending.retain(|_, (loader, _)| *loader == page);
             let mut has_started_more = false;
             for event in self.events() {
                 let params = &event["params"];
                 let id = params["requestId"].to_string();
                 match event["method"].as_str() {
-                    Some("Network.requestWillBeSent") => {
-                        // Requests of the previous page may never be reported as ended.
-                        if params["type"] == "Document" {
-                            pending.clear();
-                        }
-                        pending.insert(id, params["request"]["url"].clone());
+                    Some("Network.requestWillBeSent") if params["loaderId"] == page => {
+                        pending.insert(id, (page.clone(), params["request"]["url"].clone()));
                         has_started_more = true;
                     }
                     Some("Network.responseReceived" | "Network.loadingFailed") => _ = pending.remove(&id),
