@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{Lamp, LightError};
+use super::{Lamp, LightError, polarity};
 use crate::{files, light::Frame};
 
 /// Names of the board's own LEDs, the best first: older kernels call them `led0` and `led1`, and the 400 has only the
@@ -41,7 +41,7 @@ impl Led {
         }
     }
 
-    /// The LED with this name.
+    /// The LED with this name. If `inverted` is set, 0 lights it, whatever the device tree says.
     pub(super) fn named(root: &Path, name: &str, inverted: bool) -> Result<Self, LightError> {
         let leds = root.join("sys/class/leds");
         let directory = leds.join(name);
@@ -60,7 +60,7 @@ impl Led {
             name: name.to_owned(),
             most: files::number(&directory.join("max_brightness")).unwrap_or(1),
             directory,
-            inverted,
+            inverted: inverted || polarity::is_reversed(root, name),
             memo,
             before,
         };
@@ -207,6 +207,41 @@ mod tests {
         assert_eq!(said(&root, "ACT", "brightness"), "1");
         show(&mut led, 255);
         assert_eq!(said(&root, "ACT", "brightness"), "0");
+    }
+
+    #[test]
+    fn a_wrong_polarity_in_the_device_tree_is_corrected() {
+        const HIGH: u8 = 0;
+        const LOW: u8 = 1;
+        // The board, the line and flag in its tree, the `inverted` setting, and the value that lights the LED.
+        for (board, line, flag, inverted, lit) in [
+            ("5-model-b", 9, LOW, false, "0"),
+            ("5-model-b", 9, LOW, true, "0"),
+            ("5-model-b", 9, HIGH, false, "1"),
+            ("5-model-b", 9, HIGH, true, "0"),
+            // An overlay has moved it to the header.
+            ("5-model-b", 17, LOW, false, "1"),
+            ("model-zero-2-w", 29, LOW, false, "1"),
+            ("model-zero-2-w", 29, HIGH, false, "0"),
+            ("3-model-b-plus", 29, HIGH, false, "1"),
+            ("4-model-b", 42, HIGH, false, "1"),
+            ("4-model-b", 42, HIGH, true, "0"),
+        ] {
+            let root = leds(&["ACT"], "1");
+            let device_tree = root.path().join("proc/device-tree");
+            let node = device_tree.join("leds/led-act");
+            fs::create_dir_all(&node).unwrap();
+            fs::write(device_tree.join("compatible"), format!("raspberrypi,{board}\0")).unwrap();
+            fs::write(node.join("label"), "ACT\0").unwrap();
+            fs::write(node.join("gpios"), [0, 0, 0, 7, 0, 0, 0, line, 0, 0, 0, flag]).unwrap();
+            let mut led = Led::onboard(root.path(), inverted).unwrap();
+            show(&mut led, 255);
+            assert_eq!(
+                said(&root, "ACT", "brightness"),
+                lit,
+                "{board} {line} {flag} {inverted}"
+            );
+        }
     }
 
     #[test]

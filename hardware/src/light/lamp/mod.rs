@@ -12,6 +12,7 @@ mod gpio;
 mod led;
 mod memory;
 mod pins;
+mod polarity;
 mod terminal;
 
 pub use self::{

@@ -7,6 +7,7 @@
 use std::path::Path;
 
 use super::LightError;
+use crate::files;
 
 /// A few output pins, at rest when they are opened and when they are released.
 pub trait Pins: Send {
@@ -36,7 +37,7 @@ pub(super) fn open(root: &Path, pins: &[u8], rest: bool) -> Result<Box<dyn Pins>
     {
         return Ok(Box::new(registers));
     }
-    if root.join("dev/gpiochip0").exists() || root.join("dev/gpiochip4").exists() {
+    if has_chips(root) {
         return Ok(Box::new(Lines::open(pins, rest)?));
     }
     Err(LightError::NoPins)
@@ -46,6 +47,11 @@ fn has_registers(root: &Path) -> bool {
     ["dev/gpiomem", "dev/gpiomem0"]
         .iter()
         .any(|file| root.join(file).exists())
+}
+
+fn has_chips(root: &Path) -> bool {
+    let devices = files::entries(&root.join("dev"));
+    devices.iter().any(|(name, _)| name.starts_with("gpiochip"))
 }
 
 /// `17,27,22`
@@ -217,6 +223,10 @@ pub(super) mod tests {
         let soc = ("gpiochip10", "gpio-brcmstb@107d508500", 32);
         assert_eq!(chips(&[("gpiochip0", "pinctrl-rp1", 54), soc]), Some("gpiochip0"));
         assert_eq!(chips(&[expander, soc]), None);
+        let header = ("gpiochip15", "pinctrl-rp1", 54);
+        assert_eq!(chips(&[soc, header]), Some("gpiochip15"));
+        assert!(has_chips(tree(&[("dev/gpiochip15", "")]).path()));
+        assert!(!has_chips(tree(&[("dev/gpiomem0", "")]).path()));
     }
 
     #[test]
