@@ -62,7 +62,14 @@ pub(super) fn find(root: &Path, asked: &Devices, allowed: &Devices) -> Result<Ve
         let before = given.len();
         for name in hardware::devices::names_of(root, device.name()) {
             match file(root, &name) {
-                Ok(file) => given.push(file),
+                Ok(file) => {
+                    let alias = hardware::devices::usual_name(root, &name).map(|usual| DeviceFile {
+                        inside: format!("/dev/{usual}"),
+                        ..file.clone()
+                    });
+                    given.push(file);
+                    given.extend(alias);
+                }
                 // It was unplugged a moment ago.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => {

@@ -3,6 +3,8 @@
 //! Not here: permissions (none, until an admin grants them), and lights, which the agent drives itself
 //! ([`crate::light`]).
 
+mod buses;
+
 use std::path::Path;
 
 use crate::{board, files};
@@ -23,9 +25,6 @@ const NO_CAMERA: &[&str] = &[
 /// The device tree's names for the GPIO chips behind the header. The other chips control the board itself, including
 /// the power of its SD card.
 const HEADER_CHIPS: &[&str] = &["brcm,bcm2835-gpio", "brcm,bcm2711-gpio", "raspberrypi,rp1-gpio"];
-
-/// The Pi 5's debug connector, which is its console.
-const DEBUG_PORT: &str = "ttyAMA10";
 
 /// The kinds that the machine has whose files are below `root`, in the order of [`KINDS`].
 pub fn offered(root: &Path) -> Vec<&'static str> {
@@ -54,13 +53,31 @@ pub fn names_of(root: &Path, kind: &str) -> Vec<String> {
     names
 }
 
-fn names(root: &Path) -> Vec<String> {
-    let all = files::entries(&root.join("dev"));
-    let names = all.into_iter().map(|(name, _)| name);
-    names.filter(|name| !is_internal_chip(root, name)).collect()
+/// Returns the name that tutorials use for the device `name`, if the kernel has numbered it differently.
+pub fn usual_name(root: &Path, name: &str) -> Option<&'static str> {
+    const USUAL: &str = "i2c-1";
+    let is_free = || !names(root).iter().any(|name| name == USUAL);
+    (buses::is_main_i2c(root, name) && is_free()).then_some(USUAL)
 }
 
-/// Whether `name` is a GPIO chip of a Pi other than the header's. The header of other boards is unknown.
+/// Returns the names below `/dev`, without the devices that are internal to a Pi. The header of other boards is unknown.
+fn names(root: &Path) -> Vec<String> {
+    let is_pi = board::read(root).processor.is_some();
+    let all = files::entries(&root.join("dev"));
+    let names = all.into_iter().map(|(name, _)| name);
+    names
+        .filter(|name| {
+            if is_pi {
+                !is_internal_chip(root, name) && !buses::is_internal(root, name)
+            } else {
+                // These ports exist even without any hardware behind them.
+                !is_numbered(name, "ttyS")
+            }
+        })
+        .collect()
+}
+
+/// Whether `name` is a GPIO chip other than the header's.
 fn is_internal_chip(root: &Path, name: &str) -> bool {
     if !is_numbered(name, "gpiochip") {
         return false;
@@ -72,8 +89,7 @@ fn is_internal_chip(root: &Path, name: &str) -> bool {
         .join("sys/bus/gpio/devices")
         .join(file.file_name().unwrap_or_default());
     let compatible = files::text(&chip.join("of_node/compatible")).unwrap_or_default();
-    let is_header = compatible.split('\0').any(|name| HEADER_CHIPS.contains(&name));
-    !is_header && board::read(root).processor.is_some()
+    !compatible.split('\0').any(|name| HEADER_CHIPS.contains(&name))
 }
 
 fn belongs(kind: &str, name: &str) -> bool {
@@ -86,8 +102,7 @@ fn belongs(kind: &str, name: &str) -> bool {
         "camera" => {
             ["video", "media", "v4l-subdev"].into_iter().any(numbered) || name.starts_with("dma_heap/")
         }
-        // Ports such as `ttyS0` exist even without any hardware behind them.
-        "serial" => name != DEBUG_PORT && ["ttyUSB", "ttyACM", "ttyAMA"].into_iter().any(numbered),
+        "serial" => ["ttyUSB", "ttyACM", "ttyAMA", "ttyS"].into_iter().any(numbered),
         _ => false,
     }
 }
@@ -216,6 +231,96 @@ mod tests {
         add_chip(root, "gpiochip0", "brcm,bcm2711-gpio\0");
         add_chip(root, "gpiochip1", "raspberrypi,firmware-gpio\0");
         assert_eq!(names_of(root, "gpio"), ["gpiochip0", "gpiomem"]);
+    }
+
+    /// Adds a device of a sysfs class below its controller, whose path is relative to the platform bus.
+    fn add_device(root: &Path, class: &str, name: &str, controller: &str) {
+        let device = root
+            .join("sys/devices/platform")
+            .join(controller)
+            .join(class)
+            .join(name);
+        let class = root.join("sys/class").join(class);
+        for directory in [&device, &class] {
+            std::fs::create_dir_all(directory).unwrap();
+        }
+        std::os::unix::fs::symlink(device, class.join(name)).unwrap();
+        std::fs::write(root.join("dev").join(name), "").unwrap();
+    }
+
+    #[test]
+    fn only_buses_on_the_header_or_on_usb_are_offered() {
+        let usb = "scb/fd500000.pcie/pci0000:00/0000:01:00.0/usb1/1-1/1-1.3/1-1.3:1.0";
+        for (class, name, controller, is_offered) in [
+            // The Pi 5's bootloader flash, under two numbers.
+            ("spidev", "spidev10.0", "soc@107c000000/107d004000.spi", false),
+            ("spidev", "spidev0.0", "soc@107c000000/107d004000.spi", false),
+            ("spidev", "spidev0.0", "axi/1000120000.pcie/1f00050000.spi", true),
+            ("spidev", "spidev0.1", "soc/3f204000.spi", true),
+            ("spidev", "spidev11.0", usb, true),
+            // HDMI on a Pi 3, 4 and 5, and a Pi 5's camera connector.
+            ("i2c-dev", "i2c-1", "soc/3f805000.i2c", false),
+            ("i2c-dev", "i2c-20", "soc/fef04500.i2c", false),
+            ("i2c-dev", "i2c-13", "soc@107c000000/107d508200.i2c", false),
+            ("i2c-dev", "i2c-4", "axi/1000120000.pcie/1f00080000.i2c", false),
+            ("i2c-dev", "i2c-1", "axi/1000120000.pcie/1f00074000.i2c", true),
+            ("i2c-dev", "i2c-3", "soc/fe804000.i2c", true),
+            ("i2c-dev", "i2c-22", usb, true),
+            // The Pi 5's debug connector was ttyAMA0 in early kernels.
+            ("tty", "ttyAMA0", "soc@107c000000/107d001000.serial", false),
+            ("tty", "ttyAMA0", "axi/1000120000.pcie/1f00030000.serial", true),
+            ("tty", "ttyS0", "soc/fe215040.serial", true),
+            ("tty", "ttyS1", "serial8250", false),
+            ("tty", "ttyUSB0", usb, true),
+        ] {
+            let root = tree(&[PI_5, ("dev/null", "")]);
+            add_device(root.path(), class, name, controller);
+            assert_eq!(
+                !offered(root.path()).is_empty(),
+                is_offered,
+                "{name} at {controller}"
+            );
+        }
+    }
+
+    #[test]
+    fn spi_that_is_driven_in_software_is_offered() {
+        let compatible = ("sys/devices/platform/spi/of_node/compatible", "spi-gpio\0");
+        let root = tree(&[PI_5, compatible, ("dev/spidev10.0", "")]);
+        add_device(root.path(), "spidev", "spidev12.0", "spi");
+        assert_eq!(names_of(root.path(), "spi"), ["spidev12.0"]);
+    }
+
+    #[test]
+    fn the_console_and_bluetooth_are_not_offered_as_serial_ports() {
+        for (user, is_offered) in [
+            (("sys/class/tty/console/active", "tty1\n"), true),
+            (("sys/class/tty/console/active", "ttyAMA0 tty1\n"), false),
+            (("proc/cmdline", "console=ttyAMA0,115200 ro\n"), false),
+            (
+                ("proc/device-tree/aliases/serial1", "/soc/serial@7e201000\0"),
+                false,
+            ),
+            (
+                ("proc/device-tree/aliases/serial1", "/soc/serial@7e215040\0"),
+                true,
+            ),
+        ] {
+            let root = tree(&[("proc/cpuinfo", "Revision : a02082\n"), ("dev/null", ""), user]);
+            add_device(root.path(), "tty", "ttyAMA0", "soc/3f201000.serial");
+            assert_eq!(offered(root.path()) == ["serial"], is_offered, "{user:?}");
+        }
+    }
+
+    #[test]
+    fn the_i2c_bus_on_gpio_2_and_3_is_also_known_as_bus_1() {
+        let root = tree(&[("proc/cpuinfo", "Revision : b03114\n"), ("dev/null", "")]);
+        let root = root.path();
+        add_device(root, "i2c-dev", "i2c-1", "soc/fef04500.i2c");
+        add_device(root, "i2c-dev", "i2c-3", "soc/fe804000.i2c");
+        add_device(root, "i2c-dev", "i2c-4", "soc/fe205800.i2c");
+        assert_eq!(usual_name(root, "i2c-3"), Some("i2c-1"));
+        assert_eq!(usual_name(root, "i2c-4"), None);
     }
 
     #[test]
