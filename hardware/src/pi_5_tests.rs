@@ -50,6 +50,18 @@ fn a_healthy_pi_5_is_recognised_and_has_no_warnings() {
 }
 
 #[test]
+fn a_hot_pi_reports_that_it_has_slowed_down_once_the_firmware_does() {
+    for (throttled, expected) in [
+        ("0\n", "will soon have to slow down"),
+        ("60006\n", "has slowed down"),
+    ] {
+        let firmware = ("sys/devices/platform/soc/soc:firmware/get_throttled", throttled);
+        let (_, _, found) = pi_5("83000\n", &[firmware]);
+        assert!(found[0].sentence.contains(expected), "{found:?}");
+    }
+}
+
+#[test]
 fn a_hot_pi_5_explains_its_fan_only_if_there_is_no_driver() {
     for (more, is_explained) in [
         (("sys/class/hwmon/hwmon0/name", "rpi_volt\n"), true),

@@ -82,9 +82,11 @@ fn heat(readings: &Readings, known: &Known<'_>) -> Option<Found> {
         None => (95.0, 100.0),
     };
     let degrees = format!("{celsius:.0}");
+    let throttled = readings.power.throttled;
+    let has_slowed = throttled.is_some_and(|firmware| firmware.slowed() || firmware.soft_limit());
     let (code, sentence) = match celsius {
         cool if cool < hot => return None,
-        warm if warm < too_hot => (
+        warm if warm < too_hot && !has_slowed => (
             Code::Hot,
             message!(
                 "hardware.hot",
