@@ -31,7 +31,7 @@ use crate::{
         listing::{ImageLister, ListRequest},
     },
     leader::{
-        channels::{self, LeaderNotice, SyncTrigger},
+        channels::{self, LeaderNotice, NameStatus, SyncTrigger},
         counts::Counts,
         heartbeat::Heartbeat,
         members::Members,
@@ -98,6 +98,8 @@ pub struct Agent {
     sync_outputs: channels::Outputs,
     reconciler_outputs: reconciler::Outputs,
     controller_warning: watch::Receiver<Option<Warning>>,
+    name_status: watch::Receiver<NameStatus>,
+    settings_problems: Vec<String>,
     counts: Counts,
     image_sources: Sources,
     /// `None` unless this node runs Docker.
@@ -163,6 +165,8 @@ impl Agent {
             sync_outputs,
             reconciler_outputs: reconciler::Outputs::default(),
             controller_warning: watch::channel(None).1,
+            name_status: watch::channel(NameStatus::default()).1,
+            settings_problems: Vec::new(),
             counts,
             image_sources,
             image_store,
@@ -211,6 +215,21 @@ impl Agent {
     pub fn with_controller_warning(self, controller_warning: watch::Receiver<Option<Warning>>) -> Self {
         Self {
             controller_warning,
+            ..self
+        }
+    }
+
+    /// Reports the state of the bramble's name to the leader.
+    #[must_use]
+    pub fn with_name_status(self, name_status: watch::Receiver<NameStatus>) -> Self {
+        Self { name_status, ..self }
+    }
+
+    /// Reports these mistakes in the node's settings to the leader, and in the self-test.
+    #[must_use]
+    pub fn with_settings_problems(self, settings_problems: Vec<String>) -> Self {
+        Self {
+            settings_problems,
             ..self
         }
     }
@@ -265,6 +284,7 @@ impl Agent {
             self.client.clone(),
             self.sync_outputs.light.clone(),
             self.vitals.clone(),
+            self.settings_problems.clone(),
         )
     }
 
@@ -462,6 +482,8 @@ impl Agent {
             delayed,
             vitals,
             controller_warning: self.controller_warning,
+            name: self.name_status,
+            settings_problems: self.settings_problems,
             update,
             update_on_stick: self.update_on_stick.subscribe(),
             triggered: trigger.subscribe(),

@@ -49,7 +49,7 @@ pub mod updates;
 pub use agent::{Agent, AgentError, LeaveHandle};
 pub use config::{AgentConfig, EngineConfig, VirtualBoard};
 pub use discovery::{interfaces::OwnAddress, rejected_peers::RejectedPeers};
-pub use leader::channels::LeaderNotice;
+pub use leader::channels::{LeaderNotice, NameStatus};
 pub use leader::counts::Counts;
 pub use leader::heartbeat::Heartbeat;
 pub use leader::members::{BeforeStart, Members, OwnController, SavedMembers};

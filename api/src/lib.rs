@@ -40,6 +40,7 @@ pub mod join;
 pub mod light;
 pub mod logs;
 pub mod message;
+pub mod names;
 pub mod namespaces;
 pub mod node;
 pub mod openfaas;

@@ -249,6 +249,9 @@ pub struct NodeVitals {
     /// How many calls each of its replicas has taken since this process began, from any gateway; without those that have had none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub calls: BTreeMap<ReplicaId, u64>,
+    /// The state of the bramble's name on this node's networks. Versions before 0.8 do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<crate::names::NameReport>,
 }
 
 #[cfg(test)]

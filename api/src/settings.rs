@@ -3,14 +3,23 @@
 //! A mistake never stops the node. Each is reported with its line number and a fix, and the remaining settings apply.
 //! All keys are optional. docs/reference/bramble.toml is the documented example, and is tested.
 //!
-//! Not here: finding and reading the file (`node`), and writing it to cards (`image-builder`).
+//! [`editors`] decodes the file, [`parts`] separates the node's settings from the card's, and [`pieces`] parses both.
+//!
+//! Not here: the meaning of the card's settings (`appliance`), finding and reading the file (`node`), and writing it to cards (`image-builder`).
 
-use std::{fmt, net::SocketAddr};
+pub mod editors;
+pub mod parts;
+pub mod pieces;
 
-use toml::Spanned;
-use toml::de::{DeTable, DeValue};
+use std::{collections::BTreeMap, fmt, net::SocketAddr};
 
-use crate::node::EngineKind;
+use toml::{Spanned, de::DeValue};
+
+use self::{
+    parts::Begins,
+    pieces::{Piece, read_string},
+};
+use crate::{Message, light::LightConfig, message, node::EngineKind};
 
 /// Name of the file, on the first partition of a card.
 pub const FILE_NAME: &str = "bramble.toml";
@@ -78,8 +87,8 @@ pub struct Settings {
     pub engine: Option<EngineKind>,
     /// The address of Docker Engine.
     pub docker: Option<String>,
-    /// Settings of the lights, as `hardware` reads them.
-    pub lights: Vec<Written>,
+    /// The status lights.
+    pub lights: Vec<LightConfig>,
     /// The HTTPS port. 0 disables HTTPS.
     pub https_port: Option<u16>,
 }
@@ -200,59 +209,69 @@ impl fmt::Display for SettingsProblem {
     }
 }
 
+/// Returns the sentence and the fix with which the portal and the self-test report a mistake in the file.
+pub fn explain(problem: String) -> (Message, Message) {
+    (
+        message!(
+            "card.settings-mistake",
+            "This Pi's settings have a mistake: {problem}.",
+            problem
+        ),
+        message!(
+            "card.settings-mistake-fix",
+            "Correct `bramble.toml` on its card, then restart the Pi."
+        ),
+    )
+}
+
 /// Returns the valid settings in `text`, and the problems.
 pub fn read(text: &str) -> (Settings, Vec<SettingsProblem>) {
     // The byte order mark that Notepad writes.
     let text = text.trim_start_matches('\u{feff}');
-    let (table, errors) = DeTable::parse_recoverable(text);
-    let mut reader = Reader {
-        text,
-        settings: Settings::default(),
-        complaints: Vec::new(),
-    };
-    for error in &errors {
-        let span = error.span().unwrap_or_default();
-        let words = match error.message() {
-            "duplicate key" => format!(
-                "`{}` is set twice, and only the first value is used: remove one of them",
-                text.get(span.clone()).unwrap_or_default()
-            ),
-            message => format!("syntax error ({message}); the other settings still apply"),
-        };
-        reader.complain(span.start, words);
-    }
-    // In the order of the file, so that problems are reported in the order of its lines.
-    let mut entries: Vec<_> = table.get_ref().iter().collect();
-    entries.sort_by_key(|(key, _)| key.span().start);
-    for (key, value) in entries {
-        if let Err(words) = reader.take(key.get_ref(), value) {
-            reader.complain(key.span().start, words);
+    let mut reader = Reader::default();
+    for piece in pieces::pieces(text, |begins| begins != Begins::Nothing) {
+        reader.complaints.extend(piece.problem.clone());
+        for (key, value) in &piece.table {
+            let line = piece.line(key.span().start);
+            let key = key.get_ref().as_ref();
+            let is_known = KEYS.contains(&key);
+            // An invalid line may be part of a password, so it must not be quoted as an unknown key.
+            if !is_known && !piece.is_complete(value) {
+                continue;
+            }
+            let taken = match reader.lines.get(key) {
+                Some(first) => Err(pieces::set_twice(key, *first)),
+                None => reader.take(&piece, key, value),
+            };
+            // `[bramble]` is a header, which must not hide the key.
+            if is_known && !value.get_ref().is_table() {
+                reader.lines.entry(key.to_owned()).or_insert(line);
+            }
+            if let Err(words) = taken {
+                reader.complain(line, words);
+            }
         }
     }
-    reader.compare_names(&table);
+    reader.compare_names();
     reader.complaints.sort_by_key(|complaint| complaint.line);
     reader.complaints.dedup();
     (reader.settings, reader.complaints)
 }
 
-struct Reader<'a> {
-    text: &'a str,
+#[derive(Default)]
+struct Reader {
     settings: Settings,
     complaints: Vec<SettingsProblem>,
+    /// The line on which each key first appears.
+    lines: BTreeMap<String, usize>,
 }
 
-impl Reader<'_> {
-    fn line(&self, at: usize) -> usize {
-        let before = self.text.get(..at.min(self.text.len())).unwrap_or(self.text);
-        before.matches('\n').count() + 1
-    }
-
-    fn complain(&mut self, at: usize, words: String) {
-        let line = self.line(at);
+impl Reader {
+    fn complain(&mut self, line: usize, words: String) {
         self.complaints.push(SettingsProblem { line, words });
     }
 
-    fn take(&mut self, key: &str, spanned: &Spanned<DeValue<'_>>) -> Result<(), String> {
+    fn take(&mut self, piece: &Piece<'_>, key: &str, spanned: &Spanned<DeValue<'_>>) -> Result<(), String> {
         let value = spanned.get_ref();
         match key {
             "bramble" => self.settings.bramble = Some(name(key, value)?),
@@ -310,16 +329,17 @@ impl Reader<'_> {
                     "https_port must be a number up to 65535 without quotes, such as 443; 0 disables HTTPS";
                 self.settings.https_port = Some(port.ok_or(wrong)?);
             }
-            "interfaces" => self.settings.interfaces = self.list(key, spanned)?,
-            "light" => self.settings.lights = self.list(key, spanned)?,
+            "interfaces" => self.settings.interfaces = self.list(piece, key, spanned)?,
+            "light" => {
+                for written in self.list(piece, key, spanned)? {
+                    self.add_light(&written);
+                }
+            }
             "peers" => {
-                for Written { line, text } in self.list(key, spanned)? {
+                for Written { line, text } in self.list(piece, key, spanned)? {
                     match Peer::parse(&text) {
                         Ok(peer) => self.settings.peers.push(peer),
-                        Err(words) => self.complaints.push(SettingsProblem {
-                            line,
-                            words: format!("peers: {words}"),
-                        }),
+                        Err(words) => self.complain(line, format!("peers: {words}")),
                     }
                 }
             }
@@ -328,20 +348,37 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Reports a node with the name of the bramble or its portal: it would answer in place of the leader.
-    fn compare_names(&mut self, table: &Spanned<DeTable<'_>>) {
+    /// Adds a light. If it is invalid, the on-board LED takes its place.
+    fn add_light(&mut self, written: &Written) {
+        let light = written.text.parse().unwrap_or_else(|error| {
+            self.complain(written.line, format!("light: {error}"));
+            LightConfig::Onboard
+        });
+        let lights = &mut self.settings.lights;
+        let is_onboard =
+            |light: &LightConfig| matches!(light, LightConfig::Onboard | LightConfig::OnboardInverted);
+        let mut taken = lights.iter().flat_map(LightConfig::pins).copied();
+        if let Some(pin) = taken.find(|pin| light.pins().contains(pin)) {
+            self.complain(
+                written.line,
+                format!("light: two lights use GPIO {pin}; only the first is used"),
+            );
+        } else if light != LightConfig::Onboard || !lights.iter().any(is_onboard) {
+            lights.retain(|other| !is_onboard(&light) || !is_onboard(other));
+            lights.push(light);
+        }
+    }
+
+    /// Reports a node with the name of the bramble or its portal, which must not be tied to one node.
+    fn compare_names(&mut self) {
         let bramble = self.settings.bramble.as_deref().unwrap_or(DEFAULT_NAME);
         let leaders = [Some(bramble), self.settings.portal.as_deref()];
         if self.settings.node_name.is_none() || !leaders.contains(&self.settings.node_name.as_deref()) {
             return;
         }
         let name = self.settings.node_name.take().unwrap_or_default();
-        let key = table
-            .get_ref()
-            .iter()
-            .find(|(key, _)| key.get_ref() == "node_name");
         self.complain(
-            key.map_or(0, |(key, _)| key.span().start),
+            self.lines.get("node_name").copied().unwrap_or_default(),
             format!(
                 "node_name = \"{name}\" is already the name of the bramble: choose another name, or remove the line"
             ),
@@ -349,7 +386,12 @@ impl Reader<'_> {
     }
 
     /// Returns the strings in a list, and reports any other items.
-    fn list(&mut self, key: &str, value: &Spanned<DeValue<'_>>) -> Result<Vec<Written>, String> {
+    fn list(
+        &mut self,
+        piece: &Piece<'_>,
+        key: &str,
+        value: &Spanned<DeValue<'_>>,
+    ) -> Result<Vec<Written>, String> {
         let items = match value.get_ref() {
             DeValue::Array(items) => items.iter().collect(),
             DeValue::String(_) => vec![value],
@@ -358,20 +400,17 @@ impl Reader<'_> {
         let is_list = matches!(value.get_ref(), DeValue::Array(_));
         let mut good = Vec::new();
         for item in items {
-            let at = item.span().start;
+            let line = piece.line(item.span().start);
             if is_list && !item.get_ref().is_str() {
                 self.complain(
-                    at,
+                    line,
                     format!("{key}: each item must be in quotes: {key} = [\"…\", \"…\"]"),
                 );
                 continue;
             }
             match read_string(key, item.get_ref()) {
-                Ok(text) => good.push(Written {
-                    line: self.line(at),
-                    text,
-                }),
-                Err(words) => self.complain(at, words),
+                Ok(text) => good.push(Written { line, text }),
+                Err(words) => self.complain(line, words),
             }
         }
         Ok(good)
@@ -431,16 +470,6 @@ fn not_known(key: &str) -> String {
             "unknown key `{key}` is ignored; valid keys are {}",
             KEYS.join(", ")
         ),
-    }
-}
-
-fn read_string(key: &str, value: &DeValue<'_>) -> Result<String, String> {
-    match value {
-        DeValue::String(text) if text.trim().is_empty() => {
-            Err(format!("{key} is empty: enter a value or remove the line"))
-        }
-        DeValue::String(text) => Ok(text.trim().to_owned()),
-        _ => Err(format!("{key} must be in quotes: {key} = \"…\"")),
     }
 }
 

@@ -449,6 +449,9 @@ pub struct Routes {
     /// The revision at which the HTTPS certificates or settings last changed. `None` until HTTPS is first used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub https: Option<u64>,
+    /// The name that replaces the one on the SD cards, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub local_name: Option<crate::names::LocalName>,
     /// Whether the bramble has ever had an app. Nodes then take part in [`crate::apps::sync`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub apps: bool,

@@ -19,7 +19,10 @@ use std::{
     fmt::Write as _,
 };
 
-use api::{settings, text};
+use api::{
+    settings::{self, editors},
+    text,
+};
 
 pub use self::{
     network::{Assignment, wifi_mac},
@@ -55,6 +58,13 @@ const MOST_NETWORKS: usize = 16;
 
 /// Most complaints: as many as fit on a screen.
 const MOST_COMPLAINTS: usize = 8;
+
+/// The note about curly quotes. They are understood, so the portal does not warn about them.
+const CURLY_QUOTES: &str =
+    "bramble.toml: the file contains curly quotes; replace them with straight quotes in a plain text editor";
+
+/// The path of the hosts file, from which an access point answers DNS queries.
+pub const HOSTS: &str = "run/bramble/hosts";
 
 /// The input at each start.
 #[derive(Clone, Debug, Default)]
@@ -118,6 +128,28 @@ pub struct Applied {
     pub access_point: Option<String>,
     /// The first two numbers of the addresses of containers.
     pub containers: [u8; 2],
+    /// The host name.
+    pub hostname: String,
+    /// The interfaces that the node is restricted to, if any.
+    pub interfaces: Vec<String>,
+}
+
+impl Applied {
+    /// Returns the mistakes that the node reports in the portal and the self-test, one per line.
+    pub fn problems_for_node(&self) -> String {
+        let mistakes = self
+            .complaints
+            .iter()
+            .filter(|complaint| *complaint != CURLY_QUOTES);
+        mistakes
+            .map(|mistake| mistake.replace('\n', " ") + "\n")
+            .collect()
+    }
+
+    /// Returns the content of [`HOSTS`] for a bramble that is now called `portal`.
+    pub fn hosts(&self, portal: &str) -> String {
+        hosts(&self.hostname, portal, self.access_point.is_some())
+    }
 }
 
 /// Returns whether a file with this lower-case name may hold the text of `bramble.toml`.
@@ -128,6 +160,7 @@ pub fn is_settings_file(name: &str) -> bool {
 /// Whether a file of this lower-case name may be a part of [`Found::files`].
 pub fn reads(name: &str) -> bool {
     is_settings_file(name)
+        || copies::why_ignored(name).is_some()
         || imager::NAMES.contains(&name)
         || cmdline::NAMES.contains(&name)
         || Certificate::is_file_name(name)
@@ -142,7 +175,7 @@ pub fn read(found: &Found) -> Said {
         oddities,
     } = settings_file(found);
     let mut complaints = [doubts, oddities].concat();
-    let (for_node, for_card) = card::split(&text);
+    let (for_node, for_card) = settings::parts::split(&text);
     let (node, wrong) = settings::read(&for_node);
     complaints.extend(wrong.iter().map(ToString::to_string));
     let (mut card, wrong) = card::read(&for_card);
@@ -229,7 +262,7 @@ pub fn apply(found: &Found) -> Applied {
     let mut put = |path: &str, mode: u32, content: String| _ = files.insert(path.to_owned(), (mode, content));
     put("run/bramble/bramble.toml", 0o600, for_node);
     put(
-        "run/bramble/hosts",
+        HOSTS,
         0o644,
         hosts(&hostname, &portal, card.access_point.is_some()),
     );
@@ -245,7 +278,7 @@ pub fn apply(found: &Found) -> Applied {
     {
         put(&path, 0o644, content);
     }
-    let mut environment = network::environment(&card.network);
+    let environment = network::environment(&card.network);
     if !card.ssh_keys.is_empty() {
         put(
             "run/bramble/authorized_keys",
@@ -267,8 +300,6 @@ pub fn apply(found: &Found) -> Applied {
             0o644,
             format!("[Resolve]\nDNSStubListenerExtra={ACCESS_POINT_ADDRESS}\n"),
         );
-        // Tablets that know .local ask every machine on the network, and the leader may be on a cable.
-        environment += "BRAMBLE_OWN_NETWORK=wlan0\n";
     }
     if !environment.is_empty() {
         put("run/bramble/environment", 0o600, environment);
@@ -294,6 +325,12 @@ pub fn apply(found: &Found) -> Applied {
         lists_addresses: !card.network.addresses.is_empty(),
         access_point: card.access_point.as_ref().map(Wifi::name),
         containers,
+        hostname,
+        interfaces: node
+            .interfaces
+            .into_iter()
+            .map(|interface| interface.text)
+            .collect(),
     }
 }
 
@@ -308,7 +345,7 @@ pub fn settings_file(found: &Found) -> SettingsFile {
         false => settings::FILE_NAME,
     };
     let name = copies::choose(found, own, &mut read);
-    let Some(text) = text_of(found, name, &mut read.doubts) else {
+    let Some(bytes) = bytes_of(found, name, &mut read.doubts) else {
         return read;
     };
     if name != settings::FILE_NAME {
@@ -316,20 +353,24 @@ pub fn settings_file(found: &Found) -> SettingsFile {
             "{name}: the file should be called bramble.toml; it is used anyway"
         ));
     }
-    let (text, curly) = text::straighten(&text);
-    if curly {
-        read.oddities.push(
-            "bramble.toml: the file contains curly quotes; replace them with straight quotes in a plain \
-             text editor"
-                .to_owned(),
-        );
+    let decoded = editors::decode(bytes);
+    read.doubts
+        .extend(decoded.problem.map(|problem| format!("{name}: {problem}")));
+    if decoded.had_curly_quotes {
+        read.oddities.push(CURLY_QUOTES.to_owned());
     }
-    read.text = text;
+    read.text = decoded.text;
     read
 }
 
 /// The text of the file called `name`, if there is one.
 fn text_of(found: &Found, name: &str, complaints: &mut Vec<String>) -> Option<String> {
+    let (text, wrong) = text::decode(bytes_of(found, name, complaints)?);
+    complaints.extend(wrong.map(|words| format!("{name}: {words}")));
+    Some(text)
+}
+
+fn bytes_of<'a>(found: &'a Found, name: &str, complaints: &mut Vec<String>) -> Option<&'a [u8]> {
     if let Some(why) = found.unreadable.get(name) {
         complaints.push(format!(
             "{name} cannot be read ({why}), so its settings are ignored: copy the file to the card again, \
@@ -344,9 +385,7 @@ fn text_of(found: &Found, name: &str, complaints: &mut Vec<String>) -> Option<St
         ));
         return None;
     }
-    let (text, wrong) = text::decode(bytes);
-    complaints.extend(wrong.map(|words| format!("{name}: {words}")));
-    Some(text)
+    Some(bytes)
 }
 
 /// Finds the zone that `asked` names, among the existing ones.

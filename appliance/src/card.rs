@@ -1,7 +1,6 @@
 //! Reads the card's settings for the system: the table `[card]` of `bramble.toml`. Text in, settings and complaints
 //! out.
 //!
-//! - [`split`]: separates the node's lines from the system's.
 //! - [`read`]: reads the system's lines.
 //! - `wifi`, `network` and `certificate`: the settings for networks, and their checks.
 //! - `countries`: those with known rules for Wi-Fi.
@@ -12,7 +11,6 @@
 mod certificate;
 mod countries;
 mod network;
-mod parts;
 mod reader;
 #[cfg(test)]
 mod tests;
@@ -24,7 +22,6 @@ pub(crate) use certificate::A_CERTIFICATE;
 pub use certificate::Certificate;
 pub(crate) use network::is_mac;
 pub use network::{FixedAddress, Network};
-pub use parts::split;
 pub use reader::read;
 pub use values::ssh_keys;
 pub use wifi::{Enterprise, EnterpriseFields, Method, Wifi};

@@ -15,6 +15,9 @@ use crate::make_parent;
 /// The list of the files that were written last time.
 const WRITTEN: &str = "run/bramble/applied";
 
+/// The mistakes on the card, which the node reads beside its settings.
+const PROBLEMS: &str = "run/bramble/bramble.problems";
+
 /// Writes the files below `root`, and removes those of settings that no longer exist. A file that cannot be written
 /// does not prevent the others.
 pub(crate) fn write(root: &Path, applied: &Applied) -> io::Result<()> {
@@ -24,6 +27,7 @@ pub(crate) fn write(root: &Path, applied: &Applied) -> io::Result<()> {
     }
     let paths: Vec<&str> = applied.files.keys().map(String::as_str).collect();
     let mut outcome = put(&root.join(WRITTEN), 0o644, &paths.join("\n"));
+    outcome = put(&root.join(PROBLEMS), 0o600, &applied.problems_for_node()).and(outcome);
     for (path, (mode, content)) in &applied.files {
         outcome = put(&root.join(path), *mode, content).and(outcome);
     }
@@ -49,6 +53,21 @@ mod tests {
     use appliance::apply::{Found, apply};
 
     use super::*;
+
+    #[test]
+    fn the_node_learns_of_every_mistake_except_curly_quotes() {
+        let root = tempfile::tempdir().unwrap();
+        let settings = "light = “disco”\n[card]\ncountry = \"England\"\n".into();
+        let found = Found {
+            files: [("bramble.toml".to_owned(), settings)].into(),
+            ..Found::default()
+        };
+        write(root.path(), &apply(&found)).unwrap();
+        let problems = fs::read_to_string(root.path().join(PROBLEMS)).unwrap();
+        let problems: Vec<_> = problems.lines().collect();
+        assert_eq!(problems.len(), 2, "{problems:?}");
+        assert!(problems[0].contains("unknown light `disco`") && problems[1].contains("line 3: country"));
+    }
 
     #[test]
     fn a_removed_setting_leaves_no_file_behind() {

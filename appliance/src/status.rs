@@ -65,6 +65,8 @@ pub struct Status {
     pub hostname: String,
     /// The portal's name, before `.local`.
     pub portal: String,
+    /// The node's notes about that name, such as a conflict.
+    pub name_notes: Vec<String>,
     /// Addresses by which others reach it, the best first.
     pub addresses: Vec<Address>,
     /// Wi-Fi.
@@ -82,6 +84,16 @@ pub struct Status {
 }
 
 impl Status {
+    /// Applies the node's file about the bramble's name: the current name, then one note per line.
+    pub fn with_name(mut self, file: &str) -> Self {
+        let mut lines = file.lines();
+        if let Some(name) = lines.next().filter(|name| api::settings::is_host_name(name)) {
+            name.clone_into(&mut self.portal);
+            self.name_notes = lines.map(str::to_owned).collect();
+        }
+        self
+    }
+
     /// For people, in lines of at most 80 characters where addresses allow it.
     pub fn text(&self) -> String {
         let mut text = format!("Bramble on {} ({})\n\n", self.board, self.hostname);
@@ -107,7 +119,7 @@ impl Status {
             _ = writeln!(text, "  {}", url(address.ip));
         }
         // Also shown with a cable, which may be connected only temporarily.
-        let problems = self.wifi_notes().into_iter();
+        let problems = self.name_notes.iter().cloned().chain(self.wifi_notes());
         for note in problems.chain(self.fixed.as_ref().map(ToString::to_string)) {
             _ = writeln!(text, "\n{}", wrap(&note));
         }
@@ -233,6 +245,7 @@ mod tests {
             board: "Raspberry Pi 3 Model B".to_owned(),
             hostname: "pi-7f2a".to_owned(),
             portal: "class-4b".to_owned(),
+            name_notes: Vec::new(),
             addresses: vec![cable([192, 168, 1, 20], 24)],
             wifi: Wifi::default(),
             fixed: None,
@@ -249,6 +262,16 @@ mod tests {
             status().text(),
             "Bramble on Raspberry Pi 3 Model B (pi-7f2a)\n\nThe portal is ready. Open one of these addresses in a browser:\n  http://class-4b.local/\n  http://192.168.1.20/\n\nPlease fix these problems on the card:\n  - bramble.toml, line 2: country = \"England\" must be two letters\n"
         );
+    }
+
+    #[test]
+    fn the_name_that_the_node_uses_replaces_the_one_on_the_card() {
+        let text = status()
+            .with_name("class-4b-2\nThe name class-4b.local was in use.\n")
+            .text();
+        assert!(text.contains("  http://class-4b-2.local/\n"), "{text}");
+        assert!(text.contains("\nThe name class-4b.local was in use.\n"), "{text}");
+        assert_eq!(status().with_name(""), status());
     }
 
     #[test]

@@ -11,13 +11,18 @@ use std::{
     time::{Duration, Instant},
 };
 
-use appliance::status::{Address, Portal, Status};
+use appliance::{
+    apply::{Applied, HOSTS},
+    status::{Address, Portal, Status},
+};
 use if_addrs::IfAddr;
 
 use crate::{NOTE, applied, make_parent, run, write_whole};
 
 /// The node's message for people; its unit has the same path.
 const SIGN: &str = "/run/bramble/sign";
+/// The file in which the node reports the bramble's current name.
+const NAME: &str = "/run/bramble/sign.name";
 /// Time between checks of addresses and node: how long people wait in front of a screen.
 const LOOK: Duration = Duration::from_secs(5);
 /// How long a state must last before it is written to the card: temporary ones, such as a change of leader, are not
@@ -44,6 +49,7 @@ pub(crate) fn watch() -> io::Result<()> {
                 .trim()
                 .to_owned(),
             portal: applied.portal.clone(),
+            name_notes: Vec::new(),
             addresses,
             wifi,
             fixed,
@@ -54,8 +60,15 @@ pub(crate) fn watch() -> io::Result<()> {
                 (false, false) => Portal::Starting,
             },
             sign: fs::read_to_string(SIGN).unwrap_or_default().trim().to_owned(),
-            complaints: applied.complaints.clone(),
+            complaints: applied
+                .complaints
+                .iter()
+                .cloned()
+                .chain(missing_interfaces(&applied))
+                .collect(),
         };
+        let status = status.with_name(&fs::read_to_string(NAME).unwrap_or_default());
+        update_hosts(&applied.hosts(&status.portal));
         let text = status.text();
         if shown.as_ref().map(Status::text).as_ref() != Some(&text) {
             since = Instant::now();
@@ -71,6 +84,28 @@ pub(crate) fn watch() -> io::Result<()> {
             noted = Some(text);
         }
         network.wait(LOOK);
+    }
+}
+
+/// Reports an `interfaces` setting that leaves the node without a network.
+fn missing_interfaces(applied: &Applied) -> Option<String> {
+    let exists = |name: &String| Path::new("/sys/class/net").join(name).exists();
+    let names = &applied.interfaces;
+    (!names.is_empty() && !names.iter().any(exists)).then(|| {
+        format!(
+            "bramble.toml: interfaces lists {}, which this Pi does not have: use eth0 or wlan0, or remove the line",
+            names.join(", ")
+        )
+    })
+}
+
+/// Makes an access point answer for the bramble's current name.
+fn update_hosts(hosts: &str) {
+    let path = Path::new("/").join(HOSTS);
+    if fs::read_to_string(&path).is_ok_and(|current| current != hosts)
+        && let Err(error) = write_whole(&path, hosts)
+    {
+        eprintln!("cannot write {}: {error}", path.display());
     }
 }
 

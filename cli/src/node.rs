@@ -55,9 +55,9 @@ pub(crate) struct NodeArgs {
     #[arg(long)]
     no_multicast: bool,
 
-    /// Interface on which this node is a Wi-Fi access point; it always answers for the bramble's name there
-    #[arg(long, value_name = "INTERFACE", env = "BRAMBLE_OWN_NETWORK")]
-    own_network: Option<String>,
+    /// No longer needed, because the name is published on every network
+    #[arg(long = "own-network", value_name = "INTERFACE", hide = true)]
+    _own_network: Option<String>,
 
     /// All nodes start at the same time on one machine, so founding need not wait for others
     #[arg(long, hide = true)]
@@ -107,17 +107,17 @@ fn board(text: &str) -> Result<VirtualBoard, serde_json::Error> {
 pub(crate) fn run(args: NodeArgs) -> Result<ExitCode> {
     start_logging();
     if args.clear {
-        let settings = card::read(args.settings);
+        let (settings, _) = card::read(args.settings);
         runtime()?.block_on(node::clear(&args.state, &settings))?;
         return Ok(ExitCode::SUCCESS);
     }
     let program = launch::newest(&args.state, &args.root, args.update_key.clone())?;
     let runtime = runtime()?;
-    let settings = card::read(args.settings.clone());
+    let (settings, problems) = card::read(args.settings.clone());
     let outcome = runtime.block_on(async {
         let stop = CancellationToken::new();
         tokio::spawn(cancel_when_asked_to_end(args.until_stdin_ends, stop.clone()));
-        node::run(config(args, program, settings)?, stop).await
+        node::run(config(args, program, settings, problems)?, stop).await
     });
     runtime.shutdown_timeout(Duration::from_secs(1));
     match outcome? {
@@ -137,7 +137,12 @@ fn runtime() -> Result<Runtime> {
         .context("failed to start the runtime")
 }
 
-fn config(args: NodeArgs, program: Program, settings: Settings) -> Result<NodeConfig> {
+fn config(
+    args: NodeArgs,
+    program: Program,
+    settings: Settings,
+    settings_problems: Vec<String>,
+) -> Result<NodeConfig> {
     let this = env::current_exe().context("failed to find this program")?;
     let builtin_dir = builtin::dir(&this)?;
     let engine = match settings.engine.unwrap_or(EngineKind::Docker) {
@@ -157,13 +162,13 @@ fn config(args: NodeArgs, program: Program, settings: Settings) -> Result<NodeCo
             https_port: args.https_port.or(settings.https_port),
             ..settings
         },
+        settings_problems,
         http: args.http,
         metrics: args.metrics,
         node_port: args.node_port,
         peers: args.peer,
         network: Network::default(),
         multicast: !args.no_multicast,
-        own_network: args.own_network.filter(|interface| !interface.is_empty()),
         fast_start: args.brisk,
         virtual_board: args.virtual_board,
         plugs: args.demo.map(crate::demo::plugs_in).transpose()?,

@@ -170,6 +170,7 @@ fn main() {
     leader.decide(|_, _, _| {
         vec![Action::Node(NodeAction::Found {
             name: "bramble".to_owned(),
+            may_rename: false,
         })]
     });
     leader.second(NODES);

@@ -29,6 +29,7 @@
 //! - [`updates`]: rolling updates of Bramble itself
 //! - [`apps`]: Compose apps, their volumes and their moves
 //! - [`leader`]: the leader's memory, its planning pass and the sync protocol
+//! - [`names`]: changes to the `.local` name
 //! - [`views`]: API responses
 
 #![cfg_attr(not(test), warn(missing_docs))]
@@ -42,6 +43,7 @@ pub mod jobs;
 pub mod kv;
 pub mod leader;
 pub mod lessons;
+pub mod names;
 pub mod nodes;
 pub mod packages;
 pub mod placement;

@@ -89,6 +89,7 @@ pub(crate) fn bramble() -> World {
     };
     world.does(NodeAction::Found {
         name: "bramble".to_owned(),
+        may_rename: false,
     })
 }
 

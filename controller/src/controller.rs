@@ -130,11 +130,6 @@ impl Controller {
         self.bramble().raft.leadership()
     }
 
-    /// Returns whether this controller is the leader and has recently heard from a majority.
-    pub fn is_followed(&self) -> bool {
-        self.bramble().is_followed()
-    }
-
     /// Returns whether this controller is temporarily a learner, because its previous log was damaged or discarded.
     pub fn is_behind(&self) -> bool {
         self.bramble().raft.is_behind()

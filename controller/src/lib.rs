@@ -14,7 +14,7 @@
 //! | `placement`, `doctor` | scaling, sleep, and checking whether a deployment fits; the nodes' self-test |
 //! | `functions`, `backup`, `views` | deployments, images, secrets and source code; backups; live data, the projector and metrics |
 //! | `nodes`, `queue`, `lessons`, `packages` | membership and recovery; queued calls, schedules and MQTT; lessons; Python packages |
-//! | `access`, `clocks`, `kv`, `settings`, `updates` | users and namespaces; setting clocks; the key-value store; bramble-wide settings; new versions |
+//! | `access`, `clocks`, `kv`, `names`, `settings`, `updates` | users and namespaces; setting clocks; the key-value store; the `.local` name; bramble-wide settings; new versions |
 //! | `helpers` | calls and MQTT messages that functions send |
 //! | `leader` | the handle to the replicated state, the reconciler, the sync server and encryption |
 //! | `http`, `outbound` | routing, guards, errors and OpenAPI; connections to hosts outside the bramble |
@@ -39,6 +39,7 @@ mod jobs;
 mod kv;
 mod leader;
 mod lessons;
+mod names;
 mod nodes;
 mod outbound;
 mod packages;

@@ -84,7 +84,7 @@ pub fn inspect(path: &Path) -> Result<String> {
     text += &shown("bramble", node.bramble.as_deref());
     text += &shown("portal", node.portal.as_deref());
     text += &shown("node name", node.node_name.as_deref());
-    let lights: Vec<&str> = node.lights.iter().map(|light| light.text.as_str()).collect();
+    let lights: Vec<String> = node.lights.iter().map(ToString::to_string).collect();
     text += &shown(
         "light",
         Some(lights.join(", "))

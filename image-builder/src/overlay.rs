@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn the_settings_on_a_card_say_nothing_as_they_are() {
-        let (node, card) = appliance::card::split(&settings());
+        let (node, card) = api::settings::parts::split(&settings());
         assert_eq!(api::settings::read(&node), Default::default());
         assert_eq!(appliance::card::read(&card), Default::default());
     }
@@ -156,7 +156,7 @@ mod tests {
             .lines()
             .map(|line| line.strip_prefix("#: ").unwrap_or(line).to_owned() + "\n")
             .collect();
-        let (node, card) = appliance::card::split(&used);
+        let (node, card) = api::settings::parts::split(&used);
         assert_eq!(api::settings::read(&node).1, []);
         let (card, complaints) = appliance::card::read(&card);
         assert_eq!(complaints, []);

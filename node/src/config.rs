@@ -22,6 +22,8 @@ pub struct NodeConfig {
     pub program: Program,
     /// The settings on its card.
     pub settings: Settings,
+    /// The mistakes on its card.
+    pub settings_problems: Vec<String>,
     /// The addresses for HTTP. Defaults to port 8080 on all addresses.
     pub http: Vec<SocketAddr>,
     /// The address for Prometheus. Defaults to port 8082 on all addresses, unless `http` lists addresses.
@@ -36,8 +38,6 @@ pub struct NodeConfig {
     pub invocations: Option<Threads>,
     /// Whether to discover nodes, and be discovered, by multicast.
     pub multicast: bool,
-    /// The interface of a network that this node hosts, on which it always publishes the bramble's name.
-    pub own_network: Option<String>,
     /// Whether all nodes start at once on one machine, so that founding does not wait for others.
     pub fast_start: bool,
     /// The board that a virtual Pi imitates.

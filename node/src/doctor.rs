@@ -28,6 +28,8 @@ pub struct LocalNode {
     pub state: PathBuf,
     /// Its `bramble.toml`.
     pub settings: Settings,
+    /// The mistakes on its card.
+    pub settings_problems: Vec<String>,
     /// The root of the machine's file system, normally `/`.
     pub root: PathBuf,
     /// The directory that contains the built-in functions.
@@ -78,6 +80,7 @@ impl LocalNode {
             light: lights.as_ref().map(Lights::light),
             is_leader: false,
             sensors: Sensors::default(),
+            settings_problems: self.settings_problems.clone(),
         };
         match subject.examine(self.contact_peers(&home, id)).await {
             Ok(facts) => Ok(LocalTest { facts, lights }),

@@ -16,6 +16,7 @@
 //! | --- | --- |
 //! | `lifecycle` | assembles and runs the node; start reading here |
 //! | `membership` | finds, joins and leaves brambles |
+//! | `names` | publishes the bramble's `.local` name |
 //! | `control` | starts and stops the local controller |
 //! | `http` | listeners, limits, routing and HTTPS |
 //! | [`doctor`] | runs the self-test without a running node |
@@ -39,6 +40,7 @@ mod jobs;
 mod lifecycle;
 mod machine;
 mod membership;
+mod names;
 pub mod traces;
 
 pub use cluster::nodes::autopilot::fitting as fitting_controllers;

@@ -194,7 +194,9 @@ impl Browser {
             "--window-size=1280,800",
         ];
         let mut args: Vec<String> = args.map(str::to_owned).into();
-        args.push(format!("--host-resolver-rules=MAP {UNTRUSTED_HOST} 127.0.0.1"));
+        args.push(format!(
+            "--host-resolver-rules=MAP {UNTRUSTED_HOST} 127.0.0.1, MAP bramble.local 127.0.0.1"
+        ));
         let wishes = json!({
             "goog:chromeOptions": {"binary": PROGRAM, "args": args},
             "goog:loggingPrefs": {"browser": "ALL", "performance": "ALL"},

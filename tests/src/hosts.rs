@@ -17,6 +17,8 @@ mod blocked_start;
 mod host;
 mod laptop;
 mod machine;
+pub mod recovery;
+mod resolver;
 
 use std::{
     collections::BTreeSet,
@@ -34,8 +36,9 @@ pub use blocked_start::BlockedStart;
 pub use host::Host;
 pub use laptop::Answer;
 pub use machine::HOSTNAME;
+pub use resolver::{Resolver, Software};
 
-use laptop::Laptop;
+use laptop::{Destination, Laptop};
 use machine::Machine;
 
 /// The admin's password in brambles of these tests.
@@ -88,7 +91,7 @@ impl Lan {
                 .tempdir_in("/tmp")
                 .map_err(|error| error.to_string())?,
         };
-        lan.plug_in(&lan.laptop.machine, "laptop");
+        lan.plug_in(&lan.laptop.machine, "eth0", "laptop");
         lan.laptop.machine.run(&format!(
             "ip addr add {address}/24 brd + dev eth0 && ip route add default dev eth0"
         ));
@@ -101,10 +104,10 @@ impl Lan {
         for _ in 0..count {
             let number = self.hosts.len();
             let machine = Machine::start().expect("as the ones before");
-            self.plug_in(&machine, &format!("port{number}"));
+            self.plug_in(&machine, "eth0", &format!("port{number}"));
             let address = self.fresh_address();
             let lease = Arc::new(Mutex::new(address));
-            let way = self.laptop.way_to(&lease);
+            let way = self.laptop.way_to(Destination::Host(Arc::clone(&lease)));
             let folder = self.folder.path().join(format!("host{number}"));
             let mut host = Host::new(machine, lease, way, folder);
             host.set_card(card);
@@ -114,17 +117,61 @@ impl Lan {
     }
 
     /// A cable between a machine and the switch.
-    fn plug_in(&self, machine: &Machine, port: &str) {
+    fn plug_in(&self, machine: &Machine, interface: &str, port: &str) {
         let mac: Vec<_> = (0..5).map(|_| format!("{:02x}", fastrand::u8(..))).collect();
         // A locally administered unicast address.
         let mac = format!("02:{}", mac.join(":"));
         machine.run(&format!(
-            "ip link add eth0 address {mac} type veth peer name {port} netns {}",
+            "ip link add {interface} address {mac} type veth peer name {port} netns {}",
             self.switch.pid()
         ));
         self.switch
             .run(&format!("ip link set {port} master lan && ip link set {port} up"));
-        machine.run("ip link set eth0 up");
+        machine.run(&format!("ip link set {interface} up"));
+    }
+
+    /// Gives a host a second connection to the laptop's network, called `wlan0`.
+    pub fn add_wifi(&mut self, host: usize) {
+        let address = self.fresh_address();
+        self.plug_in(&self.hosts[host].machine, "wlan0", &format!("radio{host}"));
+        self.hosts[host].run(&format!("ip addr add {address}/24 brd + dev wlan0 metric 1024"));
+    }
+
+    /// Moves the cables of all hosts to a switch that the laptop is not connected to.
+    pub fn use_private_switch(&mut self) {
+        self.switch
+            .run("ip link add private type bridge mcast_snooping 0 && ip link set private up");
+        for (host, last) in self.hosts.iter_mut().zip(1_u8..) {
+            self.switch
+                .run(&format!("ip link set port{} master private", last - 1));
+            host.lend(Ipv4Addr::new(10, 88, 0, last));
+        }
+    }
+
+    /// Starts a resolver on the laptop, whose host name is `name`. [`Self::ask`] cannot be used while it runs.
+    pub fn resolver(&self, software: Software, name: &str) -> Resolver {
+        Resolver::start(&self.laptop.machine, software, name)
+    }
+
+    /// Returns a URL at which the test program reaches whatever `resolver` finds for `bramble.local`.
+    pub fn url_by_name(&self, resolver: &Arc<Resolver>) -> String {
+        format!(
+            "http://{}",
+            self.laptop.way_to(Destination::Name(Arc::downgrade(resolver)))
+        )
+    }
+
+    /// Returns the number of multicast packets that the hosts send in this time.
+    pub fn multicast_while_idle(&self, time: Duration) -> u64 {
+        let laptop = &self.laptop.machine;
+        let rule = "-t raw -A PREROUTING -i eth0 -m addrtype --dst-type MULTICAST";
+        laptop.run(&format!("iptables {rule} && ip6tables {rule}"));
+        sleep(time);
+        let counters = laptop.run("iptables -t raw -vxnL PREROUTING && ip6tables -t raw -vxnL PREROUTING");
+        counters
+            .lines()
+            .filter_map(|line| line.split_whitespace().next()?.parse::<u64>().ok())
+            .sum()
     }
 
     /// Returns an address that has not been used yet.

@@ -8,7 +8,7 @@ use std::{
 };
 
 use api::{Message, NodeId, ToMessage, message};
-use futures_util::future::select_ok;
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use http::{Request, Response, Uri, uri::Scheme};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -30,9 +30,12 @@ use crate::{
 /// worst case seen is half a second of handshake on a busy Pi 2.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
 
-/// How long the address where a peer was seen is tried alone, before the one reported by other nodes is tried as
-/// well.
+/// How long a peer's first address is tried alone, and the delay before each further one.
 const HEAD_START: Duration = Duration::from_millis(300);
+const NEXT_ADDRESS: Duration = Duration::from_millis(100);
+
+/// The maximum number of discovered addresses that are tried for one peer.
+const MAX_SEEN: usize = 8;
 
 /// The timeout for checking that a peer is alive.
 const THERE_LIMIT: Duration = Duration::from_millis(1500);
@@ -152,15 +155,19 @@ struct Pools {
     open: HashMap<NodeId, Arc<PeerPool>>,
     /// Blocked nodes. None of them has an open pool.
     blocked: BTreeSet<NodeId>,
-    /// Addresses at which this node saw others.
-    seen: HashMap<NodeId, SocketAddr>,
+    /// The addresses at which this node saw others, the best first.
+    seen: HashMap<NodeId, Vec<SocketAddr>>,
 }
 
 impl Pools {
+    fn seen(&self, node: NodeId) -> &[SocketAddr] {
+        self.seen.get(&node).map_or(&[], Vec::as_slice)
+    }
+
     /// Replaces the peer's address by the one seen from here, if any, which is more reliable: a node on two networks
     /// is reported with one address only.
     fn placed(&self, peer: Peer) -> Peer {
-        let address = self.seen.get(&peer.id).copied().unwrap_or(peer.address);
+        let address = self.seen(peer.id).first().copied().unwrap_or(peer.address);
         Peer { address, ..peer }
     }
 }
@@ -231,13 +238,18 @@ impl Client {
         pools.blocked.remove(&node);
     }
 
-    /// Tries `node` at `address` first from now on, and then at the address in the request; with `None`, only there.
-    pub fn seen_at(&self, node: NodeId, address: Option<SocketAddr>) {
+    /// Tries `node` at these addresses first from now on, and then at the address in the request.
+    pub fn seen_at(&self, node: NodeId, addresses: &[SocketAddr]) {
+        let addresses = &addresses[..addresses.len().min(MAX_SEEN)];
         let mut pools = self.pools.write().expect("no panic while held");
-        match address {
-            Some(address) => pools.seen.insert(node, address),
-            None => pools.seen.remove(&node),
-        };
+        if let Some(pool) = pools.open.get(&node) {
+            pool.set_seen(addresses);
+        }
+        if addresses.is_empty() {
+            pools.seen.remove(&node);
+        } else {
+            pools.seen.insert(node, addresses.to_vec());
+        }
     }
 
     /// Sends `request`, whose URI is a plain path such as `/v1/sync`, to `peer`. There is no time limit for an
@@ -289,7 +301,14 @@ impl Client {
         let (peer, cut) = (pool.peer, pool.cut.clone());
         let unreachable = |source| unreachable(peer, source);
         let connect = async {
-            let mut stream = dial(&self.identity, &pool.network, peer, pool.told(), Alpn::Http1).await?;
+            let mut stream = dial(
+                &self.identity,
+                &pool.network,
+                peer,
+                pool.alternatives(),
+                Alpn::Http1,
+            )
+            .await?;
             let socket = hold(stream.socket()).map_err(ConnectError::Tcp)?;
             let (stream, guard) = Guarded::new(stream, socket);
             tokio::spawn(async move {
@@ -352,6 +371,7 @@ impl Client {
             cut,
         ));
         pool.tell(told);
+        pool.set_seen(pools.seen(peer.id));
         pools.open.insert(peer.id, pool.clone());
         Ok(pool)
     }
@@ -372,30 +392,36 @@ pub(crate) enum Alpn {
     Serial,
 }
 
-/// Connects to `peer` and verifies its identity. The second address is tried after a moment or once the first attempt
-/// failed; the first one that proves to be the peer is used.
+/// Connects to `peer` and verifies its identity. Each alternative address is tried after a moment, or as soon as an attempt
+/// fails. The first one that proves to be the peer is used.
 pub(crate) async fn dial(
     identity: &Identity,
     network: &Network,
     peer: Peer,
-    also: Option<SocketAddr>,
+    alternatives: Vec<SocketAddr>,
     alpn: Alpn,
 ) -> Result<TlsStream<Watched>, ConnectError> {
-    let both = async {
-        let mut first = Box::pin(dial_at(identity, network, peer, alpn));
-        let Some(address) = also.filter(|address| *address != peer.address) else {
-            return first.await;
-        };
-        let second = dial_at(identity, network, Peer { address, ..peer }, alpn);
-        match timeout(HEAD_START, &mut first).await {
-            Ok(Ok(stream)) => Ok(stream),
-            Ok(Err(_)) => second.await,
-            Err(_) => select_ok([first, Box::pin(second)])
-                .await
-                .map(|(stream, _)| stream),
+    let any = async {
+        let attempt = |address| dial_at(identity, network, Peer { address, ..peer }, alpn);
+        let mut attempts = FuturesUnordered::from_iter([attempt(peer.address)]);
+        let mut delay = HEAD_START;
+        for address in alternatives {
+            if let Ok(Some(Ok(stream))) = timeout(delay, attempts.next()).await {
+                return Ok(stream);
+            }
+            attempts.push(attempt(address));
+            delay = NEXT_ADDRESS;
         }
+        let mut last_error = ConnectError::TimedOut;
+        while let Some(result) = attempts.next().await {
+            match result {
+                Ok(stream) => return Ok(stream),
+                Err(error) => last_error = error,
+            }
+        }
+        Err(last_error)
     };
-    timeout(CONNECT_LIMIT, both)
+    timeout(CONNECT_LIMIT, any)
         .await
         .unwrap_or(Err(ConnectError::TimedOut))
 }

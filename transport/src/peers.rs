@@ -52,6 +52,8 @@ pub(crate) struct PeerPool {
     runtime: Option<Handle>,
     /// The address reported by other nodes, if it is a different one.
     told: Mutex<Option<SocketAddr>>,
+    /// The addresses at which this node has discovered the peer.
+    seen: Mutex<Vec<SocketAddr>>,
     slots: Vec<Slot>,
 }
 
@@ -114,6 +116,7 @@ impl PeerPool {
             network,
             runtime,
             told: Mutex::default(),
+            seen: Mutex::default(),
             slots: std::iter::repeat_with(Slot::default).take(connections).collect(),
         }
     }
@@ -125,9 +128,19 @@ impl PeerPool {
         }
     }
 
-    /// The other address where the peer may be.
-    pub(crate) fn told(&self) -> Option<SocketAddr> {
-        *self.told.lock().expect("no panic while held")
+    pub(crate) fn set_seen(&self, addresses: &[SocketAddr]) {
+        *self.seen.lock().expect("no panic while held") = addresses.to_vec();
+    }
+
+    /// Returns the other addresses where the peer may be. The reported one comes first, so that forged discoveries cannot
+    /// delay it.
+    pub(crate) fn alternatives(&self) -> Vec<SocketAddr> {
+        let told = *self.told.lock().expect("no panic while held");
+        let seen = self.seen.lock().expect("no panic while held");
+        let is_other = |address: &SocketAddr| *address != self.peer.address && Some(*address) != told;
+        told.into_iter()
+            .chain(seen.iter().copied().filter(is_other))
+            .collect()
     }
 
     /// Sends `request`; uses a second connection if the first had ended before it accepted the request.
@@ -167,8 +180,16 @@ impl PeerPool {
     ) -> Result<Box<dyn Stream>, BoxError> {
         let connection = self.connection(identity).await?;
         let (this, identity) = (self.clone(), identity.clone());
-        let dialled =
-            async move { dial(&identity, &this.network, this.peer, this.told(), Alpn::Serial).await };
+        let dialled = async move {
+            dial(
+                &identity,
+                &this.network,
+                this.peer,
+                this.alternatives(),
+                Alpn::Serial,
+            )
+            .await
+        };
         let mut stream = self.on_its_runtime(dialled).await?;
         stream
             .get_mut()
@@ -254,7 +275,7 @@ impl PeerPool {
     async fn connect(self: Arc<Self>, identity: Arc<Identity>) -> Result<Arc<Connection>, ConnectError> {
         let stream = tokio::select! {
             () = self.cut.cancelled() => return Err(ConnectError::Blocked),
-            stream = dial(&identity, &self.network, self.peer, self.told(), Alpn::H2) => stream?,
+            stream = dial(&identity, &self.network, self.peer, self.alternatives(), Alpn::H2) => stream?,
         };
         let anchor = Arc::new(Anchor {
             arrived: stream.get_ref().0.arrived(),

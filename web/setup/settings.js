@@ -67,7 +67,8 @@ function decode(bytes) {
  * @returns {Table}
  */
 function parse(text) {
-  const lines = text.replace(/\r\n?/g, "\n");
+  // TextEdit curls only the quotes beside edited text, so `ssid = "Lab”, password = “secret"` would be one valid string.
+  const lines = text.replace(/\r\n?/g, "\n").replace(/(=\s*"[^"\n]*?)[”“](?=[\s,{}]*,[\s{]*\w+\s*=\s*(?:["“”„]|true|false))/g, '$1"');
   const straightened = lines.replace(/#.*|"(?:\\.|[^"\\\n])*"|'[^'\n]*'|["“”„](.*?)["“”]|[‘‚](.*?)[‘’]/g, (all, double, single) => {
     if (double !== undefined) return `"${double}"`;
     return single === undefined ? all : `'${single}'`;

@@ -2,6 +2,7 @@
 
 import { $, h, say } from "./dom.js";
 import { get, send } from "./api.js";
+import "./local-name.js";
 import { setClocks } from "./clock.js";
 import { attempt } from "./form.js";
 import { loads, saves } from "./setting.js";

@@ -2,6 +2,7 @@
 
 import { $, say, set } from "./dom.js";
 import { get, may, send } from "./api.js";
+import { followHost, hostForNeighbours } from "./neighbours.js";
 import { t } from "./texts.js";
 
 const LINK = "/api/v1/show-link";
@@ -19,13 +20,13 @@ function show() {
   const portal = location.origin + "/ui/";
   const [words, address, typed] = lessonCode ? [t("show.join"), withCode("/join", lessonCode), location.origin + "/join"]
     : link ? [t("show.watch"), link, link] : [t("show.portal"), portal, portal];
-  set($("qr"), "src", `/ui/qr.svg?text=${encodeURIComponent(address)}`);
+  set($("qr"), "src", `/ui/qr.svg?text=${encodeURIComponent(address.replace(location.host, hostForNeighbours()))}`);
   say($("invited"), words);
   say($("lesson-code"), lessonCode);
   say($("address"), typed.replace(/^http:\/\//, ""));
   $("invitation").hidden = false;
   if (!$("sharing")) return;
-  Object.assign($("link"), { value: link ?? "", hidden: !link });
+  Object.assign($("link"), { value: link?.replace(location.host, hostForNeighbours()) ?? "", hidden: !link });
   set(say($("toggle-link"), link ? t("show.withdraw_link") : t("show.make_link")), "class", link ? null : "primary");
 }
 
@@ -46,6 +47,7 @@ export function invite(lessons) {
   ask();
 }
 
+followHost(show);
 $("share")?.addEventListener("click", async () => {
   await ask();
   $("sharing").showModal();

@@ -1,13 +1,17 @@
-//! Selects the network interfaces to use. Bridges, their ports and Docker's interfaces are excluded, because other
-//! machines cannot use their addresses.
+//! Selects the network interfaces to use. Those of containers and virtual machines are excluded, because other machines cannot
+//! use their addresses.
 
 use std::{
-    collections::BTreeSet,
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    fs,
     net::{IpAddr, Ipv4Addr, SocketAddr},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
-use if_addrs::{IfOperStatus, Interface};
+use if_addrs::{IfAddr, IfOperStatus, Interface};
+
+use super::{Network, Reach};
 
 /// Selects the network interfaces to use.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,25 +29,62 @@ pub struct Facts<'a> {
     pub name: &'a str,
     /// Whether it is the loopback interface.
     pub loopback: bool,
-    /// Whether it is a bridge.
-    pub bridge: bool,
+    /// Whether it is a bridge without an uplink: all of its ports belong to containers or virtual machines.
+    pub is_private_bridge: bool,
     /// Whether it is a bridge port, in which case the address belongs to the bridge.
     pub member: bool,
 }
 
-/// Returns the names of all interfaces on this machine, including those without an address.
-pub fn all() -> BTreeSet<String> {
-    let listed = std::fs::read_dir("/sys/class/net")
-        .into_iter()
-        .flatten()
-        .flatten();
-    listed
-        .filter_map(|entry| entry.file_name().into_string().ok())
-        .collect()
+const SYS_NET: &str = "/sys/class/net";
+
+/// The prefix of the host's end of a container's cable.
+const VETH: &str = "veth";
+
+fn sys(interface: &str, file: &str) -> PathBuf {
+    Path::new(SYS_NET).join(interface).join(file)
 }
 
-/// The prefixes of Docker's interfaces: the default bridge, network bridges, and the host side of veth pairs.
-const DOCKERS: [&str; 3] = ["docker", "br-", "veth"];
+fn names_in(directory: &Path) -> impl Iterator<Item = String> + use<> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().into_string().ok())
+}
+
+/// Returns the names of all interfaces on this machine, including those without an address.
+pub fn all() -> BTreeSet<String> {
+    names_in(Path::new(SYS_NET)).collect()
+}
+
+/// Returns whether an interface belongs to a VPN or a virtual machine.
+pub(super) fn is_tunnel(interface: &str) -> bool {
+    // The link types of WireGuard and PPP.
+    let has_tunnel_type = |kind: String| matches!(kind.trim(), "65534" | "512");
+    sys(interface, "tun_flags").exists()
+        || fs::read_to_string(sys(interface, "type")).is_ok_and(has_tunnel_type)
+}
+
+fn is_private_bridge(interface: &str) -> bool {
+    let mut ports = names_in(&sys(interface, "brif"));
+    sys(interface, "bridge").exists() && ports.all(|port| port.starts_with(VETH) || is_tunnel(&port))
+}
+
+fn is_up(interface: &Interface) -> bool {
+    // Some drivers do not report a state, in which case having an address is the best indicator.
+    matches!(interface.oper_status, IfOperStatus::Up | IfOperStatus::Unknown)
+}
+
+/// The sort key that puts the best address first: the LAN before a VPN, IPv4 before IPv6, and Ethernet before Wi-Fi.
+fn preference(interface: &Interface) -> impl Ord + use<> {
+    let name = interface.name.clone();
+    (
+        interface.is_loopback(),
+        !is_up(interface),
+        is_tunnel(&name),
+        Reverse(Reach::of(interface.ip())),
+        name.starts_with("wl"),
+        name,
+        interface.ip(),
+    )
+}
 
 impl Interfaces {
     /// Returns whether this interface is selected.
@@ -54,67 +95,73 @@ impl Interfaces {
         if facts.loopback {
             return self.loopback;
         }
-        let dockers = DOCKERS.iter().any(|prefix| facts.name.starts_with(prefix));
-        !(facts.bridge || facts.member || dockers)
+        !(facts.is_private_bridge
+            || facts.member
+            || facts.name.starts_with(VETH)
+            || facts.name.starts_with("docker"))
     }
 
     /// Returns whether a selected interface is up and has an address. `cluster::nodes::bootstrap` uses this as the link
     /// state.
     pub fn link_is_up(&self) -> bool {
-        let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
-        interfaces.iter().any(|interface| {
-            // Some drivers do not report a state, in which case having an address is the best indicator.
-            let up = matches!(interface.oper_status, IfOperStatus::Up | IfOperStatus::Unknown);
-            up && self.counts(interface)
-        })
+        self.selected().iter().any(is_up)
     }
 
     /// The addresses at which others may reach this machine.
     pub fn addresses(&self) -> BTreeSet<IpAddr> {
-        let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
-        let counting = interfaces.iter().filter(|interface| self.counts(interface));
-        counting.map(Interface::ip).collect()
+        self.selected().iter().map(Interface::ip).collect()
     }
 
-    /// Returns the address to advertise. Prefers Ethernet to Wi-Fi and IPv4 to IPv6, and otherwise takes the first by
-    /// name.
-    pub(crate) fn best(&self, port: u16) -> SocketAddr {
-        let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
-        let counting = interfaces.iter().filter(|interface| self.counts(interface));
-        let best = counting.min_by_key(|interface| {
-            let (ip, name) = (interface.ip(), interface.name.clone());
-            let link_local = match ip {
-                IpAddr::V4(ip) => ip.is_link_local(),
-                IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    /// Returns the connected networks that support multicast, the preferred ones first.
+    pub fn networks(&self) -> Vec<Network> {
+        let mut networks: Vec<Network> = Vec::new();
+        for interface in self.selected() {
+            let Some(index) = interface
+                .index
+                .filter(|_| is_up(&interface) && !interface.is_p2p())
+            else {
+                continue;
             };
-            let wireless = name.starts_with("wl");
-            (
-                interface.is_loopback(),
-                link_local,
-                ip.is_ipv6(),
-                wireless,
-                name,
-                ip,
-            )
-        });
-        match best.map(Interface::ip) {
-            Some(ip) => SocketAddr::new(ip, port),
-            None => SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
+            let prefix = match &interface.addr {
+                IfAddr::V4(address) => address.prefixlen,
+                IfAddr::V6(address) => address.prefixlen,
+            };
+            let address = interface.ip();
+            match networks.iter_mut().find(|network| network.index == index) {
+                Some(network) => _ = network.addresses.insert(address, prefix),
+                None => networks.push(Network {
+                    interface: interface.name,
+                    index,
+                    addresses: BTreeMap::from([(address, prefix)]),
+                }),
+            }
         }
+        networks
+    }
+
+    /// Returns the address to advertise.
+    pub(crate) fn best(&self, port: u16) -> SocketAddr {
+        let best = self.selected().first().map(Interface::ip);
+        SocketAddr::new(best.unwrap_or(Ipv4Addr::LOCALHOST.into()), port)
+    }
+
+    /// Returns the addresses of the selected interfaces, the best first.
+    fn selected(&self) -> Vec<Interface> {
+        let mut interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+        interfaces.retain(|interface| self.counts(interface));
+        interfaces.sort_by_cached_key(preference);
+        interfaces
     }
 
     pub(super) fn counts(&self, interface: &Interface) -> bool {
-        let of = |what: &str| {
-            Path::new("/sys/class/net")
-                .join(&interface.name)
-                .join(what)
-                .exists()
-        };
+        let name = &interface.name;
+        // A Pi can have a hundred of these, so they are excluded without looking at sysfs.
+        let is_container = name.starts_with(VETH);
         self.include(&Facts {
-            name: &interface.name,
+            name,
             loopback: interface.is_loopback(),
-            bridge: of("bridge"),
-            member: of("brport"),
+            is_private_bridge: !is_container && is_private_bridge(name),
+            member: !is_container && sys(name, "brport").exists(),
         })
     }
 }
@@ -146,7 +193,7 @@ mod tests {
         Facts {
             name,
             loopback: false,
-            bridge: false,
+            is_private_bridge: false,
             member: false,
         }
     }
@@ -154,19 +201,27 @@ mod tests {
     #[test]
     fn real_interfaces_are_selected_and_docker_interfaces_are_not() {
         let usual = Interfaces::default();
-        for real in ["eth0", "end0", "wlan0", "enx001122334455", "usb0", "bridge-less0"] {
+        for real in [
+            "eth0",
+            "end0",
+            "wlan0",
+            "enx001122334455",
+            "usb0",
+            "br0",
+            "br-lan",
+        ] {
             assert!(usual.include(&plain(real)), "{real}");
         }
-        for dockers in ["docker0", "docker_gwbridge", "br-0a1b2c3d4e5f", "veth12ab34c"] {
+        for dockers in ["docker0", "docker_gwbridge", "veth12ab34c"] {
             assert!(!usual.include(&plain(dockers)), "{dockers}");
         }
     }
 
     #[test]
-    fn bridges_and_their_ports_are_excluded_regardless_of_name() {
+    fn private_bridges_and_bridge_ports_are_excluded_regardless_of_name() {
         let usual = Interfaces::default();
         assert!(!usual.include(&Facts {
-            bridge: true,
+            is_private_bridge: true,
             ..plain("lan")
         }));
         assert!(!usual.include(&Facts {
@@ -197,7 +252,7 @@ mod tests {
         };
         assert!(list.include(&plain("veth1")));
         assert!(list.include(&Facts {
-            bridge: true,
+            is_private_bridge: true,
             ..plain("br-lan")
         }));
         assert!(!list.include(&plain("eth0")));

@@ -4,8 +4,10 @@
 //! digits of the id) must not be changed silently.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
-    net::{IpAddr, SocketAddr, SocketAddrV4, SocketAddrV6},
+    net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4, SocketAddrV6},
+    ops::Deref,
     time::Duration,
 };
 
@@ -13,13 +15,14 @@ use api::{
     NodeId,
     join::{Announcement, Sighting},
 };
+use if_addrs::Interface;
 use mdns_sd::{
     IfKind, IfPredicate, Receiver, ResolvedService, ScopedIp, ServiceDaemon, ServiceEvent, ServiceInfo,
 };
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 use tracing::debug;
 
-use super::{Discovery, DiscoveryError, Event, Interfaces, txt};
+use super::{Discovery, DiscoveryError, Event, Interfaces, Reach, interfaces::is_tunnel, txt};
 
 /// The service by which nodes find each other.
 const SERVICE: &str = "_bramble._tcp.local.";
@@ -32,17 +35,21 @@ const LOOK_AT_ADDRESSES: Duration = Duration::from_secs(3);
 const ANNOUNCEMENT_REPEATS: u8 = 2;
 
 /// The delay between a goodbye packet and the announcement that replaces it. Goodbye packets are repeated after 120 ms.
-pub(super) const GOODBYE: Duration = Duration::from_millis(300);
+const GOODBYE: Duration = Duration::from_millis(300);
 
 /// The time that a stopping node waits for its goodbye packets to be sent.
 const ENDING: Duration = Duration::from_millis(500);
+
+/// The TXT key that lists all IPv4 addresses of a node that has several, and their maximum number.
+const LISTED: &str = "ips";
+const MAX_LISTED: usize = 8;
 
 /// The maximum number of tracked nodes. Only forged announcements can exceed it.
 const MAX_IN_SIGHT: usize = 1024;
 
 /// Discovers nodes by multicast DNS, and announces this one. Sends goodbye packets when dropped.
 pub struct Mdns {
-    daemon: ServiceDaemon,
+    daemon: Daemon,
     browser: Receiver<ServiceEvent>,
     /// The receiver that replaces `browser` once that has delivered its remaining events.
     next_browser: Option<Receiver<ServiceEvent>>,
@@ -50,6 +57,9 @@ pub struct Mdns {
     hostname: String,
     port: u16,
     said: Option<Announcement>,
+    /// The number of announcements so far. It makes each TXT record unique, because mdns-sd reports no change when a record
+    /// returns to a value that is still in its cache.
+    serial: u64,
     /// The announced addresses, and the number of repeats remaining.
     addresses: (BTreeSet<IpAddr>, u8),
     look: Interval,
@@ -74,7 +84,8 @@ impl Mdns {
     /// # Errors
     /// Returns [`DiscoveryError::Mdns`] if no multicast socket can be opened.
     pub fn start(interfaces: Interfaces, name: &str, port: u16) -> Result<Self, DiscoveryError> {
-        let daemon = daemon(&interfaces)?;
+        let selected = interfaces.clone();
+        let daemon = Daemon::start(move |interface| selected.counts(interface))?;
         let browser = daemon.browse(SERVICE).map_err(DiscoveryError::Mdns)?;
         let mut look = interval(LOOK_AT_ADDRESSES);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -87,16 +98,12 @@ impl Mdns {
             hostname: format!("{name}.local."),
             port,
             said: None,
+            serial: 0,
             addresses: (BTreeSet::new(), 0),
             look,
             renamed: None,
             in_sight: BTreeMap::new(),
         })
-    }
-
-    /// The mDNS responder, for [`BrambleName`](super::BrambleName).
-    pub(super) fn daemon(&self) -> &ServiceDaemon {
-        &self.daemon
     }
 
     /// Publishes `name.local` instead of the previous name.
@@ -145,15 +152,23 @@ impl Mdns {
     }
 
     fn say(&self, announcement: &Announcement) -> Result<(), DiscoveryError> {
+        let mut entries = txt::write(announcement);
+        entries.push(("n", self.serial.to_string()));
+        // Address records cover only one network, but a reflector can bring this node's responses from another.
+        let own = self.interfaces.addresses().into_iter().filter(IpAddr::is_ipv4);
+        let own: Vec<String> = own.take(MAX_LISTED).map(|address| address.to_string()).collect();
+        if own.len() > 1 {
+            entries.push((LISTED, own.join(",")));
+        }
         let info = ServiceInfo::new(
             SERVICE,
             &announcement.node.to_string(),
             &self.hostname,
             (),
             self.port,
-            txt::write(announcement).as_slice(),
+            entries.as_slice(),
         );
-        register(&self.daemon, info).map(|_| ())
+        register(&self.daemon, info)
     }
 
     /// Announces everything again if this machine's addresses have changed.
@@ -162,6 +177,7 @@ impl Mdns {
         let (known, again) = &mut self.addresses;
         if *known != addresses {
             (*known, *again) = (addresses, ANNOUNCEMENT_REPEATS);
+            self.serial += 1;
         }
         if *again > 0 {
             *again -= 1;
@@ -176,14 +192,28 @@ impl Mdns {
         if self.me() == Some(node) || instance(&service.fullname)? != node {
             return None;
         }
-        let mut addresses: Vec<SocketAddr> = service
+        let mut ranked: Vec<_> = service
             .addresses
             .iter()
-            .filter_map(|address| reached(address, service.port))
-            .filter(|address| self.interfaces.loopback || !address.ip().is_loopback())
+            .filter_map(|address| Some((is_behind_tunnel(address), reached(address, service.port)?)))
+            .filter(|(_, address)| self.interfaces.loopback || !address.ip().is_loopback())
             .collect();
-        addresses.sort_by_key(|address| (preference(address), *address));
+        ranked.sort_by_key(|(is_tunnelled, address)| {
+            (*is_tunnelled, Reverse(Reach::of(address.ip())), *address)
+        });
+        let mut addresses: Vec<SocketAddr> = ranked.into_iter().map(|(_, address)| address).collect();
         addresses.dedup();
+        let listed = service
+            .get_property_val_str(LISTED)
+            .unwrap_or_default()
+            .split(',')
+            .take(MAX_LISTED);
+        for ip in listed.filter_map(|ip| ip.parse::<Ipv4Addr>().ok()) {
+            let address = SocketAddr::from((ip, service.port));
+            if !ip.is_loopback() && !addresses.contains(&address) {
+                addresses.push(address);
+            }
+        }
         let sighting = Sighting {
             announcement,
             addresses,
@@ -203,6 +233,7 @@ impl Mdns {
 impl Discovery for Mdns {
     fn announce(&mut self, announcement: &Announcement) -> Result<(), DiscoveryError> {
         self.in_sight.remove(&announcement.node);
+        self.serial += 1;
         // A pending goodbye packet would withdraw the announcement.
         if self.renamed.is_none() {
             self.say(announcement)?;
@@ -262,44 +293,61 @@ impl Discovery for Mdns {
     }
 }
 
-impl Drop for Mdns {
+/// An mDNS daemon that follows the selected interfaces as they change. Dropping it sends goodbye packets for its services.
+pub(super) struct Daemon(ServiceDaemon);
+
+impl Daemon {
+    pub(super) fn start(
+        is_selected: impl Fn(&Interface) -> bool + Send + Sync + 'static,
+    ) -> Result<Self, DiscoveryError> {
+        let daemon = Self(ServiceDaemon::new().map_err(DiscoveryError::Mdns)?);
+        daemon
+            .disable_interface(IfKind::All)
+            .and_then(|()| daemon.enable_interface(IfKind::Predicate(IfPredicate::new(is_selected))))
+            // A cable that is plugged in late should not have to wait for the usual five seconds.
+            .and_then(|()| daemon.set_ip_check_interval(2))
+            .map_err(DiscoveryError::Mdns)?;
+        Ok(daemon)
+    }
+}
+
+impl Deref for Daemon {
+    type Target = ServiceDaemon;
+
+    fn deref(&self) -> &ServiceDaemon {
+        &self.0
+    }
+}
+
+impl Drop for Daemon {
     fn drop(&mut self) {
-        if let Some(me) = self.me() {
-            _ = self.daemon.unregister(&format!("{me}.{SERVICE}"));
-        }
         // The thread exits within a millisecond. If the process exited first, no goodbye would be sent.
-        if let Ok(ended) = self.daemon.shutdown() {
+        if let Ok(ended) = self.0.shutdown() {
             _ = ended.recv_timeout(ENDING);
         }
     }
 }
 
-/// Creates an mDNS responder that follows the selected interfaces as they change.
-fn daemon(interfaces: &Interfaces) -> Result<ServiceDaemon, DiscoveryError> {
-    let daemon = ServiceDaemon::new().map_err(DiscoveryError::Mdns)?;
-    let interfaces = interfaces.clone();
-    let counts = IfPredicate::new(move |interface| interfaces.counts(interface));
-    daemon
-        .disable_interface(IfKind::All)
-        .map_err(DiscoveryError::Mdns)?;
-    daemon
-        .enable_interface(IfKind::Predicate(counts))
-        .map_err(DiscoveryError::Mdns)?;
-    // A cable that is plugged in late should not have to wait for the usual five seconds.
-    daemon.set_ip_check_interval(2).map_err(DiscoveryError::Mdns)?;
-    Ok(daemon)
-}
-
-/// Publishes a service with this machine's addresses, under exactly its name; returns the full name.
+/// Publishes a service with the daemon's addresses, under exactly its name.
 pub(super) fn register(
     daemon: &ServiceDaemon,
     info: Result<ServiceInfo, mdns_sd::Error>,
-) -> Result<String, DiscoveryError> {
+) -> Result<(), DiscoveryError> {
     let mut info = info.map_err(DiscoveryError::Mdns)?.enable_addr_auto();
     info.set_requires_probe(false);
-    let fullname = info.get_fullname().to_owned();
-    daemon.register(info).map_err(DiscoveryError::Mdns)?;
-    Ok(fullname)
+    daemon.register(info).map_err(DiscoveryError::Mdns)
+}
+
+/// Returns whether an address was discovered only through a VPN.
+fn is_behind_tunnel(address: &ScopedIp) -> bool {
+    match address {
+        ScopedIp::V4(v4) => v4
+            .interface_ids()
+            .iter()
+            .all(|interface| is_tunnel(&interface.name)),
+        ScopedIp::V6(v6) => is_tunnel(&v6.scope_id().name),
+        _ => false,
+    }
 }
 
 /// The node whose instance has this full name.
@@ -317,16 +365,6 @@ fn reached(address: &ScopedIp, port: u16) -> Option<SocketAddr> {
             (!link_local || scope != 0).then(|| SocketAddr::V6(SocketAddrV6::new(*v6.addr(), port, 0, scope)))
         }
         _ => None,
-    }
-}
-
-/// IPv4 comes first, because users test their networks with it. Link-local comes last, but works without a router.
-fn preference(address: &SocketAddr) -> u8 {
-    match address.ip() {
-        IpAddr::V4(v4) if !v4.is_link_local() => 0,
-        IpAddr::V6(v6) if !v6.is_unicast_link_local() => 1,
-        IpAddr::V4(_) => 2,
-        IpAddr::V6(_) => 3,
     }
 }
 
@@ -352,7 +390,7 @@ mod tests {
         .into_iter()
         .map(|text| text.parse().unwrap())
         .collect();
-        addresses.sort_by_key(|address| (preference(address), *address));
+        addresses.sort_by_key(|address| Reverse(Reach::of(address.ip())));
         let shown: Vec<String> = addresses.iter().map(ToString::to_string).collect();
         assert_eq!(
             shown,

@@ -7,18 +7,17 @@
 //! ```
 //!
 //! There are two sources of [`Event`]s: multicast DNS, and a list of addresses for networks without multicast. Events
-//! from both are unauthenticated claims. The leader also publishes the bramble's name, `bramble.local`
-//! ([`BrambleName`]).
+//! from both are unauthenticated claims.
 //!
-//! Selecting [`interfaces`], encoding TXT records and deciding which node publishes the name ([`OneName`]) involve no
-//! I/O.
+//! [`name`] publishes and looks up other names, such as `bramble.local`, on individual [`Network`]s. The `node` crate decides
+//! which node does so.
 //!
 //! `cluster::nodes::bootstrap` decides what to do about discovered nodes, and `transport::join` sends join requests.
 
 pub mod interfaces;
 mod mdns;
-mod name;
-mod one_name;
+pub mod name;
+mod network;
 mod peers;
 pub(crate) mod rejected_peers;
 mod txt;
@@ -32,8 +31,7 @@ use api::{
 
 pub use interfaces::Interfaces;
 pub use mdns::Mdns;
-pub use name::BrambleName;
-pub use one_name::{NameStep, OneName};
+pub use network::{Network, Reach};
 pub use peers::Peers;
 
 /// A node appeared, changed its announcement, or disappeared.

@@ -1,112 +1,100 @@
-//! Publishes the bramble's name, `bramble.local`, which resolves to the leader.
+//! Publishes a `.local` name on one network, and finds out who responds to a name.
 //!
-//! Other machines cache the address records for at most 120 seconds. A new leader's records replace them, and a goodbye
-//! packet expires them immediately. The name is never changed because of a conflict with another machine.
-//!
-//! A network that a node hosts, such as Wi-Fi for tablets, does not receive announcements from a leader elsewhere. The
-//! node therefore always publishes the name on that network, and forwards portal requests to the leader.
+//! Each of these has its own mDNS daemon. A shared one would announce a link-local address on every interface, and would
+//! answer a lookup from its cache.
 
-use std::time::Instant;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
 
-use mdns_sd::{IfKind, ServiceDaemon, ServiceInfo};
+use mdns_sd::{HostnameResolutionEvent, IfKind, ScopedIp, ServiceInfo};
 
 use super::{
-    DiscoveryError, Mdns,
-    mdns::{GOODBYE, register},
-    one_name::NameStep,
+    DiscoveryError, Network,
+    mdns::{Daemon, register},
 };
 
 /// The portal's service type, for programs that browse for web pages.
 const PORTAL: &str = "_http._tcp.local.";
 
-/// Publishes and withdraws the bramble's name on request.
-pub struct BrambleName {
-    daemon: ServiceDaemon,
-    name: String,
-    port: u16,
-    /// The interface of the network that this node hosts, if any.
-    own_network: Option<String>,
-    /// The full name under which the portal is published.
-    published: Option<String>,
-    /// When it was last withdrawn.
-    withdrawn: Option<Instant>,
-}
+/// How long a client that misses an announcement may keep an old address. This is the shortest TTL that mdns-sd allows.
+const TTL_S: u32 = 10;
 
-impl std::fmt::Debug for BrambleName {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("BrambleName")
-            .field("published", &self.published)
-            .finish_non_exhaustive()
-    }
-}
+/// The duration of a lookup, which sends two queries a second apart.
+const LOOKUP_MS: u64 = 2000;
 
-impl BrambleName {
-    /// Creates a publisher for the bramble `name`, whose portal is on `port`. It uses the responder of `mdns`, and must
-    /// not outlive it.
-    pub fn new(mdns: &Mdns, name: &str, port: u16) -> Self {
-        Self {
-            daemon: mdns.daemon().clone(),
-            name: name.to_owned(),
-            port,
-            own_network: None,
-            published: None,
-            withdrawn: None,
-        }
-    }
+/// A name that resolves to this machine on one network. Dropping it sends goodbye packets.
+#[expect(missing_debug_implementations, reason = "the daemon has none")]
+pub struct Publication(Daemon);
 
-    /// Sets the interface of the network that this node hosts, if any.
-    #[must_use]
-    pub fn with_own_network(mut self, interface: Option<String>) -> Self {
-        self.own_network = interface;
-        self
-    }
-
-    /// Applies a decision of [`OneName`](super::OneName). Must also be called when there is nothing to do.
+impl Publication {
+    /// Publishes `name.local`, and a web page at `port`. It does not check whether the name is in use.
+    ///
+    /// Follow it with a [`lookup`]. mdns-sd announces each address only over its own IP version, whereas it answers queries over
+    /// both. avahi has one cache per version, so only the answers replace all of the previous publisher's records.
     ///
     /// # Errors
-    /// Fails if the mDNS daemon has stopped or the name is not valid.
-    pub fn carry_out(&mut self, step: NameStep) -> Result<(), DiscoveryError> {
-        match step {
-            NameStep::Keep => match self.own_network.clone() {
-                // A pending goodbye packet would withdraw the name.
-                Some(interface)
-                    if self.published.is_none() && self.withdrawn.is_none_or(|at| at.elapsed() > GOODBYE) =>
-                {
-                    self.publish(&[], Some(interface))
-                }
-                _ => Ok(()),
-            },
-            NameStep::Withdraw => self.withdraw(),
-            NameStep::Publish(term) => self.publish(&[("term", &term.to_string())], None),
-        }
+    /// Fails if no multicast socket can be opened.
+    pub fn start(name: &str, network: &Network, port: u16) -> Result<Self, DiscoveryError> {
+        let (index, addresses) = (network.index, network.published());
+        let daemon = Daemon::start(move |interface| {
+            interface.index == Some(index) && addresses.contains(&interface.ip())
+        })?;
+        let properties = [("path", "/")];
+        let info = ServiceInfo::new(
+            PORTAL,
+            name,
+            &format!("{name}.local."),
+            (),
+            port,
+            properties.as_slice(),
+        );
+        register(
+            &daemon,
+            info.and_then(|mut info| info.set_host_ttl(TTL_S).map(|()| info)),
+        )?;
+        Ok(Self(daemon))
     }
 
-    /// Publishes on all interfaces, or on `only` one.
-    fn publish(&mut self, more: &[(&str, &str)], only: Option<String>) -> Result<(), DiscoveryError> {
-        let host = format!("{}.local.", self.name);
-        let entries = [&[("path", "/")], more].concat();
-        let mut info = ServiceInfo::new(PORTAL, &self.name, &host, (), self.port, entries.as_slice());
-        if let (Ok(info), Some(interface)) = (&mut info, only) {
-            info.set_interfaces(vec![IfKind::Name(interface)]);
-        }
-        self.published = Some(register(&self.daemon, info)?);
-        Ok(())
-    }
-
-    fn withdraw(&mut self) -> Result<(), DiscoveryError> {
-        let Some(fullname) = self.published.take() else {
-            return Ok(());
-        };
-        self.withdrawn = Some(Instant::now());
-        self.daemon
-            .unregister(&fullname)
-            .map(|_| ())
-            .map_err(DiscoveryError::Mdns)
+    /// Stops without goodbye packets, which would also withdraw the next publisher's identical records.
+    pub fn hand_over(self) {
+        _ = self.0.disable_interface(IfKind::All);
     }
 }
 
-impl Drop for BrambleName {
-    fn drop(&mut self) {
-        _ = self.withdraw();
+/// The addresses with which a name was answered, by the index of the interface.
+pub type Responders = BTreeMap<u32, BTreeSet<IpAddr>>;
+
+/// Asks for `name.local` on these networks. The result has an entry for each of them, and includes this machine's own answers.
+///
+/// # Errors
+/// Fails if no multicast socket can be opened.
+pub async fn lookup(name: String, indexes: BTreeSet<u32>) -> Result<Responders, DiscoveryError> {
+    let mut responders: Responders = indexes.iter().map(|index| (*index, BTreeSet::new())).collect();
+    let daemon =
+        Daemon::start(move |interface| interface.index.is_some_and(|index| indexes.contains(&index)))?;
+    let events = daemon.resolve_hostname(&format!("{name}.local."), Some(LOOKUP_MS));
+    let events = events.map_err(DiscoveryError::Mdns)?;
+    while let Ok(event) = events.recv_async().await {
+        let addresses = match event {
+            HostnameResolutionEvent::AddressesFound(_, addresses) => addresses,
+            HostnameResolutionEvent::SearchTimeout(_) => break,
+            _ => continue,
+        };
+        for address in &addresses {
+            let interfaces = match address {
+                ScopedIp::V4(address) => address.interface_ids(),
+                ScopedIp::V6(address) => std::slice::from_ref(address.scope_id()),
+                _ => &[],
+            };
+            for interface in interfaces {
+                responders
+                    .entry(interface.index)
+                    .or_default()
+                    .insert(address.to_ip_addr());
+            }
+        }
     }
+    Ok(responders)
 }

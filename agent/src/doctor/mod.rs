@@ -15,7 +15,7 @@ use std::{
 };
 
 use api::{Memory, Message, NodeId, ToMessage, message, sensors::Sensors};
-use hardware::doctor::{CardTest, Facts, LightTest, Machine, PeerTest, probes};
+use hardware::doctor::{CardTest, Facts, Foreign, LightTest, Machine, PeerTest, probes};
 use tokio::{task::spawn_blocking, time::timeout};
 
 use crate::{
@@ -94,6 +94,8 @@ pub struct Subject {
     pub is_leader: bool,
     /// The latest sensor readings of the running node, which include earlier problems.
     pub sensors: Sensors,
+    /// The mistakes in its settings.
+    pub settings_problems: Vec<String>,
 }
 
 impl Subject {
@@ -160,6 +162,11 @@ impl Subject {
             peers,
             docker,
             light,
+            settings_problems: self
+                .settings_problems
+                .iter()
+                .map(|problem| Foreign::new(problem))
+                .collect(),
         })
     }
 
@@ -229,6 +236,7 @@ mod tests {
             light: None,
             is_leader: false,
             sensors: Sensors::default(),
+            settings_problems: Vec::new(),
         };
         let (started, has_started) = oneshot::channel();
         let mut first = Box::pin(subject.examine(async {

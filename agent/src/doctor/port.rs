@@ -40,6 +40,7 @@ pub struct Doctor {
     client: Client,
     light: NodeLight,
     vitals: Vitals,
+    settings_problems: Vec<String>,
     latest: Arc<Mutex<Option<Facts>>>,
 }
 
@@ -50,6 +51,7 @@ impl Doctor {
         client: Client,
         light: NodeLight,
         vitals: Vitals,
+        settings_problems: Vec<String>,
     ) -> Self {
         Self {
             config,
@@ -57,6 +59,7 @@ impl Doctor {
             client,
             light,
             vitals,
+            settings_problems,
             latest: Arc::default(),
         }
     }
@@ -166,6 +169,7 @@ impl Doctor {
             light: Some(self.light.clone()),
             is_leader: self.members.leader() == Some(config.node),
             sensors: sensors.unwrap_or_default(),
+            settings_problems: self.settings_problems.clone(),
         }
     }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use api::{
     FunctionName, Message, NodeVitals, ReplicaId,
     join::BrambleId,
+    names::NameReport,
     power::PowerAction,
     sensors::Warning,
     sync::ReplicaUsage,
@@ -34,6 +35,10 @@ pub(crate) struct Inputs {
     pub(crate) vitals: watch::Receiver<NodeVitals>,
     /// Written by the supervisor of this node's controller.
     pub(crate) controller_warning: watch::Receiver<Option<Warning>>,
+    /// Written by the task that publishes the bramble's name.
+    pub(crate) name: watch::Receiver<NameStatus>,
+    /// The mistakes in this node's settings.
+    pub(crate) settings_problems: Vec<String>,
     /// Written by the update task.
     pub(crate) update: watch::Receiver<UpdateStatus>,
     /// The newest update on this node's USB sticks. Written by the task that watches them.
@@ -88,6 +93,15 @@ impl SyncTrigger {
     pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
         self.0.subscribe()
     }
+}
+
+/// The state of the bramble's name on this node's networks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NameStatus {
+    /// The facts from which the leader decides whether to choose another name.
+    pub report: Option<NameReport>,
+    /// The warnings for users.
+    pub warnings: Vec<Warning>,
 }
 
 /// This node's progress with an update.

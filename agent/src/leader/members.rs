@@ -91,7 +91,7 @@ struct Inner {
     gateway: Gateway,
     controller: Option<Box<dyn OwnController>>,
     /// The members that discovery currently sees.
-    sighted: RwLock<BTreeMap<NodeId, (SocketAddr, Role)>>,
+    sighted: RwLock<BTreeMap<NodeId, (Vec<SocketAddr>, Role)>>,
     /// The leader according to this node's own controller, which learns of it long before the routes do.
     leader: watch::Sender<Option<NodeId>>,
 }
@@ -135,25 +135,23 @@ impl Members {
         self.0.before.members.as_ref()
     }
 
-    fn sighted(&self) -> RwLockReadGuard<'_, BTreeMap<NodeId, (SocketAddr, Role)>> {
+    fn sighted(&self) -> RwLockReadGuard<'_, BTreeMap<NodeId, (Vec<SocketAddr>, Role)>> {
         self.0.sighted.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn sighted_mut(&self) -> RwLockWriteGuard<'_, BTreeMap<NodeId, (SocketAddr, Role)>> {
+    fn sighted_mut(&self) -> RwLockWriteGuard<'_, BTreeMap<NodeId, (Vec<SocketAddr>, Role)>> {
         self.0.sighted.write().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a discovered node if it is a member of `bramble`.
     pub fn add_sighting(&self, sighting: &Sighting, bramble: BrambleId) {
         let node = sighting.announcement.node;
-        match (sighting.announcement.standing, sighting.addresses.first()) {
-            (
-                Standing::Member {
-                    bramble: of, role, ..
-                },
-                Some(address),
-            ) if of == bramble => {
-                self.sighted_mut().insert(node, (*address, role));
+        match sighting.announcement.standing {
+            Standing::Member {
+                bramble: of, role, ..
+            } if of == bramble && !sighting.addresses.is_empty() => {
+                self.sighted_mut()
+                    .insert(node, (sighting.addresses.clone(), role));
             }
             _ => self.remove_sighting(node),
         }
@@ -230,11 +228,12 @@ impl Members {
         (*me == node).then(|| own.now())
     }
 
-    /// Returns the currently discovered address of `node`, or this node's own. It takes precedence over a reported
-    /// address.
-    pub fn seen_at(&self, node: NodeId) -> Option<SocketAddr> {
-        self.own_address(node)
-            .or_else(|| Some(self.sighted().get(&node)?.0))
+    /// Returns the currently discovered addresses of `node`, the best first, or this node's own. They take precedence over a
+    /// reported address.
+    pub fn seen_at(&self, node: NodeId) -> Vec<SocketAddr> {
+        let own = self.own_address(node).map(|address| vec![address]);
+        own.or_else(|| Some(self.sighted().get(&node)?.0.clone()))
+            .unwrap_or_default()
     }
 
     /// Returns the address for requests to `node`: the reported one, or else the discovered one.
@@ -249,7 +248,7 @@ impl Members {
             .or_else(reported)
             .or_else(replicated)
             .or_else(before)
-            .or_else(|| Some(self.sighted().get(&node)?.0))
+            .or_else(|| self.sighted().get(&node)?.0.first().copied())
     }
 
     /// Returns the address to use for `node` when another node reports it at `address`. Other nodes may not know this
@@ -394,7 +393,7 @@ mod tests {
         assert_eq!(members.controllers(), [(id(1), at(3))]);
         assert_eq!(
             members.seen_at(id(1)),
-            Some(at(4)),
+            [at(4)],
             "clients learn the discovered address separately"
         );
 
@@ -406,7 +405,7 @@ mod tests {
         );
         members.remove_sighting(id(1));
         members.remove_sighting(id(5));
-        assert_eq!((members.seen_at(id(1)), members.address(id(5))), (None, None));
+        assert_eq!((members.seen_at(id(1)), members.address(id(5))), (vec![], None));
     }
 
     #[test]

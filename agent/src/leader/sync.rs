@@ -3,11 +3,12 @@
 //! The leader holds each request open for up to a second. When a replica changes phase or a call waits for a replica,
 //! the open request is replaced immediately. A node that cannot reach any controller leaves its replicas running.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{cmp::Reverse, collections::BTreeSet, sync::Arc, time::Duration};
 
 use api::{
     Generation, Message, NodeId, NodeVitals,
     images::Holdings,
+    sensors::{Severity, Warning},
     sync::{BRIEF_WAIT, Orders, Phase, SILENCE, SYNC_PATH, SyncAnswer, SyncRequest},
     totals::Totals,
     updates::UpdateOrder,
@@ -28,7 +29,7 @@ use crate::{
     files::{packages, sources},
     images::listing::ImageList,
     leader::{
-        channels::{Inputs, Outputs},
+        channels::{Inputs, NameStatus, Outputs},
         counts::Counts,
         heartbeat::Heartbeat,
         members::Members,
@@ -52,6 +53,9 @@ const SKIP_FOR: Duration = SILENCE;
 /// The first change replaces a request at once. Each further replacement without a response waits longer by the first
 /// duration, up to the second, so that responses arrive even during constant changes.
 const REPLACE_AFTER: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(30));
+
+/// How long a newly admitted node tries to reach the leader before its screen reports the problem.
+const JOIN_PATIENCE: Duration = Duration::from_secs(15);
 
 /// The maximum size of a response, far above the routes and orders for a thousand nodes.
 const ANSWER_BYTES: usize = 32 << 20;
@@ -77,6 +81,8 @@ pub(crate) struct Sync {
     missed: Option<(NodeId, Instant)>,
     /// The first-visit code that is currently displayed.
     shown_code: Option<String>,
+    /// Whether the screen explains why this node cannot finish joining.
+    shows_join_problem: bool,
     next_controller: usize,
     /// Whether the last attempts failed. An outage is logged only once, to limit writes to the SD card.
     cut_off: bool,
@@ -138,6 +144,7 @@ impl Sync {
             brief_until: Instant::now(),
             missed: None,
             shown_code: None,
+            shows_join_problem: false,
             next_controller: 0,
             cut_off: false,
             pause: RETRY.0,
@@ -384,6 +391,19 @@ impl Sync {
         // Messages are ordered by their text, so the ids line up with the set of texts.
         let (warnings, warnings_i18n) = warnings.into_iter().map(bounded::into_parts).unzip();
         let mut vitals = self.inputs.vitals.borrow().clone();
+        let NameStatus {
+            report,
+            warnings: about_name,
+        } = self.inputs.name.borrow().clone();
+        vitals.name = report;
+        let about_settings = self.inputs.settings_problems.iter().map(|problem| {
+            let (sentence, fix) = api::settings::explain(problem.clone());
+            Warning::new("settings-mistake", Severity::Warning, sentence, fix)
+        });
+        vitals
+            .problems
+            .extend(about_name.into_iter().chain(about_settings));
+        vitals.problems.sort_by_key(|problem| Reverse(problem.severity));
         let warning = self.inputs.controller_warning.borrow().clone();
         vitals.problems.splice(0..0, warning);
         NodeVitals {
@@ -405,6 +425,15 @@ impl Sync {
         if !std::mem::replace(&mut self.cut_off, true) {
             warn!(controller = %peer.id, address = %peer.address, error = reason, "cannot sync with the leader; this node keeps its replicas running");
         }
+        let is_joining = self.members.before().is_none() && self.gateway.routes().nodes.is_empty();
+        if is_joining && self.outputs.notice.borrow().heard.elapsed() > JOIN_PATIENCE {
+            self.shows_join_problem = true;
+            self.outputs.screen_message.say(Some(&format!(
+                "This Pi was admitted, but cannot reach the leader at {}: {reason}.\n\
+                 Check that the leader is on, and that the network lets the Pis connect to each other.",
+                peer.address.ip()
+            )));
+        }
     }
 
     /// Applies the orders. Returns `false` if they are rejected.
@@ -417,7 +446,7 @@ impl Sync {
             // If they do not fit, the next request asks for all routes.
             self.routes = self.gateway.change_routes(changes).then_some(revision);
         }
-        if orders.first_visit_code != self.shown_code {
+        if std::mem::take(&mut self.shows_join_problem) || orders.first_visit_code != self.shown_code {
             if let Some(code) = &orders.first_visit_code {
                 info!(
                     "the admin password is not set yet: open the portal and choose it with the code {code}"

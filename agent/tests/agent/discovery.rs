@@ -16,7 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use agent::discovery::{BrambleName, Discovery, Event, Interfaces, Mdns, NameStep, Peers};
+use agent::discovery::{Discovery, Event, Interfaces, Mdns, Peers};
 use api::{
     NodeId,
     join::{BrambleId, KeyTag, Role, Sighting, Standing},
@@ -36,9 +36,6 @@ const PORT: u16 = 7443;
 
 /// The variable that holds the node number, in processes that act as nodes.
 const PLAYS: &str = "BRAMBLE_TEST_DISCOVERY_NODE";
-
-/// The interface of the network that the node hosts, if any.
-const MAKES: &str = "BRAMBLE_TEST_DISCOVERY_MAKES";
 
 fn leader(term: u64) -> Standing {
     Standing::Member {
@@ -74,8 +71,6 @@ fn node_in_a_namespace() {
     runtime.block_on(async {
         let id = NodeId::from_number(number);
         let mut mdns = Mdns::start(Interfaces::default(), &format!("pi-4b-{}", id.tail()), PORT).unwrap();
-        let mut name = BrambleName::new(&mdns, "bramble", 80).with_own_network(std::env::var(MAKES).ok());
-        let mut look = tokio::time::interval(Duration::from_millis(500));
         mdns.announce(&announcement(id, CANDIDATE)).unwrap();
         let (give, mut orders) = tokio::sync::mpsc::unbounded_channel();
         std::thread::spawn(move || {
@@ -90,24 +85,20 @@ fn node_in_a_namespace() {
                     }
                     Event::Lost(node) => tell(format_args!("lost {}", node.tail())),
                 },
-                _ = look.tick() => name.carry_out(NameStep::Keep).unwrap(),
                 order = orders.recv() => {
                     let Some(order) = order else { return };
                     match order.split_once(' ') {
                         Some(("lead", term)) => {
                             let term = term.parse().unwrap();
                             mdns.announce(&announcement(id, leader(term))).unwrap();
-                            name.carry_out(NameStep::Publish(term)).unwrap();
                         }
                         _ if order == "step down" => {
                             mdns.announce(&announcement(id, CANDIDATE)).unwrap();
-                            name.carry_out(NameStep::Withdraw).unwrap();
                         }
                         Some(("rename", to)) => mdns.rename(to),
                         Some(("resolve", what)) => tell(format_args!("{what} is {:?}", resolve(what).await)),
                         _ => {
                             // Allows time for the last goodbye packet to be sent.
-                            drop(name);
                             drop(mdns);
                             tokio::time::sleep(Duration::from_millis(500)).await;
                             return;
@@ -213,25 +204,7 @@ impl Lan {
         ip_does(&format!("-n {} link set port{node} {state}", self.name(0)));
     }
 
-    /// Connects `node` to a machine that is on no other network.
-    fn make_network(&mut self, node: u8, tablet: u8) {
-        let (maker, name) = (self.name(node), self.name(tablet));
-        ip_does(&format!("netns add {name}"));
-        self.nodes.push(tablet);
-        ip_does(&format!(
-            "link add eth0 netns {name} type veth peer name wlan0 netns {maker}"
-        ));
-        for (name, interface, number) in [(&maker, "wlan0", 1), (&name, "eth0", 20)] {
-            ip_does(&format!("-n {name} addr add 10.86.0.{number}/24 dev {interface}"));
-            ip_does(&format!("-n {name} link set {interface} up"));
-        }
-    }
-
     fn start(&self, node: u8) -> Node {
-        self.start_with(node, &[])
-    }
-
-    fn start_with(&self, node: u8, environment: &[(&str, &str)]) -> Node {
         let mut process = Command::new("ip")
             .args(["netns", "exec", &self.name(node)])
             .arg(std::env::current_exe().unwrap())
@@ -242,7 +215,6 @@ impl Lan {
                 "--nocapture",
             ])
             .env(PLAYS, node.to_string())
-            .envs(environment.iter().copied())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::inherit())
@@ -331,32 +303,7 @@ fn lan() -> Option<Lan> {
 }
 
 #[test]
-fn a_node_publishes_the_bramble_name_on_its_hosted_network_regardless_of_the_leader() {
-    let Some(mut lan) = lan() else { return };
-    (1..=2).for_each(|node| lan.plug_in(node));
-    lan.make_network(1, 3);
-    let (mut maker, mut leads) = (lan.start_with(1, &[(MAKES, "wlan0")]), lan.start(2));
-    let mut tablet = lan.start(3);
-    tablet.says(&["sees 0001"], SOON);
-    leads.order("lead 3");
-    maker.says(&["sees 0002", "Leader(3)"], SOON);
-    tablet.resolves("bramble.local", &["10.86.0.1"]);
-    maker.resolves("bramble.local", &["10.77.0.2"]);
-
-    // The same applies after the node has been the leader for a while.
-    leads.order("step down");
-    maker.order("lead 4");
-    leads.says(&["sees 0001", "Leader(4)"], SOON);
-    maker.order("step down");
-    leads.order("lead 5");
-    maker.says(&["sees 0002", "Leader(5)"], SOON);
-    std::thread::sleep(Duration::from_secs(3));
-    tablet.resolves("bramble.local", &["10.86.0.1"]);
-    maker.resolves("bramble.local", &["10.77.0.2"]);
-}
-
-#[test]
-fn nodes_detect_arrivals_and_departures_and_agree_on_one_name() {
+fn nodes_detect_arrivals_and_departures_and_changed_roles() {
     let Some(mut lan) = lan() else { return };
     (1..=3).for_each(|node| lan.plug_in(node));
     let (mut one, mut two) = (lan.start(1), lan.start(2));
@@ -379,11 +326,9 @@ fn nodes_detect_arrivals_and_departures_and_agree_on_one_name() {
     let (_, took) = three.says(&["sees 0001"], SOON);
     println!("seen {took:?} after the cable was plugged in");
 
-    // Only the leader publishes the bramble's name, and it announces its term.
-    three.resolves("bramble.local", &[]);
+    // The leader announces its term.
     two.order("lead 3");
     one.says(&["sees 0002", "Leader(3)"], SOON);
-    three.resolves("bramble.local", &["10.77.0.2"]);
     three.resolves("pi-4b-0001.local", &["10.77.0.1"]);
 
     // Leadership moves.
@@ -391,7 +336,6 @@ fn nodes_detect_arrivals_and_departures_and_agree_on_one_name() {
     one.order("lead 4");
     three.says(&["sees 0001", "Leader(4)"], SOON);
     one.says(&["sees 0002", "Candidate"], SOON);
-    three.resolves("bramble.local", &["10.77.0.1"]);
 
     // A renamed node withdraws its old name.
     two.order("rename window");

@@ -9,9 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::FunctionName;
 
+mod config;
 mod quiet;
 mod signal;
 
+pub use config::{BLINKT_PINS, LightConfig, ParseLightConfigError};
 pub use quiet::{ParseQuietHoursError, QuietHours};
 pub use signal::{LightSignal, Look, Strength, Strip};
 

@@ -174,7 +174,6 @@ fn whatever_is_wrong_with_a_key_is_named_with_line_and_cure_and_the_good_rest_co
 fn what_can_only_be_checked_on_the_pi_carries_its_line() {
     let (settings, _) = read("# A card.\nlight = [\n  \"blinkt\",\n  \"gpio:99\"]\ninterfaces = \"eht0\"\n");
     let lines = |all: &[Written]| all.iter().map(|one| one.line).collect::<Vec<_>>();
-    assert_eq!(lines(&settings.lights), [3, 4]);
     assert_eq!(lines(&settings.interfaces), [5]);
 }
 
@@ -230,10 +229,91 @@ fn what_is_written_twice_is_told_with_the_one_that_counts() {
     assert_eq!(read(text).0.bramble.as_deref(), Some("class-4b"));
     assert_eq!(
         complaints(text),
-        [
-            "bramble.toml, line 3: `bramble` is set twice, and only the first value is used: remove one of them"
-        ]
+        ["bramble.toml, line 3: `bramble` is set twice; the value on line 1 is used: remove one of them"]
     );
+}
+
+#[test]
+fn a_syntax_error_costs_one_setting_and_is_reported_on_its_line() {
+    for broken in [
+        "light = [\"onboard\", \"blinkt\"",
+        "light = [\"onboard\", \"blinkt\",",
+        "light = [\"onboard\", \"blinkt",
+        "light = { kind = \"blinkt\"",
+        "docker = \"\"\"unix",
+        "docker = \"C:\\docker\"",
+        "[node",
+        "maple123",
+    ] {
+        let text = format!(
+            "portal = \"lab\"\n{broken}\n\n# The name.\nbramble = \"garden\"\nadmin_password = \"maple123\"\nnode_name = \"desk\"\n"
+        );
+        let (settings, problems) = read(&text);
+        let values = [
+            settings.portal,
+            settings.bramble,
+            settings.admin_password,
+            settings.node_name,
+        ];
+        assert_eq!(
+            values.map(Option::unwrap_or_default),
+            ["lab", "garden", "maple123", "desk"],
+            "{broken}"
+        );
+        assert!(!problems.is_empty(), "{broken}");
+        assert!(
+            !format!("{problems:?}").contains("maple123"),
+            "{broken}: {problems:?}"
+        );
+        if !broken.contains("\"\"\"") {
+            assert!(
+                problems.iter().all(|problem| problem.line == 2),
+                "{broken}: {problems:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_stray_backslash_is_named() {
+    for value in [r#""my\secret""#, r#""C:\users\me""#, r#""my secret\""#] {
+        let problems = complaints(&format!("admin_password = {value}\n"));
+        assert!(problems[0].contains("stray backslash"), "{value}: {problems:?}");
+    }
+}
+
+#[test]
+fn valid_toml_keeps_its_values() {
+    let text = "join_key = '''\nfive random words\nportal = x\n[are]\ngood'''\nadmin_password = \"tab\\there\"\n\
+                peers = [\n  \"10.0.0.1\", # bramble = \"x\"\n  \"[fe80::1]\",\n]\n\"bramble\" = 'garden'\n";
+    let (settings, problems) = read(text);
+    assert_eq!(problems, []);
+    assert_eq!(
+        settings.join_key.unwrap(),
+        "five random words\nportal = x\n[are]\ngood"
+    );
+    assert_eq!(settings.admin_password.unwrap(), "tab\there");
+    assert_eq!((settings.peers.len(), settings.portal), (2, None));
+    assert_eq!(settings.bramble.unwrap(), "garden");
+}
+
+#[test]
+fn the_onboard_led_replaces_an_invalid_light() {
+    for (value, expected, problems) in [
+        ("'Blinkt'", "blinkt", 0),
+        ("'disco'", "onboard", 1),
+        ("['blinkt', 'gpio:99', 'gpio:0']", "blinkt onboard", 2),
+        ("['disco', 'onboard,inverted', 'disco']", "onboard,inverted", 1),
+        ("['rgb:17,27,22', 'gpio:27', 'gpio:5']", "rgb:17,27,22 gpio:5", 1),
+    ] {
+        let (settings, found) = read(&format!("light = {value}"));
+        let lights: Vec<_> = settings.lights.iter().map(ToString::to_string).collect();
+        assert_eq!(
+            (lights.join(" ").as_str(), found.len()),
+            (expected, problems),
+            "{value}"
+        );
+    }
 }
 
 #[test]

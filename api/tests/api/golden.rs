@@ -108,6 +108,19 @@ fn the_version_of_the_routes_is_written_as_it_always_was() {
 }
 
 #[test]
+fn a_name_claim_matches_its_golden_file() {
+    let network = api::names::NetworkClaim {
+        addresses: [[192, 168, 1, 20].into()].into(),
+        names: ["bramble".to_owned()].into(),
+    };
+    let claim = api::names::NameClaim {
+        term: Some(3),
+        networks: vec![network],
+    };
+    matches_golden("name-claim", &claim);
+}
+
+#[test]
 fn totals_are_kept_as_they_always_were() {
     matches_golden("totals", &totals());
 }
@@ -128,6 +141,7 @@ fn a_sync_request_is_written_as_it_always_was() {
         vitals: NodeVitals {
             uptime_s: 60,
             calls: BTreeMap::new(),
+            name: None,
             load: 0.25,
             memory_available: Memory::from_mib(700),
             shortage: Shortage::None,
@@ -324,6 +338,7 @@ fn a_sync_answer_is_written_as_it_always_was() {
             names: BTreeMap::new(),
             gateway: GatewaySettings::default(),
             https: None,
+            local_name: None,
             apps: false,
             functions: BTreeMap::from([(
                 name(),

@@ -2,7 +2,10 @@
 //!
 //! A second download is called `bramble (1).toml`, for example, and does not replace the template on a new card.
 
-use api::{settings::FILE_NAME, text};
+use api::{
+    settings::{FILE_NAME, editors::PLAIN_TEXT_FIX},
+    text,
+};
 
 use super::{Found, MOST_BYTES, SettingsFile};
 
@@ -11,6 +14,22 @@ pub(super) fn is_copy(name: &str) -> bool {
     let is_toml = name.ends_with(".toml") || name.contains(".toml") && name.ends_with(".txt");
     let is_ours = name == FILE_NAME || name.starts_with("bramble-example");
     name.starts_with("bramble") && is_toml && !is_ours || name == "bramble.txt"
+}
+
+/// Returns why a file with this lower-case name is ignored, if its owner probably meant it to hold the settings.
+pub(super) fn why_ignored(name: &str) -> Option<String> {
+    // macOS and Word keep helper files with these prefixes.
+    if !name.contains("bramble") || name.starts_with(['.', '~']) || name.contains("bramble-status") {
+        return None;
+    }
+    let (_, extension) = name.rsplit_once('.')?;
+    if ["rtf", "rtfd", "doc", "docx", "odt", "pages"].contains(&extension) {
+        return Some(format!("{name} is rich text, so it is ignored: {PLAIN_TEXT_FIX}"));
+    }
+    // Versions up to 0.7 ignored `Copy of bramble.toml`, so using it could change the settings of a running Pi.
+    let is_prefixed = !name.starts_with("bramble") && name.trim_end_matches(".txt").ends_with(".toml");
+    is_prefixed
+        .then(|| format!("{name} is ignored because of its name: rename it to bramble.toml, or remove it"))
 }
 
 /// Returns the name of the file to read, and reports the others in `report`. A copy is used only if the file called `own` has no
@@ -23,6 +42,7 @@ pub(super) fn choose<'a>(found: &'a Found, own: &'a str, report: &mut SettingsFi
             .chain(found.unreadable.keys())
             .map(String::as_str)
     };
+    report.oddities.extend(names().filter_map(why_ignored));
     let copies: Vec<&str> = names().filter(|name| is_copy(name)).collect();
     let has_settings = |name: &str| {
         found.unreadable.contains_key(name) || found.files.get(name).is_some_and(|bytes| !is_blank(bytes))
@@ -118,6 +138,30 @@ mod tests {
         ] {
             let said = card(&[("bramble.toml", TEMPLATE), (name, GARDEN)]);
             assert_eq!((said.node.bramble, said.complaints), (None, vec![]), "{name}");
+        }
+    }
+
+    #[test]
+    fn rich_text_and_prefixed_copies_are_reported() {
+        for (name, text, cause) in [
+            ("bramble.toml.rtf", GARDEN, "is rich text"),
+            ("bramble.rtf", GARDEN, "is rich text"),
+            ("bramble.docx", GARDEN, "is rich text"),
+            (
+                "bramble.toml",
+                "{\\rtf1\\ansi\nbramble = \"garden\"}",
+                "is rich text",
+            ),
+            ("copy of bramble.toml", GARDEN, "rename it to bramble.toml"),
+            ("kopie von bramble.toml.txt", GARDEN, "rename it to bramble.toml"),
+        ] {
+            let said = card(&[("bramble.toml", TEMPLATE), (name, text)]);
+            assert_eq!((said.node.bramble, said.complaints.len()), (None, 1), "{name}");
+            let complaint = &said.complaints[0];
+            assert!(
+                complaint.starts_with(name) && complaint.contains(cause),
+                "{complaint}"
+            );
         }
     }
 

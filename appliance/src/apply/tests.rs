@@ -45,9 +45,10 @@ fn one_line_makes_a_pi_the_access_point_of_the_class() {
         "{wifi}"
     );
     assert!(content(&applied, "run/systemd/network/10-access-point.network").contains("DHCPServer=yes"));
-    assert_eq!(
-        content(&applied, "run/bramble/environment"),
-        "BRAMBLE_OWN_NETWORK=wlan0\n"
+    assert!(
+        applied
+            .hosts("class-4b-2")
+            .contains("10.86.0.1 class-4b-2.local class-4b-2\n")
     );
     assert!(content(&applied, "run/bramble/hosts").contains("10.86.0.1 class-4b.local class-4b\n"));
 }

@@ -1,18 +1,16 @@
 //! Reads the system's lines of a `bramble.toml`.
-//!
-//! Each key is parsed by itself, with the lines that follow it, so that an unclosed bracket costs only its own value.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
-use api::settings::SettingsProblem;
+use api::settings::{
+    SettingsProblem,
+    parts::{self, Begins},
+    pieces::{self, Piece, read_string},
+};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::{
-    Card,
-    parts::{self, Begins},
-    values, wifi,
-};
+use super::{Card, values, wifi};
 
 /// The keys whose values are lists.
 const LISTS: [&str; 5] = [
@@ -27,24 +25,12 @@ const LISTS: [&str; 5] = [
 pub fn read(text: &str) -> (Card, Vec<SettingsProblem>) {
     let mut reader = Reader::default();
     let mut below_card = false;
-    let mut piece = String::new();
-    // Of the piece: its first line, and whether it is in the right place.
-    let (mut first, mut at_home) = (0, true);
-    for (number, line) in text.lines().enumerate() {
-        let begins = parts::begins(line);
-        if matches!(begins, Begins::CardHeader | Begins::CardKey) {
-            reader.piece(&piece, first, at_home);
-            piece.clear();
-            first = number;
-            below_card |= begins == Begins::CardHeader;
-        }
-        if piece.trim().is_empty() {
-            at_home = below_card || begins != Begins::CardKey || is_dotted(line);
-        }
-        piece += line;
-        piece.push('\n');
+    for piece in pieces::pieces(text, |begins| {
+        matches!(begins, Begins::CardHeader | Begins::CardKey)
+    }) {
+        below_card |= piece.begins == Begins::CardHeader;
+        reader.piece(&piece, below_card || piece.begins != Begins::CardKey);
     }
-    reader.piece(&piece, first, at_home);
     let conflicts = reader.card.network.conflicts(|key| reader.seen.contains_key(key));
     for (key, problem) in conflicts {
         let line = reader.seen.get(key).copied().unwrap_or_default();
@@ -52,11 +38,6 @@ pub fn read(text: &str) -> (Card, Vec<SettingsProblem>) {
     }
     reader.complaints.sort_by_key(|complaint| complaint.line);
     (reader.card, reader.complaints)
-}
-
-/// Whether it is `card.country = …`, which may stand anywhere.
-fn is_dotted(line: &str) -> bool {
-    line.split_once('=').is_some_and(|(key, _)| key.contains('.'))
 }
 
 #[derive(Default)]
@@ -67,64 +48,20 @@ struct Reader {
     seen: BTreeMap<String, usize>,
 }
 
-/// A key with its lines.
-struct Piece<'a> {
-    text: &'a str,
-    /// The line of its beginning, counted from 0.
-    first: usize,
-    /// The start of the unreadable rest: a value that reaches beyond it may be incomplete.
-    broken: usize,
-}
-
-impl Piece<'_> {
-    fn line(&self, at: usize) -> usize {
-        let before = self.text.get(..at.min(self.text.len())).unwrap_or(self.text);
-        self.first + before.matches('\n').count() + 1
-    }
-
-    /// Whether `value` was read completely. Half a network may be another one: without its password, an open one.
-    fn is_whole(&self, value: &Spanned<DeValue<'_>>) -> bool {
-        let end = value.span().end;
-        let written = self.text.get(value.span()).unwrap_or_default();
-        match value.get_ref().is_table() {
-            // A table below a header has only its header as its place.
-            true if written.starts_with('[') => self.broken == usize::MAX,
-            // An unclosed list is broken where its last network ends.
-            true if written.ends_with('}') => end <= self.broken,
-            _ => end < self.broken,
-        }
-    }
-}
-
 impl Reader {
     fn complain(&mut self, line: usize, words: String) {
         self.complaints.push(SettingsProblem { line, words });
     }
 
-    fn piece(&mut self, text: &str, first: usize, at_home: bool) {
-        let (table, errors) = DeTable::parse_recoverable(text);
-        let starts = |error: &toml::de::Error| error.span().map_or(0, |span| span.start);
-        let mut piece = Piece {
-            text,
-            first,
-            broken: usize::MAX,
-        };
-        // Of several errors, the first place is the one to mend.
-        if let Some(error) = errors.iter().min_by_key(|error| starts(error)) {
-            piece.broken = starts(error);
-            let words = format!(
-                "this line is invalid ({}); the other settings still apply",
-                error.message()
-            );
-            self.complain(piece.line(piece.broken), words);
-        }
-        for (key, value) in table.get_ref() {
+    fn piece(&mut self, piece: &Piece<'_>, at_home: bool) {
+        self.complaints.extend(piece.problem.clone());
+        for (key, value) in &piece.table {
             match value.get_ref() {
-                DeValue::Table(entries) if parts::is_card(key.get_ref()) => self.entries(&piece, entries),
+                DeValue::Table(entries) if parts::is_card(key.get_ref()) => self.entries(piece, entries),
                 DeValue::Array(tables) if parts::is_card(key.get_ref()) => {
                     for table in tables {
                         if let DeValue::Table(entries) = table.get_ref() {
-                            self.entries(&piece, entries);
+                            self.entries(piece, entries);
                         }
                     }
                 }
@@ -136,7 +73,7 @@ impl Reader {
                         );
                         self.complain(piece.line(key.span().start), words);
                     }
-                    self.entry(&piece, key, value);
+                    self.entry(piece, key, value);
                 }
             }
         }
@@ -158,7 +95,7 @@ impl Reader {
         let good = match (key, value.get_ref()) {
             (_, DeValue::Array(items)) if is_list => {
                 for item in items {
-                    if piece.is_whole(item)
+                    if piece.is_complete(item)
                         && let Err(words) = self.one_of_many(key, item.get_ref())
                     {
                         self.complain(piece.line(item.span().start), words);
@@ -166,7 +103,7 @@ impl Reader {
                 }
                 Ok(())
             }
-            _ if !piece.is_whole(value) => Ok(()),
+            _ if !piece.is_complete(value) => Ok(()),
             (_, value) if is_list => self.one_of_many(key, value),
             ("addresses", DeValue::Table(entries)) => {
                 self.addresses(piece, entries);
@@ -176,9 +113,7 @@ impl Reader {
                 Err("addresses must have the form addresses = { pi-7f2a = \"192.168.1.21/24\" }".to_owned())
             }
             (_, value) => match self.seen.get(key) {
-                Some(first) => Err(format!(
-                    "`{key}` is set twice; the value on line {first} is used: remove one of them"
-                )),
+                Some(first) => Err(pieces::set_twice(key, *first)),
                 None => {
                     self.seen.insert(key.to_owned(), line);
                     self.take(key, value)
@@ -243,7 +178,7 @@ impl Reader {
                 })?);
             }
             "address" | "gateway" | "proxy" | "proxy_ca" => self.network_setting(key, value)?,
-            of_a_network if parts::OF_A_NETWORK.contains(&of_a_network) => {
+            of_a_network if parts::NETWORK_KEYS.contains(&of_a_network) => {
                 return Err(format!(
                     "`{of_a_network}` must be part of a network: write wifi = [{{ ssid = \"…\", password = \
                      \"…\" }}]"
@@ -253,18 +188,10 @@ impl Reader {
                 return Err(format!(
                     "`{unknown}` is not a [card] setting and has no effect; the valid settings are {} (node \
                      settings belong above [card])",
-                    parts::KEYS.join(", ")
+                    parts::CARD_KEYS.join(", ")
                 ));
             }
         }
         Ok(())
-    }
-}
-
-fn read_string(key: &str, value: &DeValue<'_>) -> Result<String, String> {
-    match value {
-        DeValue::String(text) if !text.trim().is_empty() => Ok(text.trim().to_owned()),
-        DeValue::String(_) => Err(format!("{key} is empty: set a value or remove the line")),
-        _ => Err(format!("{key} must be in quotes: {key} = \"…\"")),
     }
 }

@@ -1,5 +1,7 @@
 //! Tests valid and invalid settings of a card.
 
+use api::settings::parts::split;
+
 use super::{values::A_KEY, *};
 
 const FULL: &str = "bramble = \"class-4b\"\n\n[card]\nwifi = [{ ssid = \"School\", password = \"long enough\" }]\ncountry = \"gb\"\ntime_zone = \"Europe/London\"\nssh_keys = [\"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIK6bDBEguIbC1Z3HuVD+EJJO/k9lGuxifmHL/jPp1sfp teacher\"]\ncontainer_addresses = \"10.217.0.0/16\"\n";
@@ -180,6 +182,42 @@ fn an_empty_password_is_that_of_an_open_network() {
     assert!(
         of_card[0].contains("access_point needs a password"),
         "{of_card:?}"
+    );
+}
+
+#[test]
+fn a_stray_backslash_in_a_network_is_named() {
+    let network = |fields: &str| {
+        all(&format!(
+            "[card]\nwifi = {{ ssid = 'School', {fields} }}\ncountry = 'GB'\n"
+        ))
+    };
+    let enterprise = "password = 'long enough', ca = 'system', server_name = 'radius.example.org'";
+    for fields in [
+        format!(r#"identity = "SCHOOL\teacher", {enterprise}"#),
+        format!(r#"identity = "SCHOOL\smith", {enterprise}"#),
+        r#"password = "long\tenough""#.to_owned(),
+    ] {
+        let (card, problems, _) = network(&fields);
+        assert!(card.wifi.is_empty() && card.country.is_some(), "{fields}");
+        assert!(problems[0].contains("each backslash twice"), "{problems:?}");
+    }
+    for identity in [r"'SCHOOL\teacher'", r#""SCHOOL\\teacher""#] {
+        let (card, ..) = network(&format!("identity = {identity}, {enterprise}"));
+        assert_eq!(
+            card.wifi[0].enterprise.as_ref().unwrap().identity,
+            r"SCHOOL\teacher"
+        );
+    }
+}
+
+#[test]
+fn a_password_never_becomes_part_of_a_network_name() {
+    let (card, problems, _) = all("[card]\nwifi = { ssid = 'Lab\", password = \"maple123' }\n");
+    assert!(card.wifi.is_empty());
+    assert!(
+        problems[0].contains("quotes") && !problems[0].contains("maple123"),
+        "{problems:?}"
     );
 }
 

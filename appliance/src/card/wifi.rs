@@ -1,9 +1,12 @@
 //! The settings of a Wi-Fi network, and their checks.
 
-use api::proxy::is_host_name;
+use api::{
+    proxy::is_host_name,
+    settings::{parts::NETWORK_KEYS, pieces::BACKSLASH_FIX},
+};
 use toml::de::DeValue;
 
-use super::{Certificate, parts::OF_A_NETWORK};
+use super::Certificate;
 
 /// The longest identity or password that RADIUS can carry, in bytes.
 const MOST_BYTES: usize = 253;
@@ -102,6 +105,12 @@ impl EnterpriseFields {
                 "an identity or password must not be longer than {MOST_BYTES} bytes"
             ));
         }
+        if [texts[0], texts[2]]
+            .iter()
+            .any(|identity| identity.contains(char::is_control))
+        {
+            return Err(stray_backslash("identity"));
+        }
         let (Some(ca), Some(server_name)) = (self.ca, self.server_name) else {
             return Err(
                 "an 802.1X network needs ca and server_name, so that the password is sent only to the \
@@ -125,6 +134,11 @@ impl EnterpriseFields {
             method: method.transpose()?,
         })
     }
+}
+
+/// In double quotes, TOML reads the `\t` of `SCHOOL\teacher` as a tab.
+fn stray_backslash(field: &str) -> String {
+    format!("the {field} contains a control character, probably from a stray backslash: {BACKSLASH_FIX}")
 }
 
 impl std::fmt::Debug for Wifi {
@@ -162,6 +176,14 @@ impl Wifi {
                     .to_owned(),
             );
         }
+        if String::from_utf8_lossy(&ssid)
+            .replace(' ', "")
+            .contains("password=")
+        {
+            return Err(
+                "the network name (ssid) runs into the password: check the quotes around both".to_owned(),
+            );
+        }
         let mut wifi = Self {
             ssid,
             password: password.filter(|password| !password.is_empty()),
@@ -171,6 +193,9 @@ impl Wifi {
         if fields != EnterpriseFields::default() {
             wifi.enterprise = Some(fields.check(wifi.password.as_deref())?);
         } else if let Some(password) = &wifi.password {
+            if password.contains(char::is_control) {
+                return Err(stray_backslash("password"));
+            }
             let printable = password.bytes().all(|byte| (b' '..=b'~').contains(&byte));
             if !(wifi.is_hashed() || printable && (8..=63).contains(&password.len())) {
                 return Err("the password must be 8 to 63 characters long, without accents".to_owned());
@@ -220,7 +245,7 @@ pub(super) fn read(key: &str, value: &DeValue<'_>) -> Result<Wifi, String> {
             other => {
                 return Err(format!(
                     "{key}: `{other}` is not a network setting; the valid settings are {}",
-                    OF_A_NETWORK.join(", ")
+                    NETWORK_KEYS.join(", ")
                 ));
             }
         };

@@ -309,9 +309,11 @@ fn local_node(args: &DoctorArgs, state: &Path) -> Result<LocalNode, Failure> {
     let builtin_dir = env::current_exe()
         .ok()
         .and_then(|program| builtin::dir(&program).ok());
+    let (settings, settings_problems) = node::card::read(args.settings.clone().or(prepared));
     Ok(LocalNode {
         state: state.to_owned(),
-        settings: node::card::read(args.settings.clone().or(prepared)),
+        settings,
+        settings_problems,
         root: args.root.clone(),
         builtin_dir: builtin_dir.unwrap_or_else(|| "/usr/lib/bramble".into()),
     })

@@ -1,4 +1,4 @@
-//! `bramble name`, `bramble time-zone` and `bramble https`.
+//! `bramble name`, `bramble local-name`, `bramble time-zone` and `bramble https`.
 
 use std::{
     fs,
@@ -7,6 +7,7 @@ use std::{
 
 use api::{
     https::{Https, HttpsOnly, NewCertificate},
+    names::LocalNameSetting,
     portal::{PortalName, TimeZone},
 };
 use clap::{Args, Subcommand, builder::BoolishValueParser};
@@ -18,6 +19,8 @@ use super::{connect::Target, failure::Failure, out::Out};
 pub(crate) enum SettingsCommand {
     /// Show or set the name displayed in the portal
     Name(NameArgs),
+    /// Show or set the bramble's name on the local network
+    LocalName(LocalNameArgs),
     /// Show or set the time zone for schedules and quiet hours
     TimeZone(TimeZoneArgs),
     /// Show or change HTTPS settings and certificates
@@ -27,6 +30,7 @@ pub(crate) enum SettingsCommand {
 pub(crate) async fn run(command: SettingsCommand, out: &Out) -> Result<(), Failure> {
     match command {
         SettingsCommand::Name(args) => name(args, out).await,
+        SettingsCommand::LocalName(args) => local_name(args, out).await,
         SettingsCommand::TimeZone(args) => time_zone(args, out).await,
         SettingsCommand::Https(args) => https(args, out).await,
     }
@@ -39,7 +43,7 @@ pub(crate) async fn run(command: SettingsCommand, out: &Out) -> Result<(), Failu
   bramble name \"Class 4b\"
   bramble name --reset
 
-This does not change the portal's address.")]
+To change the portal's address, use `bramble local-name`.")]
 pub(crate) struct NameArgs {
     /// Name to display in the portal
     name: Option<String>,
@@ -65,6 +69,58 @@ async fn name(args: NameArgs, out: &Out) -> Result<(), Failure> {
     }
     let PortalName { name, usual } = api.get(PATH).await?;
     out.line(format!("The portal is called {}.", name.unwrap_or(usual)))
+}
+
+/// Arguments of `local-name`.
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  bramble local-name           show the name
+  bramble local-name class-4b  move the portal to http://class-4b.local
+  bramble local-name --reset
+
+The old name stops working within seconds.")]
+pub(crate) struct LocalNameArgs {
+    /// Name before .local
+    name: Option<String>,
+
+    /// Revert to the name set on the cards
+    #[arg(long, conflicts_with = "name")]
+    reset: bool,
+
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Shows or sets the `.local` name.
+async fn local_name(args: LocalNameArgs, out: &Out) -> Result<(), Failure> {
+    const PATH: &str = "/api/v1/local-name";
+    let api = args.target.connect(None).await?;
+    let is_change = args.reset || args.name.is_some();
+    if is_change {
+        let wanted = LocalNameSetting {
+            name: args.name,
+            ..LocalNameSetting::default()
+        };
+        api.send_json(Method::PUT, PATH, &wanted).await?;
+    }
+    let LocalNameSetting {
+        name,
+        usual,
+        is_automatic,
+    } = api.get(PATH).await?;
+    let name = name.as_deref().unwrap_or(&usual);
+    if is_automatic {
+        return out.line(format!(
+            "The bramble is at {name}.local, because {usual}.local was already in use."
+        ));
+    }
+    out.line(format!("The bramble is at {name}.local."))?;
+    if is_change {
+        out.note(format!(
+            "If you signed in with its old name, run `bramble login --gateway {name}.local`."
+        ));
+    }
+    Ok(())
 }
 
 /// Arguments of `time-zone`.

@@ -25,6 +25,9 @@ pub enum NodeAction {
     Found {
         /// Its name.
         name: String,
+        /// Whether it may choose another name if this one is in use. Versions before 0.8 omit it.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        may_rename: bool,
     },
     /// Admit a node, even if it was removed earlier.
     AdmitNode {
@@ -192,7 +195,7 @@ impl NodeAction {
 impl FeatureAction for NodeAction {
     fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
         match self {
-            Self::Found { name } => change.found(name),
+            Self::Found { name, may_rename } => change.found(name, may_rename),
             Self::AdmitNode {
                 id,
                 facts,
@@ -277,7 +280,7 @@ impl FeatureAction for NodeAction {
 impl fmt::Display for NodeAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Found { name } => write!(f, "found the bramble {name}"),
+            Self::Found { name, .. } => write!(f, "found the bramble {name}"),
             Self::AdmitNode { facts, .. } => write!(f, "admit {}", facts.name),
             Self::RefuseNode { name, .. } => write!(f, "refuse {name}"),
             Self::NoteAttempt { text, .. } => write!(f, "record an event: {text}"),

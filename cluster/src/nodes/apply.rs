@@ -19,7 +19,7 @@ use crate::{
 const MAX_REFUSED: usize = 256;
 
 impl Change<'_> {
-    pub(crate) fn found(&mut self, name: String) -> Result<(), Refusal> {
+    pub(crate) fn found(&mut self, name: String, may_rename: bool) -> Result<(), Refusal> {
         if self.state.is_founded() {
             return Err(Refusal::AlreadyFounded);
         }
@@ -27,6 +27,7 @@ impl Change<'_> {
         let text = message!("nodes.founded", "The bramble {name} was founded.", name);
         self.record(None, None, text);
         self.state.name = name;
+        self.state.settings.may_rename = may_rename;
         self.routes_changed();
         Ok(())
     }

@@ -10,7 +10,8 @@ impl State {
     /// Whether a node can have this name. It must be a valid host name that does not resolve elsewhere, as the
     /// bramble's own name and `localhost` do.
     pub fn is_node_name(&self, name: &str) -> bool {
-        is_host_name(name) && name != self.name() && name != "localhost"
+        let is_local_name = self.local_name().is_some_and(|local| local.name == name);
+        is_host_name(name) && name != self.name() && name != "localhost" && !is_local_name
     }
 
     /// Returns the name for the node `id`, which reports `name`. If another node has that name, enough of the id is

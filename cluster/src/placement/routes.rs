@@ -35,6 +35,7 @@ pub fn routes(state: &State) -> Routes {
             .collect(),
         gateway: state.gateway().clone(),
         https: (!state.settings.https.is_unused()).then_some(state.settings.https.revision),
+        local_name: state.local_name().cloned(),
         apps: state.apps().have_existed(),
         functions: functions
             .map(|(name, function)| (name.clone(), route(state, name, function)))

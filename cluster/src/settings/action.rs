@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use api::{gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, message};
+use api::{gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, message, names::LocalName};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -60,6 +60,11 @@ pub enum SettingsAction {
         /// The limits.
         limits: JobLimits,
     },
+    /// Set the bramble's `.local` name.
+    SetLocalName {
+        /// The name, or `None` to use the one on the SD cards.
+        name: Option<LocalName>,
+    },
 }
 
 impl FeatureAction for SettingsAction {
@@ -77,6 +82,7 @@ impl FeatureAction for SettingsAction {
             Self::SetShowCode { code } => change.set_show_code(code),
             Self::ChangeHttps { change: how } => change.change_https(how),
             Self::SetJobLimits { limits } => change.set_job_limits(limits),
+            Self::SetLocalName { name } => change.set_local_name(name),
         }
         Ok(())
     }
@@ -91,6 +97,7 @@ impl FeatureAction for SettingsAction {
             | Self::SetStickBackups { .. }
             | Self::SetPortalName { .. }
             | Self::SetTimeZone { .. }
+            | Self::SetLocalName { .. }
             | Self::ChangeHttps { .. } => Permission::ChangeNodes,
         })
     }
@@ -106,6 +113,7 @@ impl FeatureAction for SettingsAction {
             | Self::SetShowCode { .. }
             | Self::ChangeHttps { .. } => Release::V0_6,
             Self::SetJobLimits { .. } => Release::V0_7,
+            Self::SetLocalName { .. } => Release::V0_8,
         }
     }
 }
@@ -123,6 +131,7 @@ impl fmt::Display for SettingsAction {
             Self::SetStickBackups { sticks: None } => f.write_str("disable backups to USB sticks"),
             Self::SetPortalName { .. } => f.write_str("set the portal name"),
             Self::SetTimeZone { .. } => f.write_str("set the time zone"),
+            Self::SetLocalName { .. } => f.write_str("set the name on the local network"),
             Self::SetJobLimits { .. } => f.write_str("set the limits for jobs"),
             Self::SetShowCode { code: Some(_) } => f.write_str("create a projector link"),
             Self::SetShowCode { code: None } => f.write_str("revoke the projector link"),
@@ -220,6 +229,34 @@ impl Change<'_> {
                 "The portal was renamed to {name}.",
                 name = self.state.shown_name()
             );
+            self.record(None, None, text);
+        }
+    }
+
+    /// Nodes get the name with their routes.
+    fn set_local_name(&mut self, local_name: Option<LocalName>) {
+        let text = match &local_name {
+            // A user may have changed the bramble since the leader decided.
+            Some(LocalName {
+                replaces: Some(_), ..
+            }) if self.state.modified_by_user => return,
+            Some(LocalName {
+                name,
+                replaces: Some(taken),
+            }) => message!(
+                "names.renamed-automatically",
+                "The name {taken}.local was already in use, so this bramble is at {name}.local.",
+                taken,
+                name
+            ),
+            Some(LocalName { name, .. }) => {
+                message!("names.renamed", "The bramble is now at {name}.local.", name)
+            }
+            None => message!("names.reset", "The bramble now uses the name on its SD cards."),
+        };
+        if self.state.settings.local_name != local_name {
+            self.state.settings.local_name = local_name;
+            self.routes_changed();
             self.record(None, None, text);
         }
     }

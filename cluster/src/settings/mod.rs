@@ -9,7 +9,9 @@ mod saved;
 pub mod sticks;
 
 pub use action::SettingsAction;
-use api::{gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, settings::DEFAULT_NAME};
+use api::{
+    gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, names::LocalName, settings::DEFAULT_NAME,
+};
 use https::Https;
 pub use saved::SavedSetting;
 use serde::{Deserialize, Serialize};
@@ -42,6 +44,11 @@ pub(crate) struct Settings {
     pub(crate) https: Https,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) job_limits: JobLimits,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) local_name: Option<LocalName>,
+    /// Whether the founder allowed automatic renaming. A 0.7 controller drops the flag, which only prevents that.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) may_rename: bool,
 }
 
 fn is_default<T: Default + PartialEq>(setting: &T) -> bool {
@@ -52,7 +59,9 @@ impl Settings {
     /// Returns the oldest version of the state's format that can hold these settings.
     pub(crate) fn format_version(&self) -> u32 {
         let strings = [&self.portal_name, &self.time_zone, &self.show_code];
-        if !is_default(&self.job_limits) {
+        if self.local_name.is_some() {
+            7
+        } else if !is_default(&self.job_limits) {
             6
         } else if strings.iter().any(|string| string.is_some()) || !self.https.is_unused() {
             5
@@ -85,6 +94,11 @@ impl State {
     /// The name that the portal shows.
     pub fn shown_name(&self) -> &str {
         self.portal_name().unwrap_or_else(|| self.usual_name())
+    }
+
+    /// The `.local` name that replaces the one on the SD cards.
+    pub fn local_name(&self) -> Option<&LocalName> {
+        self.settings.local_name.as_ref()
     }
 
     /// The time zone that a user set.

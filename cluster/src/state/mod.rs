@@ -110,7 +110,7 @@ pub struct State {
 impl Versioned for State {
     const NAME: &'static str = "state";
     const VERSION: u32 = 1;
-    const NEWEST: u32 = 6;
+    const NEWEST: u32 = 7;
     const EXACT: bool = true;
 
     /// Makes earlier versions refuse a state with data that they would ignore and then lose. For 0.1, that is queued
@@ -118,7 +118,7 @@ impl Versioned for State {
     /// namespaces and users' rights in them. For 0.4 and earlier, it is power orders, drains, updates and backups to
     /// USB sticks. For 0.5 and earlier, it is the portal's name, the time zone, the projector's link and HTTPS. For 0.6
     /// and earlier, it is shares, schedules without the cron topic, the MQTT session, topic prefixes, system
-    /// updates, Python packages, the limits for jobs and apps.
+    /// updates, Python packages, the limits for jobs and apps. For 0.7, it is the `.local` name.
     fn version(&self) -> u32 {
         let has_source = |function: &Arc<Function>| function.sources().next().is_some();
         let has_people = !self.tokens.is_empty()

@@ -12,6 +12,8 @@ pub enum Release {
     /// Adds shares, schedules without the cron topic, the record of the MQTT session, topic prefixes, system updates,
     /// Python packages and apps.
     V0_7,
+    /// Adds the `.local` name.
+    V0_8,
 }
 
 impl Release {
@@ -21,7 +23,8 @@ impl Release {
         match (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0)) {
             (0, ..6) => Self::V0_1,
             (0, 6) => Self::V0_6,
-            _ => Self::V0_7,
+            (0, 7) => Self::V0_7,
+            _ => Self::V0_8,
         }
     }
 }
@@ -68,8 +71,9 @@ mod tests {
             assert_eq!(Release::of(old), Release::V0_1, "{old}");
         }
         assert_eq!(Release::of("0.6.2"), Release::V0_6);
+        assert_eq!(Release::of("0.7.0"), Release::V0_7);
         for new in ["0.10.3", "1.0.0", env!("CARGO_PKG_VERSION")] {
-            assert_eq!(Release::of(new), Release::V0_7, "{new}");
+            assert_eq!(Release::of(new), Release::V0_8, "{new}");
         }
     }
 }

@@ -5,11 +5,12 @@ mod source;
 mod summary;
 mod why;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 use api::{
     FunctionName, Message, MessageId, NodeId, NodeVitals, Timestamp, ToMessage, message,
     openfaas::{FunctionNumbers, FunctionStatus, FunctionUsage},
+    sensors::{Severity, Warning},
     sync::{Phase, ReplicaReport},
     v1,
 };
@@ -410,8 +411,10 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
         if vitals.is_some() && runs && memory.stuck.contains(id) {
             problems.insert(0, crate::nodes::autopilot::Progress::warning());
         }
-        let warnings = vitals.map(|vitals| warnings(&problems, vitals));
-        let (warnings, warnings_i18n) = Message::unzip(warnings.unwrap_or_default());
+        if node.phase == NodePhase::Down && node.awaited {
+            problems.push(not_joined(facts.address.ip()));
+        }
+        let (warnings, warnings_i18n) = Message::unzip(warnings(&problems, vitals));
         v1::Node {
             name: facts.name.clone(),
             id: *id,
@@ -470,12 +473,37 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
     nodes
 }
 
+/// Explains why a node that was admitted is still joining.
+fn not_joined(address: IpAddr) -> Warning {
+    let has_no_lease = match address {
+        IpAddr::V4(address) => address.is_link_local(),
+        IpAddr::V6(address) => address.is_unicast_link_local(),
+    };
+    let sentence = if has_no_lease {
+        message!(
+            "nodes.not-joined-without-lease",
+            "This Pi was admitted, but has not reached the leader yet. It has only a self-assigned address, because it got none from the router."
+        )
+    } else {
+        message!(
+            "nodes.not-joined",
+            "This Pi was admitted at {address}, but has not reached the leader yet.",
+            address = address.to_string()
+        )
+    };
+    let fix = message!(
+        "nodes.not-joined-fix",
+        "If this lasts more than a minute, check that it is on, and that the network lets the Pis connect to each other. Its screen shows the cause."
+    );
+    Warning::new("not-joined", Severity::Notice, sentence, fix)
+}
+
 /// All warnings of a node, in sentences.
-fn warnings(problems: &[api::sensors::Warning], vitals: &NodeVitals) -> Vec<Message> {
-    let machine = problems.iter().map(ToMessage::message);
-    machine
-        .chain(Message::zip(&vitals.warnings, &vitals.warnings_i18n))
-        .collect()
+fn warnings(problems: &[Warning], vitals: Option<&NodeVitals>) -> Vec<Message> {
+    let software = vitals
+        .into_iter()
+        .flat_map(|vitals| Message::zip(&vitals.warnings, &vitals.warnings_i18n));
+    problems.iter().map(ToMessage::message).chain(software).collect()
 }
 
 /// The activity list, newest first.

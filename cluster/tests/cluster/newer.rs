@@ -90,7 +90,7 @@ fn an_unknown_value_asks_for_an_update() {
 
 /// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
 /// only when every controller knows it: see docs/internals/decisions/0023-versions-side-by-side.md before you add one.
-const NEW: [&str; 94] = [
+const NEW: [&str; 97] = [
     // `versions::controllers_before`
     "command-admit-node-python",
     "command-admitted",
@@ -117,6 +117,7 @@ const NEW: [&str; 94] = [
     "command-deploy-source",
     "command-drain-node",
     "command-end-lesson",
+    "command-found-may-rename",
     "command-https-authority",
     "command-https-given",
     "command-https-only",
@@ -149,6 +150,7 @@ const NEW: [&str; 94] = [
     "command-save-user",
     "command-set-gateway",
     "command-set-job-limits",
+    "command-set-local-name",
     "command-set-package-index",
     "command-set-portal-name",
     "command-set-show-code",
@@ -170,6 +172,7 @@ const NEW: [&str; 94] = [
     "state-card-password",
     "state-gateway",
     "state-keys",
+    "state-local-name",
     "state-packages",
     "state-people",
     "state-power",

@@ -89,7 +89,12 @@ async fn complete_setup(bramble: &Bramble, vault: &Vault, setup: &Setup<'_>) -> 
     {
         info!(name = founding.name, "founding the bramble");
         let name = founding.name.clone();
-        bramble.propose(Action::Node(NodeAction::Found { name })).await?;
+        bramble
+            .propose(Action::Node(NodeAction::Found {
+                name,
+                may_rename: true,
+            }))
+            .await?;
     }
     if !bramble.state().is_founded() {
         return Ok(());

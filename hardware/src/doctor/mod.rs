@@ -42,6 +42,8 @@ pub struct Facts {
     pub docker: Option<DockerTest>,
     /// The state of the status lights.
     pub light: LightTest,
+    /// The mistakes in the node's settings.
+    pub settings_problems: Vec<Foreign>,
 }
 
 /// The facts that the kernel provides without a test.

@@ -81,6 +81,7 @@ fn healthy() -> Facts {
         machine: machine(PI, &Sensors::default()),
         stressed_for: Some(probes::STRESS),
         card: card(4),
+        settings_problems: Vec::new(),
         is_leader: false,
         peers: vec![PeerTest {
             name: "pi-5-0001".to_owned(),
@@ -229,6 +230,21 @@ fn the_user_is_asked_only_about_a_working_light_and_only_once() {
     let asks = |light| report(&Facts { light, ..healthy() }).light_unconfirmed;
     assert!(asks(light(None, None)));
     assert!(!asks(light(None, Some(false))) && !asks(light(Some(error()), None)) && !asks(LightTest::InUse));
+}
+
+#[test]
+fn a_mistake_in_the_settings_is_a_warning_without_addresses() {
+    let problem = "bramble.toml, line 2: peers: `192.168.7.20:0` is not a valid address";
+    let report = report(&Facts {
+        settings_problems: vec![Foreign::new(problem)],
+        ..healthy()
+    });
+    let card = report.checks.iter().find(|check| check.part == Card).unwrap();
+    assert_eq!(card.verdict, Warning);
+    assert!(
+        card.measured.contains("line 2: peers: [removed] is not"),
+        "{card:?}"
+    );
 }
 
 #[test]

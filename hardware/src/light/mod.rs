@@ -14,7 +14,6 @@
 //! state).
 
 mod colour;
-mod config;
 mod flash_limiter;
 mod frame;
 pub mod lamp;
@@ -22,9 +21,10 @@ mod pattern;
 mod player;
 pub mod svg;
 
+pub use api::light::LightConfig;
+
 pub use self::{
     colour::Rgb,
-    config::{LightConfig, ParseLightConfigError},
     frame::{Frame, changes_in, frame},
     lamp::{Lamp, LightError},
     player::Player,

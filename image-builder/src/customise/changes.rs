@@ -3,10 +3,7 @@
 use std::{fs, io::Read, path::Path};
 
 use anyhow::{Context, Result, bail};
-use api::{
-    settings::{DEFAULT_NAME, Written},
-    text,
-};
+use api::{settings::DEFAULT_NAME, text};
 use appliance::card::{EnterpriseFields, Wifi, ssh_keys};
 
 use super::{NetworkChanges, Settings, secret::secret};
@@ -83,11 +80,10 @@ impl Changes {
             None => {}
         }
         if !self.lights.is_empty() {
-            let written = |text: &String| Written {
-                line: 0,
-                text: text.clone(),
-            };
-            node.lights = self.lights.iter().map(written).collect();
+            let lights = self.lights.iter().map(|text| text.parse());
+            node.lights = lights
+                .collect::<Result<_, _>>()
+                .map_err(|error| anyhow::anyhow!("light: {error}"))?;
         }
         let known: Vec<Wifi> = card.access_point.iter().chain(&card.wifi).cloned().collect();
         let same = known.iter().find(|wifi| {

@@ -75,6 +75,9 @@ fn code(address: &str) -> Result<String> {
     ))
 }
 
+/// Where to look if the bramble had to choose another name.
+const NAME_TAKEN: &str = "Name already taken? See bramble-status.txt.";
+
 /// The lines of text, and the height of the card that they need.
 fn lines(settings: &Settings) -> (Vec<Line>, f64) {
     let wifi = settings.network().map(|name| format!("Wi-Fi: {name}"));
@@ -83,6 +86,7 @@ fn lines(settings: &Settings) -> (Vec<Line>, f64) {
         (15.0, 11.0, "normal", Some(settings.address())),
         (12.0, 11.0, "normal", Some(settings.how_to_sign_in())),
         (12.0, 11.0, "normal", wifi),
+        (9.0, 9.0, "normal", Some(NAME_TAKEN.to_owned())),
     ];
     let (mut lines, mut y) = (Vec::new(), 44.0);
     for (wanted, least, weight, text) in texts {

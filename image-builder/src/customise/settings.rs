@@ -9,7 +9,6 @@ use appliance::{
     apply::{self, Found, SettingsFile},
     card::{self, Card, EnterpriseFields, Wifi},
 };
-use hardware::light::LightConfig;
 
 use crate::overlay;
 
@@ -50,7 +49,7 @@ impl Settings {
     }
 
     fn understood(text: &str) -> (Self, Vec<SettingsProblem>) {
-        let (for_node, for_card) = card::split(text);
+        let (for_node, for_card) = node::parts::split(text);
         let (node, mut wrong) = node::read(&for_node);
         let (card, wrong_card) = card::read(&for_card);
         wrong.extend(wrong_card);
@@ -66,11 +65,6 @@ impl Settings {
         let (understood, wrong) = Self::understood(&text);
         // Without their lines: the mistake was made on the command line, not in a file.
         let mut wrong: Vec<String> = wrong.into_iter().map(|it| it.words).collect();
-        for light in &understood.node.lights {
-            if let Err(error) = light.text.parse::<LightConfig>() {
-                wrong.push(format!("light: {error}"));
-            }
-        }
         if text.len() > apply::MOST_BYTES {
             wrong.push("the settings are larger than 64 KiB: use fewer certificates or keys".to_owned());
         }
@@ -99,7 +93,10 @@ impl Settings {
         text += &line("engine", engine.as_deref());
         text += &list("interfaces", &texts(&node.interfaces));
         text += &list("peers", &node.peers.iter().map(place_of).collect::<Vec<_>>());
-        text += &list("light", &texts(&node.lights));
+        text += &list(
+            "light",
+            &Vec::from_iter(node.lights.iter().map(ToString::to_string)),
+        );
         if let Some(port) = node.https_port {
             text += &format!("https_port = {port}\n");
         }
@@ -223,11 +220,7 @@ mod tests {
 
     /// Removes line numbers, which differ between files with the same settings.
     fn without_lines(mut settings: Settings) -> Settings {
-        let written = settings
-            .node
-            .interfaces
-            .iter_mut()
-            .chain(&mut settings.node.lights);
+        let written = settings.node.interfaces.iter_mut();
         written.for_each(|written| written.line = 0);
         settings
     }

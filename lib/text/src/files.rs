@@ -1,7 +1,6 @@
 //! Decodes files as editors write them: bytes to text, with a note about guesses. Pure.
 //!
-//! Programs write UTF-8 today, some UTF-16, old ones Windows-1252; word processors make quotes curly. All of it is read
-//! as intended, with a note, since a guess may be wrong.
+//! Most programs write UTF-8, some UTF-16, and old ones Windows-1252. A guessed encoding is reported, because it may be wrong.
 
 use std::borrow::Cow;
 
@@ -132,52 +131,6 @@ fn windows_1252(byte: u8) -> char {
     }
 }
 
-/// `text` with straight quotes in place of curly ones around a value, and whether there were any. Within straight
-/// quotes curly ones stay: telephones create networks called `Anna’s iPhone`.
-pub fn straighten(text: &str) -> (String, bool) {
-    let mut straight = String::with_capacity(text.len());
-    for line in text.split_inclusive('\n') {
-        straighten_line(line, &mut straight);
-    }
-    let changed = straight != text;
-    (straight, changed)
-}
-
-fn straighten_line(line: &str, straight: &mut String) {
-    // The straight form of the quote that is open.
-    let mut open: Option<char> = None;
-    // A backslash escapes the next character, within straight double quotes.
-    let mut escaped = false;
-    let mut curly = false;
-    for (at, letter) in line.char_indices() {
-        let form = match letter {
-            '“' | '”' | '„' | '«' | '»' => '"',
-            '‘' | '’' | '‚' => '\'',
-            letter => letter,
-        };
-        if form == '#' && open.is_none() {
-            *straight += &line[at..];
-            return;
-        }
-        let is_quote = matches!(form, '"' | '\'') && !escaped;
-        // A value that begins with a straight quote may end with a curly one, where no other ends it.
-        let ends = || curly || form == letter || !line[at + letter.len_utf8()..].contains(form);
-        match open {
-            None if is_quote => {
-                open = Some(form);
-                curly = form != letter;
-                straight.push(form);
-            }
-            Some(quote) if is_quote && quote == form && ends() => {
-                open = None;
-                straight.push(form);
-            }
-            _ => straight.push(letter),
-        }
-        escaped = letter == '\\' && !escaped && open == Some('"');
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -269,28 +222,5 @@ mod tests {
             decode(copied.as_bytes()).0,
             "a:\n  b: x\u{a0}y\n  - z\nkey = \"a:\u{a0}b\"\n"
         );
-    }
-
-    #[test]
-    fn curly_quotes_around_a_value_become_straight() {
-        for written in ["‘DE’", "‚DE‘"] {
-            assert_eq!(straighten(written), ("'DE'".to_owned(), true));
-        }
-        for written in ["“DE”", "„DE“", "«DE»", "“DE\"", "\"DE”"] {
-            assert_eq!(straighten(written), ("\"DE\"".to_owned(), true));
-        }
-    }
-
-    #[test]
-    fn curly_quotes_in_a_name_are_kept_because_phones_use_them_in_network_names() {
-        for written in [
-            "ssid = \"Anna’s iPhone\"\n",
-            "ssid = \"the “best”\" # so “she” says\n",
-            "# write “straight” ones\n",
-            "ssid = \"a \\\" ‘b\"",
-        ] {
-            assert_eq!(straighten(written), (written.to_owned(), false));
-        }
-        assert_eq!(straighten("ssid = “Anna’s iPhone”").0, "ssid = \"Anna’s iPhone\"");
     }
 }

@@ -17,6 +17,6 @@ pub mod metrics;
 mod replace;
 
 pub use causes::with_causes;
-pub use files::{decode, is_unmarked_utf16, letters, marked, straighten};
+pub use files::{decode, is_unmarked_utf16, letters, marked};
 pub use hex::{hex, unhex};
 pub use replace::replace;

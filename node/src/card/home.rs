@@ -32,6 +32,7 @@ use anyhow::{Context, Result};
 use api::{
     NodeId, checksum,
     https::Certificates,
+    names::LocalName,
     settings::DEFAULT_NAME,
     text::replace,
     versioned::{decode, encode_checked},
@@ -57,6 +58,9 @@ pub(crate) struct Membership {
     /// This node's name in the bramble, once it has been reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) node_name: Option<String>,
+    /// The `.local` name that replaces the one on the card, once it has been reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) local_name: Option<LocalName>,
     /// The nodes that ran a controller when this one joined.
     #[serde(default)]
     pub(crate) controllers: Vec<Contact>,
@@ -176,6 +180,7 @@ impl NodeDirectory {
                 name: DEFAULT_NAME.to_owned(),
                 work: true,
                 node_name: None,
+                local_name: None,
                 controllers: Vec::new(),
             }
         });
@@ -196,6 +201,11 @@ impl NodeDirectory {
     pub(crate) fn note_name(&self, name: &str) -> Result<()> {
         self.note(|membership| membership.node_name = Some(name.to_owned()))?;
         self.save_host_name(name)
+    }
+
+    /// Saves the bramble's `.local` name, so that it applies after a restart without a leader.
+    pub(crate) fn note_local_name(&self, name: Option<LocalName>) -> Result<()> {
+        self.note(|membership| membership.local_name = name)
     }
 
     /// Saves the name that the system uses as the host name: the one that the bramble assigned, or else `own`. Writes
@@ -386,6 +396,7 @@ pub(crate) mod tests {
             name: "garden".to_owned(),
             work: false,
             node_name: None,
+            local_name: None,
             controllers: vec![Contact {
                 id: NodeId::from_number(1),
                 address: "192.168.1.20:7443".parse().unwrap(),

@@ -9,10 +9,7 @@ pub(crate) mod identity_copy;
 
 use std::{collections::BTreeSet, fs, path::PathBuf, sync::Arc};
 
-use api::{
-    settings::{self, Settings, SettingsProblem, Written},
-    text,
-};
+use api::settings::{self, Settings, SettingsProblem, editors};
 use tracing::{info, warn};
 use transport::join::JoinSecret;
 
@@ -23,48 +20,46 @@ const PLACES: [&str; 3] = [
     "/etc/bramble/bramble.toml",
 ];
 
-/// Reads the settings, from the given file if there is one. Mistakes are logged, and the remaining settings apply.
-pub fn read(told: Option<PathBuf>) -> Settings {
+/// The limits on the mistakes that a node reports, because they are sent with every sync.
+const MAX_PROBLEMS: usize = 10;
+const MAX_PROBLEM_CHARS: usize = 300;
+
+/// Reads the settings, from the given file if there is one. Also logs and returns the mistakes on the card.
+pub fn read(told: Option<PathBuf>) -> (Settings, Vec<String>) {
     let place = told.or_else(|| PLACES.iter().map(PathBuf::from).find(|place| place.exists()));
     let Some(place) = place else {
         info!("no bramble.toml found; using the defaults");
-        return Settings::default();
+        return Default::default();
     };
-    match fs::read(&place) {
-        Ok(bytes) => {
-            let (settings, doubts) = understand(&bytes);
-            doubts.iter().for_each(|doubt| warn!("{doubt}"));
-            settings
-        }
+    let (settings, mut problems) = match fs::read(&place) {
+        Ok(bytes) => understand(&bytes),
         Err(error) => {
             warn!(place = %place.display(), %error, "failed to read bramble.toml; using the defaults");
-            Settings::default()
+            return Default::default();
         }
+    };
+    // `bramble-firstboot` passes on only the node's lines, but lists the mistakes of the whole card.
+    if let Ok(all) = fs::read_to_string(place.with_extension("problems")) {
+        problems = all.lines().map(str::to_owned).collect();
     }
+    problems.iter().for_each(|problem| warn!("{problem}"));
+    let shortened = problems
+        .iter()
+        .map(|problem| problem.chars().take(MAX_PROBLEM_CHARS).collect());
+    (settings, shortened.take(MAX_PROBLEMS).collect())
 }
 
-/// Parses a file in the same way as `bramble-firstboot`, and returns its settings and mistakes.
+/// Returns the settings and mistakes in a file.
 fn understand(bytes: &[u8]) -> (Settings, Vec<String>) {
-    let (text, wrong) = text::decode(bytes);
-    let (text, _) = text::straighten(&text);
-    let (settings, complaints) = settings::read(&text);
-    let wrong = wrong.map(|problem| format!("{}: {problem}", settings::FILE_NAME));
-    let doubts = wrong
+    let decoded = editors::decode(bytes);
+    let (settings, problems) = settings::read(&decoded.text);
+    let encoding = decoded
+        .problem
+        .map(|problem| format!("{}: {problem}", settings::FILE_NAME));
+    let problems = encoding
         .into_iter()
-        .chain(complaints.iter().map(ToString::to_string));
-    (settings, doubts.collect())
-}
-
-fn complain(complaint: &SettingsProblem) {
-    warn!("{complaint}");
-}
-
-/// Logs a mistake in a setting of the card that could only be checked here.
-pub(crate) fn log_setting_problem(written: &Written, problem: impl Into<String>) {
-    complain(&SettingsProblem {
-        line: written.line,
-        words: problem.into(),
-    });
+        .chain(problems.iter().map(ToString::to_string));
+    (settings, problems.collect())
 }
 
 /// Logs any configured interfaces that do not exist. They are used as soon as they appear, because a Wi-Fi adapter may
@@ -73,7 +68,11 @@ pub(crate) fn check_interfaces(settings: &Settings) {
     let there = agent::discovery::interfaces::all();
     for written in &settings.interfaces {
         if !there.contains(&written.text) {
-            log_setting_problem(written, not_there(&written.text, &there));
+            let problem = SettingsProblem {
+                line: written.line,
+                words: not_there(&written.text, &there),
+            };
+            warn!("{problem}");
         }
     }
 }

@@ -12,6 +12,7 @@ use api::{
     clock::CLOCK_PATH,
     doctor::SELF_TEST_PATH,
     logs::{LOGS_PATH, LogsRequest},
+    names::{CLAIM_PATH, NameClaim},
     sync::{KNOWN_ROUTES_PATH, LatestRoutes, METRICS_PATH},
     updates::{STICK_UPDATE_PATH, UPDATE_PATH},
     versioned::{decode, encode},
@@ -27,7 +28,7 @@ use hyper::{
     body::{Frame, Incoming},
     service::service_fn,
 };
-use tokio::net::TcpListener;
+use tokio::{net::TcpListener, sync::watch};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 use transport::{Hosts, Identity, PeerId};
@@ -52,6 +53,7 @@ pub(crate) struct NodePort {
     doctor: Doctor,
     clock: MachineClock,
     local_controller: LocalController,
+    name_claim: watch::Receiver<NameClaim>,
 }
 
 impl NodePort {
@@ -60,6 +62,7 @@ impl NodePort {
         agent: &Agent,
         updates: Updates,
         local_controller: LocalController,
+        name_claim: watch::Receiver<NameClaim>,
     ) -> Self {
         Self {
             gateway,
@@ -71,6 +74,7 @@ impl NodePort {
             doctor: agent.doctor(),
             clock: agent.clock(),
             local_controller,
+            name_claim,
         }
     }
 
@@ -106,6 +110,11 @@ impl NodePort {
             return Ok(Response::new(Body::from(Bytes::from(encode(&LatestRoutes {
                 revision,
             })))));
+        }
+        if path == CLAIM_PATH {
+            return Ok(Response::new(Body::from(Bytes::from(encode(
+                &*self.name_claim.borrow(),
+            )))));
         }
         if path.starts_with(api::apps::sync::NODE_PREFIX) {
             return Ok(Box::pin(self.apps.answer(peer, request)).await);

@@ -2,7 +2,7 @@
 //!
 //! Invocations go straight to the gateway. Everything else, including key-value requests, goes to a controller.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, sync::Arc};
 
 use api::{Message, message};
 use axum::Router;
@@ -23,6 +23,7 @@ use crate::{
         map,
         proxy::{self, Way},
     },
+    names::{ADDRESS_PATH, VisitorAddress},
 };
 use controller::{HTTPS_PORT, RECOVER_PATH, Visitor};
 use gateway::{
@@ -52,6 +53,7 @@ pub(crate) struct RequestRouter {
     https: Https,
     listener_kind: ListenerKind,
     invocations: Threads,
+    visitor_address: Arc<VisitorAddress>,
 }
 
 /// The kind of listener that receives a request.
@@ -75,6 +77,7 @@ impl RequestRouter {
         kv: KeyValueRequests,
         https: Https,
         invocations: Threads,
+        visitor_address: VisitorAddress,
     ) -> Self {
         Self {
             gateway,
@@ -84,6 +87,7 @@ impl RequestRouter {
             https,
             listener_kind: ListenerKind::Plain,
             invocations,
+            visitor_address: Arc::new(visitor_address),
         }
     }
 
@@ -209,6 +213,11 @@ impl RequestRouter {
         let mut request = request.map(|body| DrainedBody::from(body).with_guard(in_progress));
         if self.listener_kind == ListenerKind::Public {
             return nothing_here(request);
+        }
+        if request.uri().path() == ADDRESS_PATH {
+            return self
+                .visitor_address
+                .respond(&request, client, &self.gateway.name());
         }
         if is_for_store(request.uri().path()) {
             // Without its status, which would reveal whether a key exists.

@@ -29,6 +29,7 @@ use crate::{
     lifecycle::Node,
     machine::power,
     membership::saved,
+    names::NameChannels,
 };
 use clients::Clients;
 
@@ -60,6 +61,7 @@ struct Member<'a> {
     gateway: Gateway,
     members: Members,
     controller: LocalController,
+    name: NameChannels,
     stop: CancellationToken,
 }
 
@@ -200,7 +202,9 @@ impl<'a> Member<'a> {
             gateway.clone(),
             Some(Box::new(controller.clone())),
         );
+        let card_name = node.config.settings.portal.as_ref().unwrap_or(&membership.name);
         Self {
+            name: NameChannels::new(card_name.clone(), membership.local_name.as_ref()),
             node,
             identity,
             membership,
@@ -215,17 +219,6 @@ impl<'a> Member<'a> {
 
     fn bramble(&self) -> BrambleId {
         BrambleId::from_authority(self.identity.authority())
-    }
-
-    /// Returns the `.local` name under which the leader serves the portal.
-    fn portal_name(&self) -> String {
-        self.node
-            .config
-            .settings
-            .portal
-            .as_ref()
-            .unwrap_or(&self.membership.name)
-            .clone()
     }
 
     /// Runs `task` until the node stops. Unlike one of the [`Tasks`], it may end earlier.

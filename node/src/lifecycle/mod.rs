@@ -99,6 +99,8 @@ struct Node {
     light: NodeLight,
     /// The message on this Pi's screen.
     screen_message: ScreenMessage,
+    /// The bramble's current name and any notes about it, for the screen, the status file and the access point.
+    name_message: ScreenMessage,
     /// The peers that this node rejected.
     rejected_peers: RejectedPeers,
     /// Signals to a supervisor that this program is alive.
@@ -137,13 +139,13 @@ impl Node {
             peers,
             name: name.clone(),
             port,
-            own_network: config
-                .own_network
-                .clone()
-                .filter(|interface| !interface.is_empty()),
             secret: secret.clone(),
         };
         let screen_message = ScreenMessage::new(config.screen_message.clone());
+        let name_file = config
+            .screen_message
+            .as_ref()
+            .map(|file| file.with_extension("name"));
         let http_port = config.http.first().map_or(HTTP_PORT, SocketAddr::port);
         info!(name, id = %key.id(), version = %config.program.version, "starts");
         // A virtual Pi must not update the system of its host.
@@ -161,6 +163,7 @@ impl Node {
             http_port,
             light: NodeLight::default(),
             screen_message,
+            name_message: ScreenMessage::new(name_file),
             rejected_peers: RejectedPeers::default(),
             heartbeat: systemd::heartbeat(),
             asked_to_end,
@@ -214,6 +217,7 @@ impl Node {
     ) -> Result<Option<TcpListener>> {
         let stop = CancellationToken::new();
         let _stop_when_dropped = stop.clone().drop_guard();
+        self.name_message.say(None);
         let removed_from = self.home.removed_from();
         let search = Search::new(
             self.config.settings.bramble.as_deref().unwrap_or(DEFAULT_NAME),

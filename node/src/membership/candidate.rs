@@ -332,6 +332,7 @@ impl Candidate<'_> {
             name: self.search.bramble().to_owned(),
             work: false,
             node_name: None,
+            local_name: None,
             controllers: Vec::new(),
         };
         self.home.join(&identity, &membership)?;
@@ -349,6 +350,7 @@ impl Candidate<'_> {
             name: admitted.name,
             work: false,
             node_name: None,
+            local_name: None,
             controllers: controllers.map(|(id, address)| Contact { id, address }).collect(),
         };
         self.home.join(&identity, &membership)?;

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use agent::discovery::{BrambleName, Discovery as _, Event, Interfaces, Mdns, Peers};
+use agent::discovery::{Discovery as _, Event, Interfaces, Mdns, Peers};
 use api::{join::Announcement, settings::Peer};
 use tracing::warn;
 use transport::{NodeKey, join::JoinSecret};
@@ -21,15 +21,12 @@ pub(crate) struct DiscoveryConfig {
     pub(crate) name: String,
     /// Its node-to-node port.
     pub(crate) port: u16,
-    /// The interface of the network that this node hosts, if any.
-    pub(crate) own_network: Option<String>,
     /// The join key with which this node recognises others.
     pub(crate) secret: Option<Arc<JoinSecret>>,
 }
 
 /// The sources of discovery events.
 pub(crate) struct NodeDiscovery {
-    own_network: Option<String>,
     mdns: Option<Mdns>,
     peers: Peers,
     secret: Option<Arc<JoinSecret>>,
@@ -44,7 +41,6 @@ impl NodeDiscovery {
                 .ok()
         });
         Self {
-            own_network: discovery_config.own_network.clone(),
             mdns,
             peers: Peers::start(Arc::clone(key), discovery_config.peers.iter().cloned(), pause),
             secret: discovery_config.secret.clone(),
@@ -72,12 +68,6 @@ impl NodeDiscovery {
         if let Some(mdns) = &mut self.mdns {
             mdns.rename(name);
         }
-    }
-
-    /// Returns the publisher of the bramble's name, if multicast is available.
-    pub(crate) fn bramble_name(&self, name: &str, port: u16) -> Option<BrambleName> {
-        let mdns = self.mdns.as_ref()?;
-        Some(BrambleName::new(mdns, name, port).with_own_network(self.own_network.clone()))
     }
 
     /// Waits for the next event. This method is cancel safe.

@@ -55,7 +55,7 @@ impl Admission for MemberJoinHandler {
             let mut controllers = self.members.controllers();
             for (id, address) in &mut controllers {
                 // The candidate has not discovered the nodes itself.
-                *address = self.members.seen_at(*id).unwrap_or(*address);
+                *address = self.members.seen_at(*id).first().copied().unwrap_or(*address);
             }
             match controllers.is_empty() {
                 true => Decision::Refused(Refusal::Busy),

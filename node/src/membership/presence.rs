@@ -1,15 +1,12 @@
-//! Maintains a member's presence on the network: announces this node, tracks the others, publishes the bramble's name
-//! while it is the leader, and detects when the bramble is dissolved.
+//! Maintains a member's presence on the network: announces this node, tracks the others, follows the bramble's name,
+//! and detects when the bramble is dissolved.
 
 use std::{
     sync::{Arc, PoisonError},
     time::Duration,
 };
 
-use agent::{
-    LeaderNotice, LeaveHandle, Members,
-    discovery::{Event, OneName},
-};
+use agent::{LeaderNotice, LeaveHandle, Members, discovery::Event};
 use api::{
     NodeId,
     join::{Announcement, BrambleId, KeyTag, Role, Standing},
@@ -22,7 +19,7 @@ use tokio::{
     time::{Instant, MissedTickBehavior, interval, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 use transport::{Client, NodeKey};
 
 use crate::{
@@ -33,6 +30,7 @@ use crate::{
         join_handler::OwnAnnouncement,
         meetings::{self, Meetings},
     },
+    names::Names,
 };
 
 /// The interval between checks for changes to this node's announcement.
@@ -67,10 +65,7 @@ pub(crate) struct Presence {
     pub(crate) discovery_config: DiscoveryConfig,
     pub(crate) bramble: BrambleId,
     pub(crate) key_tag: Option<KeyTag>,
-    /// The `.local` name that the leader publishes.
-    pub(crate) name: String,
-    /// The HTTP port.
-    pub(crate) http_port: u16,
+    pub(crate) names: Names,
     pub(crate) announced: OwnAnnouncement,
     pub(crate) local_controller: LocalController,
     pub(crate) gateway: Gateway,
@@ -123,17 +118,17 @@ impl Presence {
 
     /// Runs until `stop` is cancelled, or returns `true` when this node must leave its bramble.
     pub(crate) async fn run(mut self, stop: CancellationToken) -> bool {
-        tokio::select! {
-            () = stop.cancelled() => return false,
-            alone = self.watch_membership() => if alone {
-                // No other part stops the replicas.
-                self.leave.leave();
-                return self.stopped().await;
-            },
+        let ended = stop.run_until_cancelled(self.watch_membership()).await;
+        self.names.withdraw().await;
+        let Some(alone) = ended else { return false };
+        if alone {
+            // No other part stops the replicas.
+            self.leave.leave();
+            return self.stopped().await;
         }
         if self.notice.borrow().removed {
             // Saved before the certificate is deleted, so that a node that is interrupted here is informed again.
-            if let Err(error) = self.home.note_removed(&self.name) {
+            if let Err(error) = self.home.note_removed(&self.names.current()) {
                 warn!(%error, "failed to record that this node was removed");
             }
             return self.stopped().await;
@@ -176,10 +171,28 @@ impl Presence {
     }
 
     fn update_clients(&self, node: NodeId) {
-        let address = self.members.seen_at(node);
+        let addresses = self.members.seen_at(node);
         self.clients
             .iter()
-            .for_each(|client| client.seen_at(node, address));
+            .for_each(|client| client.seen_at(node, &addresses));
+    }
+
+    /// Records an event of discovery. Returns whether it shows a node of another bramble.
+    fn observe(&mut self, event: &Event) -> bool {
+        self.names.observe(event, self.bramble);
+        match event {
+            Event::Sighted(sighting) => {
+                self.members.add_sighting(sighting, self.bramble);
+                self.update_clients(sighting.announcement.node);
+                self.meetings.sighted(sighting, self.bramble)
+            }
+            Event::Lost(node) => {
+                self.members.remove_sighting(*node);
+                self.update_clients(*node);
+                self.meetings.lost(*node);
+                false
+            }
+        }
     }
 
     /// Runs until the bramble is dissolved or this node is removed. Returns `true` if the node leaves on its own.
@@ -187,8 +200,6 @@ impl Presence {
         let began = Instant::now();
         let mut looking = NodeDiscovery::start(&self.discovery_config, &self.key, MEMBER_POLL_INTERVAL);
         looking.announce(&self.announcement());
-        let mut bramble_name = looking.bramble_name(&self.name, self.http_port);
-        let mut one_name = OneName::new(self.bramble);
         let mut look = tick::every(LOOK);
         let mut meet = interval(MEET_EVERY);
         meet.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -196,25 +207,8 @@ impl Presence {
         let (mut met, mut searched) = (began, began);
         loop {
             tokio::select! {
-                event = looking.next() => match event {
-                    Event::Sighted(sighting) => {
-                        self.members.add_sighting(&sighting, self.bramble);
-                        self.update_clients(sighting.announcement.node);
-                        if self.meetings.sighted(&sighting, self.bramble) {
-                            meet.reset_at(met + MEET_SOON);
-                        }
-                        let node = sighting.announcement.node;
-                        // Claims from non-members are ignored.
-                        if self.members.is_reported(node) == Some(true) {
-                            one_name.sighted(&sighting.announcement, began.elapsed());
-                        }
-                    }
-                    Event::Lost(node) => {
-                        self.members.remove_sighting(node);
-                        self.update_clients(node);
-                        self.meetings.lost(node);
-                        one_name.lost(node);
-                    }
+                event = looking.next() => if self.observe(&event) {
+                    meet.reset_at(met + MEET_SOON);
                 },
                 Some(goes_over) = meeting.join_next() => if goes_over.unwrap_or(false) {
                     return true;
@@ -274,30 +268,8 @@ impl Presence {
                 searched = Instant::now();
                 looking.refresh();
             }
-            let term = match standing {
-                Standing::Member {
-                    role: Role::Leader(term),
-                    ..
-                } if self.is_followed() => Some(term),
-                _ => None,
-            };
-            one_name.leads(term);
-            let step = one_name.decide(began.elapsed());
-            if let Some(name) = &mut bramble_name
-                && let Err(error) = name.carry_out(step)
-            {
-                debug!(%error, "failed to publish the bramble's name");
-            } else if matches!(step, agent::discovery::NameStep::Publish(_)) {
-                info!(name = %format!("{}.local", self.name), "publishing the bramble's name");
-            }
+            self.names.update().await;
         }
-    }
-
-    /// Returns whether this node may publish the bramble's name. A leader that hears from no other node may have been
-    /// replaced without knowing it.
-    fn is_followed(&self) -> bool {
-        let controller = self.local_controller.controller();
-        controller.is_some_and(|controller| controller.is_followed())
     }
 
     fn announcement(&self) -> Announcement {

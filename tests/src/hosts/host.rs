@@ -15,7 +15,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use transport::NodeKey;
 
-use super::{PASSWORD, laptop::Lease, machine::Machine};
+use super::{PASSWORD, Resolver, Software, laptop::Lease, machine::Machine};
 use crate::{
     demo::{Client, program},
     docker::DockerEngine,
@@ -29,6 +29,8 @@ const ANSWER: Duration = Duration::from_secs(15);
 pub struct Host {
     /// Its Docker Engine, where it has one.
     pub docker: Option<DockerEngine>,
+    /// The program that its next start runs.
+    pub program: PathBuf,
     pub(super) machine: Machine,
     /// The interface that has its address.
     uplink: String,
@@ -44,6 +46,7 @@ impl Host {
         fs::create_dir_all(&folder).expect("the test's folder is its own");
         Self {
             docker: None,
+            program: std::env::var_os("BRAMBLE_HOST_PROGRAM").map_or_else(program, PathBuf::from),
             machine,
             uplink: "eth0".to_owned(),
             lease,
@@ -81,7 +84,7 @@ impl Host {
 
     fn start(&mut self, more: &[&str]) {
         let board = json!({"short": "pi-4b", "model": "Raspberry Pi 4 Model B", "memory_bytes": 1_u64 << 30, "cores": 4});
-        let mut command = self.machine.command(program());
+        let mut command = self.machine.command(&self.program);
         command
             // As the appliance's unit and the demo start it.
             .envs([
@@ -93,6 +96,8 @@ impl Host {
             .arg(self.folder.join("state"))
             .arg("--settings")
             .arg(self.folder.join("bramble.toml"))
+            .arg("--sign")
+            .arg(self.folder.join("sign"))
             // A virtual board offers no devices.
             .args((!self.root().join("dev").exists()).then(|| format!("--virtual-board={board}")))
             .args(more)
@@ -129,6 +134,24 @@ impl Host {
             self.machine.end_everything();
             _ = node.wait();
         }
+    }
+
+    /// Stops its node gracefully.
+    pub fn shut_down(&mut self) {
+        if let Some(mut node) = self.node.take() {
+            drop(node.stdin.take());
+            _ = node.wait();
+        }
+    }
+
+    /// Starts avahi or systemd-resolved beside its node.
+    pub fn resolver(&self, software: Software, name: &str) -> Resolver {
+        Resolver::start(&self.machine, software, name)
+    }
+
+    /// Returns what its node tells the screen and the status file about the bramble's name.
+    pub fn name_on_screen(&self) -> String {
+        fs::read_to_string(self.folder.join("sign.name")).unwrap_or_default()
     }
 
     /// Kills its node, its containers and its Docker Engine, and discards the files that the node kept in memory.

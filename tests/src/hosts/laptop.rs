@@ -4,7 +4,7 @@
 use std::{
     collections::BTreeSet,
     net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, Weak},
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
@@ -15,7 +15,10 @@ use tokio::{
     sync::mpsc::{UnboundedSender, unbounded_channel},
 };
 
-use super::machine::{Machine, enter};
+use super::{
+    Resolver,
+    machine::{Machine, enter},
+};
 
 /// The multicast DNS group address.
 const GROUP: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 251);
@@ -29,6 +32,42 @@ const HTTP_PORT: u16 = 8080;
 
 /// A host's address, which may change.
 pub(super) type Lease = Arc<Mutex<Ipv4Addr>>;
+
+/// How long a connection by name waits for the name to lead to a running host, as a user who reloads the page would.
+const NAME_LIMIT: Duration = Duration::from_secs(30);
+
+/// Where the laptop forwards connections to.
+#[derive(Clone)]
+pub(super) enum Destination {
+    /// A host, at whichever address it has.
+    Host(Lease),
+    /// `bramble.local`, which this resolver looks up for each connection.
+    Name(Weak<Resolver>),
+}
+
+impl Destination {
+    async fn connect(self) -> Option<TcpStream> {
+        let resolver = match self {
+            Self::Host(lease) => {
+                let address = IpAddr::from(*lease.lock().unwrap_or_else(PoisonError::into_inner));
+                return TcpStream::connect((address, HTTP_PORT)).await.ok();
+            }
+            Self::Name(resolver) => resolver,
+        };
+        let began = Instant::now();
+        while began.elapsed() < NAME_LIMIT {
+            let resolver = resolver.upgrade()?;
+            let address = tokio::task::spawn_blocking(move || resolver.resolve("bramble.local")).await;
+            if let Ok(Some(address)) = address
+                && let Ok(stream) = TcpStream::connect((address, HTTP_PORT)).await
+            {
+                return Some(stream);
+            }
+            tokio::time::sleep(Duration::from_millis(250)).await;
+        }
+        None
+    }
+}
 
 /// One record of an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,14 +85,14 @@ pub struct Answer {
 pub(super) struct Laptop {
     pub(super) machine: Machine,
     address: Ipv4Addr,
-    ways: Option<UnboundedSender<(TcpListener, Lease)>>,
+    ways: Option<UnboundedSender<(TcpListener, Destination)>>,
     carrier: Option<JoinHandle<()>>,
 }
 
 impl Laptop {
     /// A computer that has this address, once it is plugged in.
     pub(super) fn new(machine: Machine, address: Ipv4Addr) -> Self {
-        let (ways, mut new_ways) = unbounded_channel::<(TcpListener, Lease)>();
+        let (ways, mut new_ways) = unbounded_channel::<(TcpListener, Destination)>();
         let network = machine.network();
         let carrier = thread::spawn(move || {
             enter(&network);
@@ -76,15 +115,15 @@ impl Laptop {
         }
     }
 
-    /// An address at which the test program reaches `host`, wherever that is at the moment.
-    pub(super) fn way_to(&self, host: &Lease) -> SocketAddr {
+    /// Returns an address at which the test program reaches `destination`.
+    pub(super) fn way_to(&self, destination: Destination) -> SocketAddr {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("there is a free port");
         let here = listener.local_addr().expect("bound above");
         listener
             .set_nonblocking(true)
             .expect("the socket can be made non-blocking");
         let ways = self.ways.as_ref().expect("taken only at the end");
-        ways.send((listener, Arc::clone(host)))
+        ways.send((listener, destination))
             .expect("the thread lives as long as this");
         here
     }
@@ -101,7 +140,10 @@ impl Laptop {
         query.questions.push(question);
         let query = query.build_bytes_vec().expect("a short question");
         self.machine.inside(|| {
-            let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT)).expect("the port is free");
+            // A process that another thread is starting may briefly hold a copy of the previous socket.
+            let socket = wait::until("the mDNS port", || {
+                UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT)).ok()
+            });
             socket
                 .join_multicast_v4(&GROUP, &self.address)
                 .expect("the computer is plugged in");
@@ -144,13 +186,13 @@ fn records(packet: &[u8], name: &str, from: Ipv4Addr) -> Vec<Answer> {
 }
 
 /// Carries every connection on to where the host is.
-async fn carry(listener: TcpListener, to: Lease) {
+async fn carry(listener: TcpListener, to: Destination) {
     let listener = tokio::net::TcpListener::from_std(listener).expect("within a runtime");
     while let Ok((mut here, _)) = listener.accept().await {
-        let address = IpAddr::from(*to.lock().unwrap_or_else(PoisonError::into_inner));
+        let to = to.clone();
         tokio::spawn(async move {
             // If the host does not respond, the client is disconnected.
-            if let Ok(mut there) = TcpStream::connect((address, HTTP_PORT)).await {
+            if let Some(mut there) = to.connect().await {
                 _ = tokio::io::copy_bidirectional(&mut here, &mut there).await;
             }
         });

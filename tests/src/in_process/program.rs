@@ -90,7 +90,7 @@ pub fn node_config(folder: &Path, card: &str, serial: &str, engine: &SharedFakeE
         peers: Vec::new(),
         network: Network::default(),
         multicast: false,
-        own_network: None,
+        settings_problems: Vec::new(),
         fast_start: true,
         plugs: None,
         virtual_board: Some(VirtualBoard {

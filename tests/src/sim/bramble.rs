@@ -75,6 +75,7 @@ impl Bramble {
         self.controller.start(0)?;
         let found = Action::Node(NodeAction::Found {
             name: "bramble".to_owned(),
+            may_rename: false,
         });
         self.controller.propose(0, None, found);
         for function in 0..load::QUEUED {

@@ -4,6 +4,7 @@
 //! and runs these tests for each.
 
 mod features;
+mod names;
 
 use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
 

@@ -30,6 +30,25 @@ fn a_node_serves_the_names_on_its_card() {
 }
 
 #[test]
+fn a_chosen_name_replaces_the_one_on_the_card_in_the_certificate() {
+    const PATH: &str = "/api/v1/local-name";
+    let (mut nodes, ports) = with_ports(1);
+    nodes.rewrite(0, |card| format!("portal = 'lab'\n{card}"));
+    start(&mut nodes, 1);
+    for (typed, host) in [("Shed.local", "shed.local"), ("", "lab.local")] {
+        nodes.change(0, "PUT", PATH, &json!({"name": typed}));
+        let response = nodes.wait(host, |nodes| {
+            let client = admin(nodes, &ports[0]).called(host);
+            client.send(nodes, "GET", "/ui/sign-in", "").ok()
+        });
+        assert!(response.starts_with("HTTP/1.0 200"), "{response}");
+    }
+    let setting = nodes.ask(0, "GET", PATH, &json!(null)).json();
+    assert_eq!(setting, json!({"usual": "lab", "is_automatic": false}));
+    assert_eq!(nodes.ask(0, "PUT", PATH, &json!({"name": "my shed"})).status, 400);
+}
+
+#[test]
 fn the_first_visit_needs_the_code_on_the_card() {
     let mut nodes = Nodes::set(1, &format!("{KEY}first_visit_code = 'tall-lamp-42'\n"));
     nodes.power_on_all();

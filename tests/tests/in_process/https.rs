@@ -36,7 +36,13 @@ pub(crate) struct Visitor {
 
 impl Visitor {
     /// The whole answer as text, or why the handshake failed.
-    fn send(&self, nodes: &mut Nodes, method: &str, path: &str, body: &str) -> Result<String, String> {
+    pub(crate) fn send(
+        &self,
+        nodes: &mut Nodes,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> Result<String, String> {
         let mut roots = RootCertStore::empty();
         roots
             .add(CertificateDer::from_pem_slice(self.trusts.as_bytes()).unwrap())

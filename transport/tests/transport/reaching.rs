@@ -83,11 +83,29 @@ async fn a_peer_on_two_networks_is_reached_where_it_is_seen_whatever_others_say(
         address: "192.0.2.1:7443".parse().unwrap(),
         ..listener.peer
     };
-    client.seen_at(told.id, Some(listener.peer.address));
+    client.seen_at(told.id, &[listener.peer.address]);
     client.request(told, get("/who")).await.unwrap();
     client.upgrade(told, get("/upgrade")).await.unwrap();
-    client.seen_at(told.id, None);
+    client.seen_at(told.id, &[]);
     assert!(client.request(told, get("/who")).await.is_err());
+}
+
+#[tokio::test]
+async fn every_discovered_address_of_a_peer_is_tried() {
+    let authority = Authority::create().unwrap();
+    let client = Client::new(node(&authority));
+    let listener = listen(node(&authority)).await;
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let stranger = listen(node(&Authority::create().unwrap())).await;
+    let reported = Peer {
+        address: silent.local_addr().unwrap(),
+        ..listener.peer
+    };
+    client.seen_at(
+        reported.id,
+        &[reported.address, stranger.peer.address, listener.peer.address],
+    );
+    client.request(reported, get("/who")).await.unwrap();
 }
 
 #[tokio::test]
@@ -98,7 +116,7 @@ async fn impersonating_a_node_does_not_make_it_unreachable() {
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stranger = listen(node(&Authority::create().unwrap())).await;
     for claimed in [silent.local_addr().unwrap(), stranger.peer.address] {
-        client.seen_at(listener.peer.id, Some(claimed));
+        client.seen_at(listener.peer.id, &[claimed]);
         client.request(listener.peer, get("/who")).await.unwrap();
     }
 }
@@ -121,7 +139,7 @@ async fn an_unreachable_peer_is_an_error_however_slowly_that_is_reported() {
         id: node(&authority).id(),
         address: slow(600).await,
     };
-    client.seen_at(peer.id, Some(slow(500).await));
+    client.seen_at(peer.id, &[slow(500).await]);
     let error = client.request(peer, get("/who")).await.unwrap_err();
     assert!(error.nothing_was_begun(), "{error}");
 }

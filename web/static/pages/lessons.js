@@ -7,6 +7,7 @@ import { Refusal, get, json, may, send } from "../api.js";
 import { download } from "../download.js";
 import { DEFAULT_NAMESPACE } from "../format.js";
 import { RUNTIMES, showClass } from "../lessons/tiles.js";
+import { followHost, hostForNeighbours } from "../neighbours.js";
 import { LANGUAGES } from "../start.js";
 import { sure } from "../sure.js";
 import { LANGUAGE, parts, t } from "../texts.js";
@@ -16,7 +17,6 @@ const JOIN = "/join";
 
 let lessons = null;
 let functions = [];
-let nodes = [];
 let examples = [];
 
 /** The lesson that is shown: the one in the page's address, else the latest. */
@@ -52,12 +52,7 @@ const look = () => attempt(async () => {
 // How to join.
 
 /** Where pupils reach this bramble. Not every tablet knows names that end in .local: the picture leads to an address. */
-function hosts() {
-  const { host, hostname, port } = location;
-  if (!hostname.endsWith(".local")) return [host];
-  const up = nodes.find((node) => node.phase === "up" && /^[\d.]+:/.test(node.address));
-  return up ? [host, up.address.replace(/:\d+$/, port && `:${port}`)] : [host];
-}
+const hosts = () => [...new Set([location.host, hostForNeighbours()])];
 
 const addresses = h("b");
 $("address").append(...parts("lessons.open", { addresses }));
@@ -178,7 +173,7 @@ for (const [button, question] of [["keep", t("lessons.end_keep_sure")], ["remove
 addEventListener("hashchange", show);
 on("lessons", look);
 on("functions", (data) => { functions = data; show(); });
-on("nodes", (data) => { nodes = data; show(); });
+followHost(show);
 look();
 examples = await get("/ui/examples.json");
 show();

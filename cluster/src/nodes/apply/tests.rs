@@ -13,6 +13,7 @@ fn a_bramble_is_founded_once() {
     assert!(world.state.is_founded());
     let again = world.apply(NodeAction::Found {
         name: "other".to_owned(),
+        may_rename: false,
     });
     assert_eq!(again, Outcome::Refused(Refusal::AlreadyFounded));
     assert_eq!(world.state.name(), "bramble");

@@ -70,6 +70,7 @@ impl Leader {
         };
         leader.does(NodeAction::Found {
             name: "bramble".to_owned(),
+            may_rename: false,
         });
         leader
     }

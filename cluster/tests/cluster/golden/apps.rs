@@ -70,6 +70,7 @@ fn apps_match_their_golden_files() {
     };
     let found = NodeAction::Found {
         name: "bramble".to_owned(),
+        may_rename: false,
     };
     for action in [found, admit(1), admit(2)] {
         state.apply(Command::by_bramble(AT, action));

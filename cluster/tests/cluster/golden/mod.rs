@@ -172,6 +172,7 @@ fn actions() -> Vec<(&'static str, Action)> {
             "found",
             Action::Node(NodeAction::Found {
                 name: "bramble".to_owned(),
+                may_rename: false,
             }),
         ),
         (
@@ -384,6 +385,7 @@ fn newest_actions() -> Vec<(&'static str, Action)> {
 fn with_devices() -> [Action; 3] {
     let found = Action::Node(NodeAction::Found {
         name: "bramble".to_owned(),
+        may_rename: false,
     });
     let mut facts = facts();
     facts.devices = [Device::Gpio, Device::I2c].into_iter().collect();
@@ -408,6 +410,7 @@ fn ended() -> (State, Action) {
     let at = Timestamp::from_millis(1_795_228_830_000);
     let found = NodeAction::Found {
         name: "bramble".to_owned(),
+        may_rename: false,
     };
     state.apply(Command::by_bramble(at, found));
     state.apply(Command::by_user("ada", at, dissolve.clone()));

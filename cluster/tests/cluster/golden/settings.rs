@@ -119,6 +119,7 @@ fn the_portal_uses_the_name_on_the_cards_until_one_is_set() {
     let founded = |name: &str| {
         after([Action::Node(NodeAction::Found {
             name: name.to_owned(),
+            may_rename: false,
         })])
     };
     assert_eq!(founded("class-4b").shown_name(), "class-4b");
@@ -138,4 +139,30 @@ fn the_limits_for_jobs_are_stored_and_restored() {
     matches_golden("state-job-limits", &state);
     assert_eq!(state.version(), 6);
     assert_eq!(after([restore(&state)]).job_limits(), limits);
+}
+
+#[test]
+fn the_local_name_is_stored_and_sent_to_nodes_but_not_backed_up() {
+    let name = Some(api::names::LocalName {
+        name: "bramble-2".to_owned(),
+        replaces: Some("bramble".to_owned()),
+    });
+    let found = NodeAction::Found {
+        name: "bramble".to_owned(),
+        may_rename: true,
+    };
+    let rename = SettingsAction::SetLocalName { name: name.clone() };
+    let mut state = State::default();
+    for (file, action, version) in [
+        ("command-found-may-rename", Action::Node(found), 1),
+        ("command-set-local-name", Action::Settings(rename), 7),
+    ] {
+        let command = Command::by_bramble(AT, action);
+        matches_golden(file, &command);
+        state.apply(command).into_result().unwrap();
+        assert_eq!(state.version(), version);
+    }
+    matches_golden("state-local-name", &state);
+    assert_eq!(routes(&state).local_name, name);
+    assert_eq!(after([restore(&state)]).local_name(), None);
 }

@@ -15,6 +15,7 @@ fn a_state_with_an_awaited_node_matches_its_golden_file() {
     let mut state = State::default();
     let found = Action::Node(NodeAction::Found {
         name: "bramble".to_owned(),
+        may_rename: false,
     });
     let first = Action::Node(NodeAction::AdmitNode {
         id: id(),
@@ -38,6 +39,7 @@ fn a_state_with_secrets_and_controllers_matches_its_golden_file() {
     let begin = [
         Action::Node(NodeAction::Found {
             name: "bramble".to_owned(),
+            may_rename: false,
         }),
         Action::Node(NodeAction::AdmitNode {
             id: id(),

@@ -6,9 +6,9 @@ use super::{Lamp, LightError, Pins};
 use crate::light::{Frame, Rgb};
 
 /// GPIO number of the data line.
-pub const DATA: u8 = 23;
+pub const DATA: u8 = api::light::BLINKT_PINS[0];
 /// GPIO number of the clock line.
-pub const CLOCK: u8 = 24;
+pub const CLOCK: u8 = api::light::BLINKT_PINS[1];
 
 /// The pixels' own dimmer, of 31, on top of their colours: all of them at full white would blind, and draw 0.4 A.
 const DIMMER: u8 = 7;

@@ -20,7 +20,10 @@ use api::{
 use bytes::Bytes;
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
-use tokio::time::{sleep, timeout};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 use tracing::warn;
 use transport::{
     Client, Peer,
@@ -50,8 +53,8 @@ pub(crate) struct CertificateRenewer {
     pub(crate) client: Client,
     pub(crate) members: Members,
     pub(crate) local_controller: LocalController,
-    /// The `.local` name that the leader publishes.
-    pub(crate) portal: String,
+    /// The bramble's `.local` name.
+    pub(crate) portal: watch::Receiver<String>,
     pub(crate) address: OwnAddress,
     /// The addresses at which the node is configured to listen.
     pub(crate) listens_at: Vec<IpAddr>,
@@ -75,6 +78,7 @@ impl CertificateRenewer {
             }
         }
         let mut served = None;
+        let mut renamed = self.portal.clone();
         loop {
             let wanted = (revision(), self.names());
             if served.as_ref() != Some(&wanted) {
@@ -91,7 +95,10 @@ impl CertificateRenewer {
                 }
             }
             let changed = async { while revision() == wanted.0 && changes.changed().await.is_ok() {} };
-            _ = timeout(LOOK, changed).await;
+            tokio::select! {
+                _ = timeout(LOOK, changed) => {}
+                Ok(()) = renamed.changed() => {}
+            }
             served = Some(wanted);
         }
     }
@@ -106,7 +113,7 @@ impl CertificateRenewer {
         addresses.extend([IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()]);
         let node = self.members.gateway().name();
         let names = [
-            format!("{}.local", self.portal),
+            format!("{}.local", *self.portal.borrow()),
             format!("{node}.local"),
             "localhost".to_owned(),
         ];

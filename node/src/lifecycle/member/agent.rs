@@ -21,6 +21,8 @@ impl Member<'_> {
             .with_heartbeat(self.node.heartbeat.clone())
             .with_app_addresses(self.node.http_addresses().into_iter().collect())
             .with_updates(self.node.updates.clone())
+            .with_name_status(self.name.status.subscribe())
+            .with_settings_problems(self.node.config.settings_problems.clone())
             .with_controller_warning(controller_warning))
     }
 }

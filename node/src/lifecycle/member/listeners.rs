@@ -10,13 +10,16 @@ use tokio::{net::TcpListener, sync::watch};
 use transport::{Hosts, join::JoinHost};
 
 use super::{Member, Tasks, spawn_infallible};
-use crate::http::{
-    forward::Forwarder,
-    https::{self, Https, certificates::CertificateRenewer},
-    kv::KeyValueRequests,
-    listener, metrics,
-    node_port::{self, NodePort},
-    router::RequestRouter,
+use crate::{
+    http::{
+        forward::Forwarder,
+        https::{self, Https, certificates::CertificateRenewer},
+        kv::KeyValueRequests,
+        listener, metrics,
+        node_port::{self, NodePort},
+        router::RequestRouter,
+    },
+    names::VisitorAddress,
 };
 
 impl Member<'_> {
@@ -75,6 +78,7 @@ impl Member<'_> {
             agent,
             self.node.updates.clone(),
             self.controller.clone(),
+            self.name.claim.subscribe(),
         );
         let hosts = Hosts {
             join: Some(join),
@@ -118,6 +122,10 @@ impl Member<'_> {
             kv,
             https,
             self.invocation_threads(),
+            VisitorAddress {
+                interfaces: self.node.discovery_config.multicast.clone().unwrap_or_default(),
+                name: self.name.current.subscribe(),
+            },
         )
     }
 
@@ -129,7 +137,7 @@ impl Member<'_> {
             client: self.clients.control.clone(),
             members: self.members.clone(),
             local_controller: self.controller.clone(),
-            portal: self.portal_name(),
+            portal: self.name.current.subscribe(),
             address: self.node.address.clone(),
             listens_at: self.node.http_addresses().into_iter().flatten().collect(),
         };

@@ -8,12 +8,15 @@ use api::join::{Announcement, Role, Standing};
 use transport::join::JoinHost;
 
 use super::Member;
-use crate::membership::{
-    candidate,
-    discovery::DiscoveryConfig,
-    join_handler::{MemberJoinHandler, OwnAnnouncement},
-    meetings::Meetings,
-    presence::Presence,
+use crate::{
+    membership::{
+        candidate,
+        discovery::DiscoveryConfig,
+        join_handler::{MemberJoinHandler, OwnAnnouncement},
+        meetings::Meetings,
+        presence::Presence,
+    },
+    names::Names,
 };
 
 impl Member<'_> {
@@ -50,6 +53,21 @@ impl Member<'_> {
 
     pub(super) fn presence(&self, agent: &Agent, announcement: OwnAnnouncement) -> Presence {
         let node = self.node;
+        let mut names = Names::new(
+            self.name.clone(),
+            self.membership.local_name.clone(),
+            self.members.clone(),
+            node.home.clone(),
+            node.name_message.clone(),
+        );
+        if let Some(interfaces) = node.discovery_config.multicast.clone() {
+            names.publish(
+                interfaces,
+                node.http_port,
+                Arc::clone(&self.identity),
+                Arc::clone(&announcement),
+            );
+        }
         Presence {
             key: Arc::clone(&node.key),
             discovery_config: DiscoveryConfig {
@@ -58,8 +76,7 @@ impl Member<'_> {
             },
             bramble: self.bramble(),
             key_tag: node.secret.as_ref().map(|secret| secret.tag()),
-            name: self.portal_name(),
-            http_port: node.http_port,
+            names,
             announced: announcement,
             local_controller: self.controller.clone(),
             gateway: self.gateway.clone(),

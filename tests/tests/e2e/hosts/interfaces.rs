@@ -1,6 +1,4 @@
-//! The choice of network interfaces. Addresses on bridges and Docker networks are ignored unless the settings name them.
-
-use std::{thread::sleep, time::Duration};
+//! The choice of network interfaces.
 
 use tests::hosts::{Host, Lan};
 
@@ -21,7 +19,7 @@ fn heard_at_last(lan: &Lan, host: usize) -> Vec<String> {
 }
 
 #[test]
-fn bridges_and_docker_interfaces_are_used_only_if_the_settings_name_them() {
+fn a_bridge_is_used_only_if_it_has_an_uplink() {
     let Some(mut lan) = Lan::lay() else { return };
     lan.add(2, CARD);
     // As every machine with Docker has them: a bridge with containers' cables, and one of a network.
@@ -35,22 +33,12 @@ fn bridges_and_docker_interfaces_are_used_only_if_the_settings_name_them() {
          && ip link set veth5d6e7f8 up",
     );
     lan.hosts[1].put_bridge_before_cable("lan0");
-    lan.hosts.iter_mut().for_each(Host::power_on_alone);
+    lan.hosts[0].power_on_alone();
 
-    // Only the wired address is announced. A node whose only address is on a bridge announces nothing and stays idle.
     assert_eq!(heard_at_last(&lan, 0), [lan.hosts[0].address().to_string()]);
     lan.wait("the first to found alone", FOUNDING, |lan| {
         lan.hosts[0].authority()
     });
-    sleep(Duration::from_secs(5));
-    let other = &lan.hosts[1];
-    assert!(other.name().is_some(), "it runs");
-    assert_eq!(heard(&lan, other), [] as [&str; 0]);
-    assert_eq!(other.authority(), None, "without a link, no bramble is founded");
-
-    // Its card can say that the bridge is the way to the others.
-    lan.hosts[1].unplug();
-    lan.hosts[1].set_card(&format!("{CARD}interfaces = [\"lan0\"]\n"));
     lan.hosts[1].power_on();
     lan.wait_for_one_bramble(FOUNDING);
     assert_eq!(heard_at_last(&lan, 1), [lan.hosts[1].address().to_string()]);

@@ -62,6 +62,12 @@ fn name_time_zone_sleep_and_broker_are_saved(visit: &Visit) {
         browser.click("#portal-name button");
         says(browser, ".brand", name);
     }
+    browser.fill("#local-name input", "Shed");
+    browser.click("#local-name button");
+    says(browser, "#local-address", "http://shed.local:");
+    browser.fill("#local-name input", "bramble");
+    browser.click("#local-name button");
+    says(browser, "#local-address", "http://bramble.local:");
     browser.choose("#sleep-form select", "after 30 minutes");
     browser.click("#sleep-form button");
     told("/api/v1/sleep", "after_seconds", json!(1800));

@@ -2,7 +2,8 @@
 
 use std::{fmt, str::FromStr};
 
-use super::lamp;
+/// The data and clock pins of a Blinkt!.
+pub const BLINKT_PINS: [u8; 2] = [23, 24];
 
 /// The light of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -12,7 +13,7 @@ pub enum LightConfig {
     /// The board's own LED: `onboard`.
     #[default]
     Onboard,
-    /// The board's own LED, on a kernel that has its polarity wrong: `onboard,inverted`.
+    /// The board's own LED, which the brightness 0 lights: `onboard,inverted`.
     OnboardInverted,
     /// Any LED that the kernel lists: `led:NAME`.
     Led {
@@ -47,7 +48,7 @@ impl LightConfig {
         match self {
             Self::Gpio { pin, .. } => std::slice::from_ref(pin),
             Self::Rgb { pins, .. } => pins,
-            Self::Blinkt => &[lamp::BLINKT_DATA, lamp::BLINKT_CLOCK],
+            Self::Blinkt => &BLINKT_PINS,
             Self::None | Self::Onboard | Self::OnboardInverted | Self::Led { .. } | Self::Terminal => &[],
         }
     }
@@ -94,28 +95,35 @@ impl FromStr for LightConfig {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let text = text.trim();
-        let (plain, inverted) = match text.strip_suffix(INVERTED) {
-            Some(plain) => (plain, true),
-            None => (text, false),
+        let (plain, inverted) = match text.rsplit_once([',', ' ']) {
+            Some((plain, last)) if last.eq_ignore_ascii_case("inverted") => {
+                (plain.trim_end_matches([',', ' ']), true)
+            }
+            _ => (text, false),
         };
-        let light = match plain.split_once(':') {
-            Some(("led", name)) => Self::Led {
+        let (kind, argument) = plain
+            .split_once(':')
+            .map_or((plain, None), |(kind, rest)| (kind, Some(rest)));
+        // Accepts `Blinkt!` and `on-board`.
+        let kind = kind.to_ascii_lowercase().replace([' ', '-', '!'], "");
+        let light = match (kind.as_str(), argument) {
+            ("led", Some(name)) => Self::Led {
                 name: led_name(name)?,
                 inverted,
             },
-            Some(("gpio", pins)) => {
+            ("gpio", Some(pins)) => {
                 let [pin] = numbers(text, pins, "one pin", "gpio:17")?;
                 Self::Gpio { pin, inverted }
             }
-            Some(("rgb", pins)) => Self::Rgb {
+            ("rgb", Some(pins)) => Self::Rgb {
                 pins: numbers(text, pins, "three pins", "rgb:17,27,22")?,
                 inverted,
             },
-            None if plain == "onboard" && inverted => Self::OnboardInverted,
-            None if plain == "onboard" => Self::Onboard,
-            None if text == "blinkt" => Self::Blinkt,
-            None if text == "terminal" => Self::Terminal,
-            None if text == "none" => Self::None,
+            ("onboard", None) if inverted => Self::OnboardInverted,
+            ("onboard", None) => Self::Onboard,
+            ("blinkt", None) if !inverted => Self::Blinkt,
+            ("terminal", None) if !inverted => Self::Terminal,
+            ("none" | "off", None) if !inverted => Self::None,
             _ => return Err(ParseLightConfigError::Unknown(text.to_owned())),
         };
         Ok(light)
@@ -208,6 +216,21 @@ mod tests {
                 inverted: false
             })
         );
+    }
+
+    #[test]
+    fn case_and_spaces_do_not_matter_except_in_led_names() {
+        for (text, expected) in [
+            ("Blinkt", "blinkt"),
+            ("Blinkt!", "blinkt"),
+            ("onboard, inverted", "onboard,inverted"),
+            ("On-Board Inverted", "onboard,inverted"),
+            ("GPIO : 17 , INVERTED", "gpio:17,inverted"),
+            ("RGB: 17, 27, 22", "rgb:17,27,22"),
+            ("LED:ACT", "led:ACT"),
+        ] {
+            assert_eq!(text.parse::<LightConfig>().unwrap().to_string(), expected);
+        }
     }
 
     #[test]

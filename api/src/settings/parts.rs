@@ -1,8 +1,8 @@
-//! Selects the system's lines of a `bramble.toml`. By their beginnings alone, so that an unreadable line does not
-//! affect the others.
+//! Separates the node's lines of a `bramble.toml` from the card's. Only the beginning of each line is examined, so that
+//! an invalid line does not affect the others.
 
 /// The keys below `[card]`.
-pub(super) const KEYS: [&str; 14] = [
+pub const CARD_KEYS: [&str; 14] = [
     "wifi",
     "access_point",
     "country",
@@ -20,7 +20,7 @@ pub(super) const KEYS: [&str; 14] = [
 ];
 
 /// The keys of a network.
-pub(super) const OF_A_NETWORK: [&str; 8] = [
+pub const NETWORK_KEYS: [&str; 8] = [
     "ssid",
     "password",
     "hidden",
@@ -33,7 +33,7 @@ pub(super) const OF_A_NETWORK: [&str; 8] = [
 
 /// The beginning of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Begins {
+pub enum Begins {
     /// `[card]`, `[[card.wifi]]` and the like.
     CardHeader,
     /// The header of another table.
@@ -57,15 +57,15 @@ pub(super) fn begins(line: &str) -> Begins {
             None => Begins::Nothing,
             Some((word, _)) if is_card(word) => Begins::CardHeader,
             // [wifi] for [card.wifi].
-            Some((word, _)) if KEYS.contains(&word) => Begins::CardKey,
+            Some((word, _)) if CARD_KEYS.contains(&word) => Begins::CardKey,
             Some((_, rest)) if rest.starts_with([']', '.']) => Begins::OtherHeader,
             Some(_) => Begins::Nothing,
         };
     }
     match first_word(line) {
         Some((word, rest)) if rest.starts_with('=') => match word {
-            word if KEYS.contains(&word) => Begins::CardKey,
-            word if OF_A_NETWORK.contains(&word) => Begins::NetworkKey,
+            word if CARD_KEYS.contains(&word) => Begins::CardKey,
+            word if NETWORK_KEYS.contains(&word) => Begins::NetworkKey,
             _ => Begins::OtherKey,
         },
         Some((word, rest)) if rest.starts_with('.') && is_card(word) => Begins::CardKey,
@@ -75,7 +75,7 @@ pub(super) fn begins(line: &str) -> Begins {
 }
 
 /// Whether `name` is the name of the system's table, in upper or lower case: no other table can be meant.
-pub(super) fn is_card(name: &str) -> bool {
+pub fn is_card(name: &str) -> bool {
     name.eq_ignore_ascii_case("card")
 }
 

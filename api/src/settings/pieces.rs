@@ -1,0 +1,145 @@
+//! Parses each setting of a `bramble.toml` separately, so that an unclosed bracket or quote costs only its own value. The
+//! readers of the node's settings and of the card's both use it.
+
+use toml::{
+    Spanned,
+    de::{DeTable, DeValue, Error},
+};
+
+use super::{
+    SettingsProblem,
+    parts::{Begins, begins},
+};
+
+/// The fix for a backslash that was not meant as an escape.
+pub const BACKSLASH_FIX: &str = "write each backslash twice, or put the value in single quotes";
+
+/// One key or table, with the lines that follow it.
+#[expect(missing_debug_implementations, reason = "it may contain passwords")]
+pub struct Piece<'a> {
+    /// The kind of its first line.
+    pub begins: Begins,
+    /// Its keys and values, as far as they could be parsed.
+    pub table: DeTable<'a>,
+    /// Its first syntax error. Any others are usually caused by it.
+    pub problem: Option<SettingsProblem>,
+    text: &'a str,
+    lines_before: usize,
+    /// The offset of that error. A value that extends beyond it may be incomplete.
+    error_at: usize,
+}
+
+/// Splits `text` before each line for which `starts_piece` is true, and parses the pieces.
+pub fn pieces(text: &str, starts_piece: impl Fn(Begins) -> bool) -> Vec<Piece<'_>> {
+    let mut pieces = Vec::new();
+    let (mut start, mut offset, mut lines_before) = (0, 0, 0);
+    for (number, line) in text.split_inclusive('\n').enumerate() {
+        if starts_piece(begins(line)) && !is_inside_string(&text[start..offset], &text[offset..]) {
+            pieces.push(Piece::parse(&text[start..offset], lines_before));
+            (start, lines_before) = (offset, number);
+        }
+        offset += line.len();
+    }
+    pieces.push(Piece::parse(&text[start..], lines_before));
+    pieces
+}
+
+/// Returns whether `before` opens a multi-line string that `after` closes.
+fn is_inside_string(before: &str, after: &str) -> bool {
+    ["\"\"\"", "'''"].iter().any(|quotes| {
+        let is_open = before.contains(quotes) && DeTable::parse(before).is_err();
+        let end = after.find(quotes).filter(|_| is_open);
+        end.is_some_and(|end| {
+            before.matches(quotes).count() % 2 == 1 && !after[..end].trim_end().ends_with('=')
+        })
+    })
+}
+
+impl<'a> Piece<'a> {
+    fn parse(text: &'a str, lines_before: usize) -> Self {
+        let (table, errors) = DeTable::parse_recoverable(text);
+        let offset = |error: &Error| error.span().map_or(0, |span| span.start);
+        let error = errors.iter().min_by_key(|error| offset(error));
+        let mut piece = Self {
+            begins: begins(text.lines().next().unwrap_or_default()),
+            table: table.into_inner(),
+            problem: None,
+            text,
+            lines_before,
+            error_at: error.map_or(usize::MAX, offset),
+        };
+        piece.problem = error.map(|error| piece.explain(error));
+        piece
+    }
+
+    /// Describes a syntax error without quoting the line, which may contain a password.
+    fn explain(&self, error: &Error) -> SettingsProblem {
+        // An unclosed bracket is noticed only after any blank lines and comments.
+        let before = self
+            .text
+            .split('\n')
+            .take(self.line(self.error_at) - self.lines_before);
+        let is_setting = |line: &str| !line.trim().is_empty() && !line.trim_start().starts_with('#');
+        let (index, line) = before
+            .enumerate()
+            .filter(|(_, line)| is_setting(line))
+            .last()
+            .unwrap_or_default();
+        let message = error.message();
+        let is_escape = ["escape", "unicode", "hex"]
+            .iter()
+            .any(|word| message.contains(word));
+        // A backslash at the end of a value escapes the closing quote.
+        let words = if is_escape && line.contains('\\') || line.contains("\\\"") && message.contains("string")
+        {
+            format!("this line has a stray backslash: {BACKSLASH_FIX}")
+        } else {
+            format!("this line is invalid ({message}); the other settings still apply")
+        };
+        SettingsProblem {
+            line: self.lines_before + index + 1,
+            words,
+        }
+    }
+
+    /// Returns the line of the file, counted from 1, that contains this offset in the piece.
+    pub fn line(&self, offset: usize) -> usize {
+        let before = self.text.get(..offset).unwrap_or(self.text);
+        self.lines_before + before.matches('\n').count() + 1
+    }
+
+    /// Returns whether `value` was read completely. A network that lacks its password would be an open one.
+    pub fn is_complete(&self, value: &Spanned<DeValue<'_>>) -> bool {
+        let end = value.span().end;
+        let written = self.text.get(value.span()).unwrap_or_default();
+        let is_table = value.get_ref().is_table();
+        if is_table && written.starts_with('[') {
+            // The span of a table with a header covers only the header.
+            self.problem.is_none()
+        } else if is_table && written.ends_with('}') {
+            // The error of an unclosed list is at the end of its last item.
+            end <= self.error_at
+        } else {
+            end < self.error_at
+        }
+    }
+}
+
+/// Returns the value of `key` without surrounding spaces.
+///
+/// # Errors
+/// The cause and the fix, if the value is not a string or is empty.
+pub fn read_string(key: &str, value: &DeValue<'_>) -> Result<String, String> {
+    match value {
+        DeValue::String(text) if text.trim().is_empty() => {
+            Err(format!("{key} is empty: enter a value or remove the line"))
+        }
+        DeValue::String(text) => Ok(text.trim().to_owned()),
+        _ => Err(format!("{key} must be in quotes: {key} = \"…\"")),
+    }
+}
+
+/// Returns the problem of a key that already has a value on the line `first`.
+pub fn set_twice(key: &str, first: usize) -> String {
+    format!("`{key}` is set twice; the value on line {first} is used: remove one of them")
+}

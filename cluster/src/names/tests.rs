@@ -1,0 +1,99 @@
+//! Tests automatic and chosen names.
+
+use api::Timestamp;
+
+use super::*;
+use crate::{Command, SettingsAction, testing::bramble};
+
+/// Returns a new bramble with one node of this version, which is called `bramble-3`.
+fn state(version: &str) -> State {
+    let world = bramble().node_with(1, 900, |facts| {
+        version.clone_into(&mut facts.version);
+        "bramble-3".clone_into(&mut facts.name);
+    });
+    let mut state = world.state;
+    state.settings.may_rename = true;
+    state.modified_by_user = false;
+    state
+}
+
+fn after_conflict(state: &State, taken: &str) -> Option<LocalName> {
+    let report = NameReport {
+        card: "bramble".to_owned(),
+        taken: Some(taken.to_owned()),
+    };
+    next_name(state, &report)
+}
+
+fn rename(state: &mut State, name: Option<LocalName>) {
+    let command = Command::by_bramble(Timestamp::from_millis(0), SettingsAction::SetLocalName { name });
+    state.apply(command).into_result().unwrap();
+}
+
+#[test]
+fn a_new_bramble_tries_a_limited_number_of_names() {
+    let mut state = state("0.8.0");
+    let mut names = vec!["bramble".to_owned()];
+    while let Some(next) = after_conflict(&state, names.last().unwrap()) {
+        assert_eq!(next.replaces.as_deref(), Some("bramble"));
+        names.push(next.name.clone());
+        rename(&mut state, Some(next));
+        assert_eq!(after_conflict(&state, "bramble"), None, "the report is stale");
+    }
+    assert_eq!(names[..3], ["bramble", "bramble-2", "bramble-4"]);
+    assert_eq!(names.last().unwrap(), "bramble-30");
+}
+
+#[test]
+fn a_long_name_is_shortened_to_make_room_for_the_number() {
+    let card = "a".repeat(63);
+    let report = NameReport {
+        taken: Some(card.clone()),
+        card,
+    };
+    let name = next_name(&state("0.8.0"), &report).unwrap().name;
+    assert!(is_host_name(&name) && name.ends_with("a-2"), "{name}");
+}
+
+#[test]
+fn a_bramble_that_was_changed_or_created_by_0_7_is_never_renamed_automatically() {
+    let proposed = after_conflict(&state("0.8.0"), "bramble");
+    let (mut changed, mut created_earlier) = (state("0.8.0"), state("0.8.0"));
+    changed.modified_by_user = true;
+    created_earlier.settings.may_rename = false;
+    for state in [&changed, &created_earlier, &state("0.7.0")] {
+        assert_eq!(after_conflict(state, "bramble"), None);
+    }
+    assert!(proposed.is_some());
+    rename(&mut changed, proposed);
+    assert_eq!(
+        changed.local_name(),
+        None,
+        "the user was faster than the proposal"
+    );
+}
+
+#[test]
+fn an_admin_can_choose_a_free_valid_name_once_every_node_is_updated() {
+    let updated = state("0.8.0");
+    for typed in ["Lab", " lab.local ", "http://lab.local/"] {
+        assert_eq!(chosen_name(&updated, typed).unwrap().unwrap().name, "lab");
+    }
+    assert_eq!(chosen_name(&updated, " "), Ok(None));
+    for typed in ["my lab", ".local", "lab.example.org", "läb"] {
+        assert!(
+            matches!(chosen_name(&updated, typed), Err(RenameError::Invalid(_))),
+            "{typed}"
+        );
+    }
+    for (state, typed, expected) in [
+        (&updated, "bramble-3", "already the name of a Pi"),
+        (&state("0.7.0"), "lab", "update bramble-3 first"),
+    ] {
+        let result = chosen_name(state, typed);
+        assert!(
+            matches!(&result, Err(RenameError::Conflict(why)) if why.contains(expected)),
+            "{result:?}"
+        );
+    }
+}

@@ -1,0 +1,97 @@
+//! Shows and changes the bramble's `.local` name, and renames a new bramble whose name is in use.
+
+use std::time::Duration;
+
+use api::names::LocalNameSetting;
+use axum::{Extension, Json, body::Bytes, extract::State};
+use cluster::{
+    SettingsAction,
+    access::permissions::Permission::{ChangeNodes, ViewNodes},
+    names::{self, RenameError},
+    state::versions::Release,
+};
+use http::StatusCode;
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    http::{ApiError, Route, SignedIn, Tag, V1Error, bind, get, provides, put, read_json},
+    leader::{Bramble, LeaderTask, run_while_leading},
+};
+
+const PATH: &str = "/api/v1/local-name";
+
+/// The handles for changing the name.
+#[derive(Clone, Debug)]
+pub(crate) struct Names {
+    bramble: Bramble,
+}
+
+provides!(Names { bramble: Bramble });
+
+impl Names {
+    pub(crate) fn new(bramble: &Bramble) -> Self {
+        Self {
+            bramble: bramble.clone(),
+        }
+    }
+
+    /// Returns the feature's management API routes.
+    pub(crate) fn routes(&self) -> Vec<Route> {
+        let routes: Vec<Route<Self>> = vec![
+            get(PATH, ViewNodes, show).doc(Tag::Settings, "Get the bramble's name on the local network"),
+            put(PATH, ChangeNodes, change)
+                .doc(Tag::Settings, "Set the bramble's name on the local network")
+                .describe(|op| op.json_body::<LocalNameSetting>()),
+        ];
+        bind(self, [routes])
+    }
+
+    /// Renames the bramble when necessary, until `stop` is cancelled.
+    pub(crate) async fn run(&self, stop: &CancellationToken) {
+        run_while_leading(&self.bramble, stop, self.clone()).await;
+    }
+}
+
+impl LeaderTask for Names {
+    const INTERVAL: Duration = Duration::from_secs(1);
+
+    async fn pass(&mut self) -> Option<Duration> {
+        let bramble = &self.bramble;
+        let name = names::automatic_name(&bramble.state(), &bramble.memory());
+        if name.is_some() && bramble.all_controllers_have(Release::V0_8) {
+            bramble
+                .propose_and_log(SettingsAction::SetLocalName { name }.into())
+                .await;
+        }
+        None
+    }
+}
+
+async fn show(State(bramble): State<Bramble>) -> Json<LocalNameSetting> {
+    Json(names::setting(&bramble.state(), &bramble.memory(), bramble.id))
+}
+
+async fn change(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let LocalNameSetting { name, .. } = read_json(&body)?;
+    let name = names::chosen_name(&bramble.state(), name.as_deref().unwrap_or_default());
+    let name = name.map_err(|error| match error {
+        RenameError::Invalid(why) => ApiError::bad_request(why),
+        RenameError::Conflict(why) => ApiError::conflict(why),
+    })?;
+    // A controller that is trying out an update may still return to a version that cannot read the name.
+    if !bramble.all_controllers_have(Release::V0_8) {
+        return Err(ApiError::unavailable(api::message!(
+            "names.update-in-progress",
+            "the name cannot be changed until every Pi has been updated; try again afterwards"
+        ))
+        .into());
+    }
+    bramble
+        .change(&user, SettingsAction::SetLocalName { name })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}

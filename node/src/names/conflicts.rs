@@ -1,0 +1,267 @@
+//! Decides whether a name may be published on a network, from the addresses that responded to it.
+
+use std::{cmp::Reverse, collections::BTreeSet, net::IpAddr, time::Duration};
+
+use api::join::{Sighting, Standing};
+use cluster::nodes::bootstrap::{Meeting, SeenBramble, meet};
+
+/// The number of consecutive lookups that must find a rival before it counts. One is not enough, because a responder may be a
+/// member that discovery has not reported yet.
+const CONFIRMED: u32 = 2;
+
+/// The number after which a bramble stops waiting for a junior one to give way.
+const PATIENCE: u32 = 4;
+
+/// The interval between lookups during a conflict.
+const RECHECK: Duration = Duration::from_secs(15);
+
+/// Another device that uses the bramble's name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Conflict {
+    pub(super) name: String,
+    pub(super) rival: IpAddr,
+    /// Whether this bramble should take another name, if it may.
+    pub(super) yields: bool,
+}
+
+/// What this node does about a name on one network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    /// Stay silent, because the name is in use or has not been checked yet.
+    Withhold,
+    /// Leave it to a member with a higher rank.
+    Defer,
+    Publish,
+}
+
+/// What this node knows about a name on one network.
+#[derive(Debug, Default)]
+pub(super) struct NameState {
+    /// Whether the bramble has published the name here since this node connected. If so, a takeover needs no lookup.
+    is_held: bool,
+    /// The unknown addresses from the last lookup, or `None` before the first one.
+    rivals: Option<BTreeSet<IpAddr>>,
+    /// The number of consecutive lookups that found a rival.
+    rival_lookups: u32,
+    /// Whether the rivals were junior at the last lookup. Seniority changes with age, and they may have given way since.
+    were_junior: Option<bool>,
+}
+
+impl NameState {
+    /// Records the result of a lookup.
+    pub(super) fn looked_up(&mut self, mut responders: BTreeSet<IpAddr>) {
+        // Discovery may not know all of a member's IPv6 addresses.
+        if responders.iter().any(IpAddr::is_ipv4) {
+            responders.retain(IpAddr::is_ipv4);
+        }
+        self.rivals = Some(responders);
+        self.were_junior = None;
+        self.rival_lookups = self.rival_lookups.saturating_add(1);
+    }
+
+    /// Returns the next step. `is_deferred` says whether a member with a higher rank claims the name.
+    pub(super) fn decide(&mut self, is_deferred: bool, is_friend: impl Fn(IpAddr) -> bool) -> Step {
+        if let Some(rivals) = &mut self.rivals {
+            let responders = rivals.len();
+            rivals.retain(|address| !is_friend(*address));
+            self.is_held |= rivals.is_empty() || rivals.len() < responders;
+            if rivals.is_empty() {
+                self.rival_lookups = 0;
+            }
+        }
+        self.is_held |= is_deferred;
+        if is_deferred {
+            Step::Defer
+        } else if self.is_held {
+            Step::Publish
+        } else {
+            Step::Withhold
+        }
+    }
+
+    /// Returns whether another lookup is needed, if the last one ended this long ago. An idle bramble needs none.
+    pub(super) fn needs_lookup(&self, since_last: Duration) -> bool {
+        match self.rival_lookups {
+            0 => self.rivals.is_none(),
+            1..CONFIRMED => true,
+            _ => since_last >= RECHECK,
+        }
+    }
+
+    /// Returns the confirmed conflict, if there is one.
+    pub(super) fn conflict(&mut self, name: &str, is_junior: impl Fn(IpAddr) -> bool) -> Option<Conflict> {
+        let rivals = self.rivals.as_ref().filter(|_| self.rival_lookups >= CONFIRMED)?;
+        let were_junior = *self
+            .were_junior
+            .get_or_insert_with(|| rivals.iter().all(|rival| is_junior(*rival)));
+        let waits = self.is_held && self.rival_lookups < PATIENCE && were_junior;
+        Some(Conflict {
+            name: name.to_owned(),
+            rival: *rivals.first()?,
+            yields: !waits,
+        })
+    }
+}
+
+/// The discovered nodes, as seen from a node with the standing `own`.
+pub(super) struct Surroundings<'a> {
+    pub(super) own: Standing,
+    pub(super) sightings: Vec<&'a Sighting>,
+}
+
+impl Surroundings<'_> {
+    fn standings_at(&self, address: IpAddr) -> impl Iterator<Item = &Standing> {
+        let is_there = move |sighting: &&&Sighting| sighting.addresses.iter().any(|its| its.ip() == address);
+        self.sightings
+            .iter()
+            .filter(is_there)
+            .map(|sighting| &sighting.announcement.standing)
+    }
+
+    /// Returns whether `address` belongs to a member, or to a node that will become one.
+    pub(super) fn is_friend(&self, address: IpAddr) -> bool {
+        self.standings_at(address).any(|standing| {
+            match (SeenBramble::of(&self.own), SeenBramble::of(standing)) {
+                (Some(ours), Some(theirs)) => {
+                    ours.bramble == theirs.bramble
+                        || matches!(meet(ours, theirs), Meeting::Dissolve | Meeting::TheyDissolve)
+                }
+                // It has just left a bramble that dissolved.
+                _ => true,
+            }
+        })
+    }
+
+    /// Returns whether `address` belongs to a bramble that should give way to this one. Both sides reach the same verdict.
+    pub(super) fn is_junior(&self, address: IpAddr) -> bool {
+        let seniority = |of: SeenBramble| {
+            let standings = self
+                .sightings
+                .iter()
+                .map(|sighting| &sighting.announcement.standing);
+            let nodes = standings.chain([&self.own]).filter_map(SeenBramble::of);
+            let nodes: Vec<_> = nodes.filter(|node| node.bramble == of.bramble).collect();
+            let is_modified = nodes.iter().any(|node| node.modified_by_user);
+            (
+                is_modified,
+                nodes.iter().any(|node| node.young != Some(true)),
+                Reverse(of.bramble),
+            )
+        };
+        let theirs = self.standings_at(address).find_map(SeenBramble::of);
+        SeenBramble::of(&self.own)
+            .zip(theirs)
+            .is_some_and(|(ours, theirs)| seniority(ours) > seniority(theirs))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use api::{
+        Memory, NodeId,
+        join::{Announcement, BrambleId, KeyTag, Role},
+    };
+
+    use super::*;
+
+    const FRIEND: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
+    const RIVAL: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 2));
+
+    fn after_lookup(state: &mut NameState, responders: &[IpAddr]) -> Step {
+        state.looked_up(responders.iter().copied().collect());
+        state.decide(false, |address| address == FRIEND)
+    }
+
+    fn yields(state: &mut NameState, is_junior: bool) -> Option<bool> {
+        state
+            .conflict("bramble", |_| is_junior)
+            .map(|conflict| conflict.yields)
+    }
+
+    #[test]
+    fn a_name_is_published_only_after_a_lookup_finds_it_free() {
+        let mut state = NameState::default();
+        assert_eq!(state.decide(false, |_| false), Step::Withhold);
+        assert!(state.needs_lookup(Duration::ZERO));
+        assert_eq!(after_lookup(&mut state, &[RIVAL]), Step::Withhold);
+        assert_eq!(yields(&mut state, true), None, "it is not confirmed yet");
+        assert_eq!(after_lookup(&mut state, &[RIVAL]), Step::Withhold);
+        assert_eq!(yields(&mut state, true), Some(true));
+        assert!(!state.needs_lookup(Duration::ZERO) && state.needs_lookup(RECHECK));
+        assert_eq!(after_lookup(&mut state, &[]), Step::Publish);
+        assert_eq!(yields(&mut state, true), None);
+        assert!(!state.needs_lookup(Duration::MAX));
+    }
+
+    #[test]
+    fn a_takeover_needs_no_lookup() {
+        let mut state = NameState::default();
+        assert_eq!(state.decide(true, |_| false), Step::Defer);
+        assert_eq!(state.decide(false, |_| false), Step::Publish);
+    }
+
+    #[test]
+    fn a_responder_that_turns_out_to_be_a_member_is_no_conflict() {
+        let mut state = NameState::default();
+        after_lookup(&mut state, &[RIVAL, "fe80::1".parse().unwrap()]);
+        assert_eq!(state.decide(false, |address| address == RIVAL), Step::Publish);
+        assert!(!state.needs_lookup(Duration::MAX));
+    }
+
+    #[test]
+    fn a_bramble_that_holds_its_name_waits_for_a_junior_rival_to_give_way() {
+        let mut state = NameState::default();
+        for _ in 0..CONFIRMED {
+            assert_eq!(after_lookup(&mut state, &[FRIEND, RIVAL]), Step::Publish);
+        }
+        assert_eq!(yields(&mut state, true), Some(false));
+        assert_eq!(
+            yields(&mut state, false),
+            Some(false),
+            "only a new lookup changes the verdict"
+        );
+        for _ in CONFIRMED..PATIENCE {
+            after_lookup(&mut state, &[FRIEND, RIVAL]);
+        }
+        assert_eq!(yields(&mut state, true), Some(true));
+    }
+
+    #[test]
+    fn brambles_that_will_merge_are_friends_and_of_two_others_exactly_one_is_junior() {
+        let standing = |number, key, modified_by_user, young| Standing::Member {
+            bramble: BrambleId::from_number(number),
+            key: Some(KeyTag::from_bytes([key; 8])),
+            role: Role::Node,
+            modified_by_user,
+            young: Some(young),
+        };
+        let judge = |own, standing| {
+            let sighting = Sighting {
+                announcement: Announcement {
+                    node: NodeId::from_number(1),
+                    standing,
+                    board: String::new(),
+                    memory: Memory::from_mib(1),
+                    version: String::new(),
+                },
+                addresses: vec![(RIVAL, 7443).into()],
+            };
+            let surroundings = Surroundings {
+                own,
+                sightings: vec![&sighting],
+            };
+            (surroundings.is_friend(RIVAL), surroundings.is_junior(RIVAL))
+        };
+        for (senior, junior, are_friends) in [
+            (standing(2, 1, true, true), standing(1, 1, false, false), true),
+            (standing(1, 1, true, false), standing(2, 1, true, false), false),
+            (standing(2, 1, false, false), standing(1, 2, false, true), false),
+            (standing(1, 1, false, true), standing(2, 2, false, true), false),
+        ] {
+            assert_eq!(judge(senior, junior), (are_friends, true), "{senior:?}");
+            assert_eq!(judge(junior, senior), (are_friends, false), "{senior:?}");
+        }
+    }
+}

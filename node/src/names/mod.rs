@@ -1,0 +1,225 @@
+//! The bramble's `.local` name (docs/internals/decisions/0046-the-name.md).
+//!
+//! ```text
+//! routes, card ──► current name ─┐                  ┌─► claim ──► other members
+//! discovery ─────► sightings ────┼─► `publisher` ───┤
+//! other members' claims ─────────┘                  └─► conflict ──► leader, screen
+//! ```
+//!
+//! `rank` decides which member publishes the name on a network, and `conflicts` whether it may. Both are pure.
+
+mod address;
+mod conflicts;
+mod publisher;
+mod rank;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use agent::{
+    Members, NameStatus, ScreenMessage,
+    discovery::{Event, Interfaces},
+};
+use api::{
+    NodeId,
+    join::{BrambleId, Sighting, Standing},
+    message,
+    names::{LocalName, NameClaim, NameReport},
+    sensors::{Severity, Warning},
+};
+use tokio::{sync::watch, task::JoinSet, time::Instant};
+use tracing::{info, warn};
+use transport::Identity;
+
+pub(crate) use self::address::{ADDRESS_PATH, VisitorAddress};
+use self::{conflicts::Conflict, publisher::Publisher};
+use crate::{card::home::NodeDirectory, membership::join_handler::OwnAnnouncement};
+
+/// The channels through which the rest of the node learns about the name.
+#[derive(Clone, Debug)]
+pub(crate) struct NameChannels {
+    /// The name on this node's card.
+    card: String,
+    pub(crate) current: watch::Sender<String>,
+    pub(crate) claim: watch::Sender<NameClaim>,
+    pub(crate) status: watch::Sender<NameStatus>,
+}
+
+impl NameChannels {
+    /// Starts with the name that was saved before this start, or else the card's.
+    pub(crate) fn new(card: String, saved: Option<&LocalName>) -> Self {
+        let saved = saved.filter(|saved| saved.overrides(&card));
+        Self {
+            current: watch::Sender::new(saved.map_or(&card, |saved| &saved.name).clone()),
+            claim: watch::Sender::default(),
+            status: watch::Sender::default(),
+            card,
+        }
+    }
+}
+
+/// The nodes that discovery currently sees.
+#[derive(Debug, Default)]
+struct Neighbours {
+    sightings: BTreeMap<NodeId, Sighting>,
+    /// When a node of another bramble last appeared or changed.
+    stranger_seen: Option<Instant>,
+}
+
+/// Follows the name that the leader reports, and tells users about conflicts.
+pub(crate) struct Names {
+    channels: NameChannels,
+    /// The name that replaces the card's, as it is saved in `home`.
+    local: Option<LocalName>,
+    members: Members,
+    home: NodeDirectory,
+    screen: ScreenMessage,
+    neighbours: watch::Sender<Neighbours>,
+    conflict: watch::Sender<Option<Conflict>>,
+    publisher: JoinSet<()>,
+}
+
+impl Names {
+    pub(crate) fn new(
+        channels: NameChannels,
+        saved: Option<LocalName>,
+        members: Members,
+        home: NodeDirectory,
+        screen: ScreenMessage,
+    ) -> Self {
+        Self {
+            channels,
+            local: saved,
+            members,
+            home,
+            screen,
+            neighbours: watch::Sender::default(),
+            conflict: watch::Sender::default(),
+            publisher: JoinSet::new(),
+        }
+    }
+
+    /// Takes part in publishing the name on these interfaces, until [`Self::withdraw`] is called or this is dropped.
+    pub(crate) fn publish(
+        &mut self,
+        interfaces: Interfaces,
+        http_port: u16,
+        identity: Arc<Identity>,
+        announced: OwnAnnouncement,
+    ) {
+        let publisher = Publisher {
+            interfaces,
+            http_port,
+            identity,
+            announced,
+            members: self.members.clone(),
+            channels: self.channels.clone(),
+            neighbours: self.neighbours.subscribe(),
+            conflict: self.conflict.clone(),
+        };
+        self.publisher.spawn(publisher.run());
+    }
+
+    /// Stops publishing the name, so that another member takes over.
+    pub(crate) async fn withdraw(&mut self) {
+        self.publisher.shutdown().await;
+        self.channels.claim.send_replace(NameClaim::default());
+    }
+
+    pub(crate) fn current(&self) -> String {
+        self.channels.current.borrow().clone()
+    }
+
+    /// Records an event of discovery. `own` is this node's bramble.
+    pub(crate) fn observe(&self, event: &Event, own: BrambleId) {
+        self.neighbours.send_modify(|neighbours| match event {
+            Event::Sighted(sighting) => {
+                let announcement = &sighting.announcement;
+                if matches!(announcement.standing, Standing::Member { bramble, .. } if bramble != own) {
+                    neighbours.stranger_seen = Some(Instant::now());
+                }
+                neighbours.sightings.insert(announcement.node, sighting.clone());
+            }
+            Event::Lost(node) => _ = neighbours.sightings.remove(node),
+        });
+    }
+
+    /// Adopts the name in the latest routes, and updates the status for the leader and the screen.
+    pub(crate) async fn update(&mut self) {
+        let reported = {
+            let routes = self.members.gateway().routes();
+            (!routes.nodes.is_empty()).then(|| routes.local_name.clone())
+        };
+        if let Some(local) = reported.filter(|reported| *reported != self.local) {
+            self.local.clone_from(&local);
+            if let Err(error) = self
+                .home
+                .run_blocking(move |home| home.note_local_name(local))
+                .await
+            {
+                warn!(%error, "failed to save the bramble's name");
+            }
+        }
+        let card = &self.channels.card;
+        let local = self.local.as_ref().filter(|local| local.overrides(card));
+        let name = local.map_or(card, |local| &local.name);
+        let is_renamed = *self.channels.current.borrow() != *name;
+        if is_renamed {
+            info!(name = %format!("{name}.local"), "the bramble was renamed");
+            self.channels.current.send_replace(name.clone());
+        }
+        let conflict = self
+            .conflict
+            .borrow()
+            .clone()
+            .filter(|conflict| conflict.name == *name);
+        let status = NameStatus {
+            report: Some(NameReport {
+                card: card.clone(),
+                taken: conflict
+                    .as_ref()
+                    .filter(|conflict| conflict.yields)
+                    .map(|conflict| conflict.name.clone()),
+            }),
+            warnings: conflict
+                .iter()
+                .map(conflict_warning)
+                .chain(local.and_then(rename_notice))
+                .collect(),
+        };
+        if is_renamed || *self.channels.status.borrow() != status {
+            let notes = status.warnings.iter().map(ToString::to_string);
+            let lines: Vec<String> = [name.clone()].into_iter().chain(notes).collect();
+            self.screen.say(Some(&lines.join("\n")));
+            self.channels.status.send_replace(status);
+        }
+    }
+}
+
+fn conflict_warning(conflict: &Conflict) -> Warning {
+    let (name, address) = (conflict.name.as_str(), conflict.rival.to_string());
+    let sentence = message!(
+        "names.conflict",
+        "Another device, at {address}, uses the name {name}.local, so that name may not lead to this bramble.",
+        address,
+        name
+    );
+    let fix = message!(
+        "names.conflict-fix",
+        "Rename that device, or open this bramble by its IP address and choose another name in Settings."
+    );
+    Warning::new("name-conflict", Severity::Warning, sentence, fix)
+}
+
+fn rename_notice(local: &LocalName) -> Option<Warning> {
+    let sentence = message!(
+        "names.automatic",
+        "This bramble is at {name}.local, because {taken}.local was already in use.",
+        name = local.name.as_str(),
+        taken = local.replaces.as_deref()?
+    );
+    let fix = message!(
+        "names.automatic-fix",
+        "To dismiss this notice, save this name or another one in Settings."
+    );
+    Some(Warning::new("name-automatic", Severity::Notice, sentence, fix))
+}

@@ -1,0 +1,261 @@
+//! Publishes the bramble's name on each network where this node has the highest rank. It gathers the facts for `rank` and
+//! `conflicts`, and carries out their decisions.
+
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
+
+use agent::{
+    Members,
+    discovery::{
+        Interfaces, Network,
+        name::{Publication, lookup},
+    },
+};
+use api::{
+    join::{Sighting, Standing},
+    names::{CLAIM_PATH, NameClaim, NetworkClaim},
+    versioned::decode,
+};
+use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
+use http::{Request, StatusCode};
+use http_body_util::{BodyExt as _, Limited};
+use tokio::{
+    sync::watch,
+    task::JoinSet,
+    time::{Instant, sleep, timeout},
+};
+use tracing::{debug, info, warn};
+use transport::{Body, Client, Identity, Peer, PeerStatus};
+
+use super::{
+    NameChannels, Neighbours,
+    conflicts::{Conflict, NameState, Step, Surroundings},
+    rank::{self, Rank, Response},
+};
+use crate::membership::join_handler::OwnAnnouncement;
+
+/// The interval between requests for a superior's claim.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// The time after which a superior counts as lost. A false alarm is harmless, because every member serves the portal.
+const RESPONSE_LIMIT: Duration = Duration::from_secs(1);
+
+/// The time after which a request is abandoned. It is longer, so that a slow Pi can finish its TLS handshake.
+const REQUEST_LIMIT: Duration = Duration::from_secs(3);
+
+/// The delay after which twice as many superiors are asked.
+const HEAD_START: Duration = Duration::from_millis(200);
+
+/// The time that another bramble needs to publish its name after it appears.
+const STRANGER_SETTLES: Duration = Duration::from_secs(4);
+
+const MAX_CLAIM_BYTES: usize = 64 * 1024;
+
+pub(super) struct Publisher {
+    pub(super) interfaces: Interfaces,
+    pub(super) http_port: u16,
+    pub(super) identity: Arc<Identity>,
+    pub(super) announced: OwnAnnouncement,
+    pub(super) members: Members,
+    pub(super) channels: NameChannels,
+    pub(super) neighbours: watch::Receiver<Neighbours>,
+    pub(super) conflict: watch::Sender<Option<Conflict>>,
+}
+
+/// The name on one network.
+struct Link {
+    network: Network,
+    /// Reaches members only at their addresses on this network.
+    client: Client,
+    state: NameState,
+    publication: Option<Publication>,
+}
+
+impl Publisher {
+    pub(super) async fn run(self) {
+        let (mut name, mut networks) = (String::new(), Vec::new());
+        let mut links: BTreeMap<u32, Link> = BTreeMap::new();
+        let mut lookups = JoinSet::new();
+        let (mut lookup_started, mut lookup_ended) = (Instant::now(), Instant::now());
+        let mut rounds = tick::every(INTERVAL);
+        loop {
+            if *self.channels.current.borrow() != name {
+                name.clone_from(&self.channels.current.borrow());
+                links.clear();
+                lookups = JoinSet::new();
+            }
+            let before = std::mem::replace(&mut networks, self.interfaces.networks());
+            self.connect(&mut links, &networks);
+            let has_announced = self.round(&name, &mut links, before != networks).await;
+
+            let settled = self
+                .neighbours
+                .borrow()
+                .stranger_seen
+                .map(|seen| seen + STRANGER_SETTLES);
+            let has_new_stranger =
+                settled.is_some_and(|settled| (lookup_started..Instant::now()).contains(&settled));
+            let is_due = has_new_stranger
+                || links
+                    .values()
+                    .any(|link| link.state.needs_lookup(lookup_ended.elapsed()));
+            if has_announced || is_due && lookups.is_empty() {
+                // This cancels any lookup in progress.
+                lookups = JoinSet::new();
+                lookups.spawn(lookup(name.clone(), links.keys().copied().collect()));
+                lookup_started = Instant::now();
+            }
+            tokio::select! {
+                _ = rounds.tick() => {}
+                Some(Ok(Ok(responders))) = lookups.join_next() => {
+                    lookup_ended = Instant::now();
+                    for (index, responders) in responders {
+                        if let Some(link) = links.get_mut(&index) {
+                            link.state.looked_up(responders);
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Gives each current network a link, and drops the others.
+    fn connect(&self, links: &mut BTreeMap<u32, Link>, networks: &[Network]) {
+        links.retain(|index, _| networks.iter().any(|network| network.index == *index));
+        for network in networks {
+            let link = links.entry(network.index).or_insert_with(|| Link {
+                network: network.clone(),
+                client: Client::bulk(Arc::clone(&self.identity)),
+                state: NameState::default(),
+                publication: None,
+            });
+            link.network.clone_from(network);
+        }
+    }
+
+    fn standing(&self) -> Standing {
+        self.announced
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .standing
+    }
+
+    /// Asks the superiors, and starts or stops publishing. Returns whether the name was announced.
+    async fn round(&self, name: &str, links: &mut BTreeMap<u32, Link>, has_moved: bool) -> bool {
+        let deferred = join_all(
+            links
+                .values()
+                .map(|link| self.is_deferred(name, &link.network, &link.client)),
+        )
+        .await;
+        let own_addresses: Vec<IpAddr> = links
+            .values()
+            .flat_map(|link| link.network.addresses.keys().copied())
+            .collect();
+        let (routes, own) = (self.members.gateway().routes().nodes.clone(), self.standing());
+        let neighbours = self.neighbours.borrow();
+        let surroundings = Surroundings {
+            own,
+            sightings: neighbours.sightings.values().collect(),
+        };
+        let is_friend = |address: IpAddr| {
+            own_addresses.contains(&address)
+                || routes.values().any(|member| member.ip() == address)
+                || surroundings.is_friend(address)
+        };
+        let mut claim = NameClaim {
+            term: rank::term(&own),
+            networks: Vec::new(),
+        };
+        let (mut has_announced, mut conflict) = (false, None);
+        for (link, is_deferred) in links.values_mut().zip(deferred) {
+            let step = link.state.decide(is_deferred, is_friend);
+            // Clients may have cached the address of an interface that has gone, so all others announce again.
+            if let Some(publication) = link.publication.take_if(|_| step != Step::Publish || has_moved) {
+                publication.hand_over();
+            }
+            if step == Step::Publish && link.publication.is_none() {
+                link.publication = self.publish(name, &link.network);
+                has_announced |= link.publication.is_some();
+            }
+            let is_served = is_deferred || link.publication.is_some();
+            claim.networks.push(NetworkClaim {
+                addresses: link.network.addresses.keys().copied().collect(),
+                names: is_served.then(|| name.to_owned()).into_iter().collect(),
+            });
+            conflict = conflict.or_else(|| link.state.conflict(name, |rival| surroundings.is_junior(rival)));
+        }
+        self.channels.claim.send_replace(claim);
+        if let (None, Some(conflict)) = (self.conflict.send_replace(conflict.clone()), conflict) {
+            warn!(name = %format!("{name}.local"), by = %conflict.rival, "the bramble's name is in use");
+        }
+        has_announced
+    }
+
+    fn publish(&self, name: &str, network: &Network) -> Option<Publication> {
+        Publication::start(name, network, self.http_port)
+            .inspect(|_| info!(name = %format!("{name}.local"), interface = network.interface, "publishing the bramble's name"))
+            .inspect_err(|error| debug!(%error, "failed to publish the bramble's name"))
+            .ok()
+    }
+
+    /// Returns whether a member with a higher rank claims the name on this network.
+    async fn is_deferred(&self, name: &str, network: &Network, client: &Client) -> bool {
+        let standing = self.standing();
+        let own = Rank::new(
+            self.identity.id(),
+            rank::term(&standing),
+            network.addresses.keys().copied(),
+        );
+        let is_member = |sighting: &&Sighting| match (sighting.announcement.standing, standing) {
+            (Standing::Member { bramble, .. }, Standing::Member { bramble: ours, .. }) => {
+                bramble == ours
+                    && matches!(
+                        self.members.status(sighting.announcement.node),
+                        PeerStatus::Member
+                    )
+            }
+            _ => false,
+        };
+        let superiors = rank::superiors(
+            own,
+            network,
+            self.neighbours.borrow().sightings.values().filter(is_member),
+        );
+        let mut verdicts = FuturesUnordered::new();
+        for (place, superior) in (1_u32..).zip(superiors) {
+            verdicts.push(async move {
+                sleep(HEAD_START * place.ilog2()).await;
+                let request = tokio::spawn(timeout(REQUEST_LIMIT, ask(client.clone(), superior.peer)));
+                let Ok(Ok(Ok(Some(response)))) = timeout(RESPONSE_LIMIT, request).await else {
+                    return false;
+                };
+                rank::defers(own, network, name, &superior, &response)
+            });
+        }
+        while let Some(defers) = verdicts.next().await {
+            if defers {
+                return true;
+            }
+        }
+        false
+    }
+}
+
+/// Requests a member's claim.
+async fn ask(client: Client, peer: Peer) -> Option<Response> {
+    let request = Request::get(CLAIM_PATH).body(Body::empty()).ok()?;
+    let response = client.request(peer, request).await.ok()?;
+    if response.status() == StatusCode::NOT_FOUND {
+        return Some(Response::Unsupported);
+    }
+    let body = Limited::new(response.into_body(), MAX_CLAIM_BYTES)
+        .collect()
+        .await
+        .ok()?;
+    decode(&body.to_bytes()).ok().map(Response::Claim)
+}

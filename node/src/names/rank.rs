@@ -1,0 +1,302 @@
+//! Decides which member publishes a name on a network: the one with the highest rank that is running there.
+//!
+//! Announcements can be stale or forged, so they only suggest whom to ask. A node defers to another only because of that
+//! node's current, authenticated claim. Ranks are totally ordered, so at least one running node always publishes.
+
+use std::{cmp::Reverse, net::IpAddr};
+
+use agent::discovery::{Network, Reach};
+use api::{
+    NodeId,
+    join::{Role, Sighting, Standing},
+    names::NameClaim,
+};
+use transport::Peer;
+
+/// The best address comes first, then the leader, because it serves the portal without a further hop, and then the lowest id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank {
+    reach: Option<Reach>,
+    term: Option<u64>,
+    id: Reverse<NodeId>,
+}
+
+impl Rank {
+    pub(super) fn new(id: NodeId, term: Option<u64>, addresses: impl IntoIterator<Item = IpAddr>) -> Self {
+        Self {
+            reach: addresses.into_iter().map(Reach::of).max(),
+            term,
+            id: Reverse(id),
+        }
+    }
+}
+
+/// Returns the term in which a node claims to be the leader.
+pub(super) fn term(standing: &Standing) -> Option<u64> {
+    match standing {
+        Standing::Member {
+            role: Role::Leader(term),
+            ..
+        } => Some(*term),
+        _ => None,
+    }
+}
+
+/// A member that may outrank this node on a network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Superior {
+    /// Its id, and its address on that network.
+    pub(super) peer: Peer,
+    announces_leadership: bool,
+}
+
+/// A member's response to a request for its claim.
+pub(super) enum Response {
+    Claim(NameClaim),
+    /// It runs a version before 0.8, which publishes the name if and only if it is the leader.
+    Unsupported,
+}
+
+/// Returns the members to ask, the closest rank first. Normally the first one confirms, so each node is asked by only one other.
+pub(super) fn superiors<'a>(
+    own: Rank,
+    network: &Network,
+    members: impl Iterator<Item = &'a Sighting>,
+) -> Vec<Superior> {
+    let ranked = members.filter_map(|sighting| {
+        let (id, term) = (sighting.announcement.node, term(&sighting.announcement.standing));
+        let address = *sighting
+            .addresses
+            .iter()
+            .find(|address| network.contains(**address))?;
+        let rank = Rank::new(id, term, sighting.addresses.iter().map(std::net::SocketAddr::ip));
+        let superior = Superior {
+            peer: Peer { id, address },
+            announces_leadership: term.is_some(),
+        };
+        (rank > own || superior.announces_leadership).then_some((rank, superior))
+    });
+    let mut ranked: Vec<_> = ranked.collect();
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, superior)| superior).collect()
+}
+
+/// Returns whether a superior's response relieves this node of publishing `name` on `network`.
+pub(super) fn defers(
+    own: Rank,
+    network: &Network,
+    name: &str,
+    superior: &Superior,
+    response: &Response,
+) -> bool {
+    let Response::Claim(claim) = response else {
+        return superior.announces_leadership;
+    };
+    let Peer { id, address } = superior.peer;
+    let mut shared = claim
+        .networks
+        .iter()
+        .filter(|theirs| theirs.addresses.contains(&address.ip()));
+    shared.any(|theirs| {
+        let rank = Rank::new(id, claim.term, theirs.addresses.iter().copied());
+        // A Pi whose fixed address is in the wrong subnet must not hide one that clients can reach.
+        let mut best = theirs
+            .addresses
+            .iter()
+            .filter(|address| Some(Reach::of(**address)) == rank.reach);
+        let is_as_reachable =
+            rank.reach > own.reach || best.any(|address| network.address_beside(*address).is_some());
+        theirs.names.contains(name) && rank > own && is_as_reachable
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6};
+
+    use api::{
+        Memory,
+        join::{Announcement, BrambleId},
+        names::NetworkClaim,
+    };
+
+    use super::*;
+
+    /// A member on one shared network.
+    #[derive(Clone, Copy, Debug)]
+    struct Pi {
+        number: u8,
+        /// The first three numbers of its IPv4 address.
+        subnet: [u8; 3],
+        term: Option<u64>,
+        announced_term: Option<u64>,
+        is_on: bool,
+        is_updated: bool,
+    }
+
+    fn pi(number: u8) -> Pi {
+        Pi {
+            number,
+            subnet: [192, 168, 1],
+            term: None,
+            announced_term: None,
+            is_on: true,
+            is_updated: true,
+        }
+    }
+
+    fn leader(number: u8) -> Pi {
+        Pi {
+            term: Some(3),
+            announced_term: Some(3),
+            ..pi(number)
+        }
+    }
+
+    impl Pi {
+        fn id(self) -> NodeId {
+            NodeId::from_number(self.number.into())
+        }
+
+        fn addresses(self) -> [SocketAddr; 2] {
+            let [a, b, c] = self.subnet;
+            let link_local = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, self.number.into());
+            [
+                ([a, b, c, self.number], 7443).into(),
+                SocketAddrV6::new(link_local, 7443, 0, 1).into(),
+            ]
+        }
+
+        fn sighting(self) -> Sighting {
+            let standing = Standing::Member {
+                bramble: BrambleId::from_number(1),
+                key: None,
+                role: self.announced_term.map_or(Role::Node, Role::Leader),
+                modified_by_user: false,
+                young: None,
+            };
+            Sighting {
+                announcement: Announcement {
+                    node: self.id(),
+                    standing,
+                    board: String::new(),
+                    memory: Memory::from_mib(1),
+                    version: String::new(),
+                },
+                addresses: self.addresses().into(),
+            }
+        }
+
+        fn response(self) -> Response {
+            if !self.is_updated {
+                return Response::Unsupported;
+            }
+            let network = NetworkClaim {
+                addresses: self.addresses().map(|address| address.ip()).into(),
+                names: ["bramble".to_owned()].into(),
+            };
+            Response::Claim(NameClaim {
+                term: self.term,
+                networks: vec![network],
+            })
+        }
+
+        fn publishes(self, all: &[Self]) -> bool {
+            let [v4, v6] = self.addresses().map(|address| address.ip());
+            let network = Network {
+                interface: "eth0".to_owned(),
+                index: 1,
+                addresses: [(v4, 24), (v6, 64)].into(),
+            };
+            let own = Rank::new(self.id(), self.term, [v4, v6]);
+            let others = all.iter().filter(|other| other.number != self.number);
+            let sightings: Vec<_> = others.map(|other| other.sighting()).collect();
+            !superiors(own, &network, sightings.iter()).iter().any(|superior| {
+                let other = all.iter().find(|other| other.id() == superior.peer.id).unwrap();
+                other.is_on && defers(own, &network, "bramble", superior, &other.response())
+            })
+        }
+    }
+
+    /// Returns the updated Pis that publish the name.
+    fn publishers(all: &[Pi]) -> Vec<u8> {
+        let running = all.iter().filter(|pi| pi.is_on && pi.is_updated);
+        running
+            .filter(|pi| pi.publishes(all))
+            .map(|pi| pi.number)
+            .collect()
+    }
+
+    #[test]
+    fn the_leader_publishes_unless_it_is_lost_or_has_a_worse_address() {
+        let with = |leader| publishers(&[pi(1), pi(2), leader]);
+        assert_eq!(with(leader(3)), [3]);
+        assert_eq!(
+            with(Pi {
+                is_on: false,
+                ..leader(3)
+            }),
+            [1]
+        );
+        assert_eq!(
+            with(Pi {
+                subnet: [169, 254, 7],
+                ..leader(3)
+            }),
+            [1]
+        );
+        assert_eq!(
+            with(Pi {
+                subnet: [10, 0, 0],
+                ..leader(3)
+            }),
+            [1, 3]
+        );
+    }
+
+    #[test]
+    fn a_0_7_node_counts_only_while_it_is_the_leader() {
+        let outdated = |pi| Pi {
+            is_updated: false,
+            ..pi
+        };
+        assert_eq!(publishers(&[pi(1), outdated(leader(2))]), [0; 0]);
+        assert_eq!(
+            publishers(&[
+                pi(1),
+                Pi {
+                    is_on: false,
+                    ..outdated(leader(2))
+                }
+            ]),
+            [1]
+        );
+        assert_eq!(publishers(&[outdated(pi(1)), pi(2)]), [2]);
+    }
+
+    #[test]
+    fn some_running_node_publishes_however_stale_the_announcements_are() {
+        for seed in 0..500 {
+            let mut random = fastrand::Rng::with_seed(seed);
+            let are_current = random.bool();
+            let all: Vec<Pi> = (1..=random.u8(1..8))
+                .map(|number| {
+                    let [term, stale] = [(); 2].map(|()| random.bool().then(|| random.u64(1..4)));
+                    Pi {
+                        subnet: if random.bool() {
+                            [192, 168, 1]
+                        } else {
+                            [169, 254, 7]
+                        },
+                        term,
+                        announced_term: if are_current { term } else { stale },
+                        is_on: number == 1 || random.bool(),
+                        ..pi(number)
+                    }
+                })
+                .collect();
+            let count = publishers(&all).len();
+            assert!(count == 1 || !are_current && count > 1, "seed {seed}: {all:?}");
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! Network layouts and faults, after each of which a laptop must open `bramble.local` again. The tests and the benchmark share
+//! them.
+
+use std::{
+    net::IpAddr,
+    time::{Duration, Instant},
+};
+
+use serde_json::Value;
+use wait::Wait;
+
+use super::{Host, Lan, PASSWORD, Resolver, Software};
+
+/// The resolvers that each scenario runs with, one at a time, because they would refresh each other's caches.
+pub const CLIENTS: [Software; 4] = [
+    Software::Avahi,
+    Software::AvahiOverIpv4,
+    Software::AvahiOverIpv6,
+    Software::Resolved,
+];
+
+const CARD: &str = "engine = \"process\"\njoin_key = \"otter paper violet engine\"\n";
+const NAME: &str = "bramble.local";
+const FOUNDING: Wait = Wait::up_to(Duration::from_secs(180));
+
+/// This is half of the 120 seconds for which a client would keep a stale address from version 0.7.
+const RECOVERY: Wait = Wait::up_to(Duration::from_secs(60)).every(Duration::from_millis(50));
+
+/// A network, and something that goes wrong on it.
+#[derive(Clone, Copy, Debug)]
+pub struct Scenario {
+    /// What it is called in the benchmark.
+    pub title: &'static str,
+    pis: usize,
+    /// Changes the network before the Pis start. The first Pi founds the bramble.
+    layout: fn(&mut Lan),
+    /// Strikes the host that the laptop has just visited.
+    fault: fn(&mut Lan, usize),
+}
+
+/// Unlike a killed process, an unplugged Pi does not refuse connections.
+fn unplug(lan: &mut Lan, host: usize) {
+    lan.block_port(host, true);
+    lan.hosts[host].run("ip link set wlan0 down 2>/dev/null || true");
+    lan.hosts[host].unplug();
+}
+
+/// Three Pis on one switch.
+pub const UNPLUGGED: Scenario = Scenario {
+    title: "leader unplugged",
+    pis: 3,
+    layout: |_| {},
+    fault: unplug,
+};
+
+/// The leader stops gracefully.
+pub const SHUT_DOWN: Scenario = Scenario {
+    title: "leader shut down",
+    fault: |lan, host| {
+        lan.hosts[host].shut_down();
+        lan.block_port(host, true);
+    },
+    ..UNPLUGGED
+};
+
+/// One Pi is left, without a majority.
+pub const TWO_OF_THREE: Scenario = Scenario {
+    title: "two of three unplugged",
+    fault: |lan, host| {
+        [host, (host + 1) % 3]
+            .into_iter()
+            .for_each(|host| unplug(lan, host))
+    },
+    ..UNPLUGGED
+};
+
+/// The only voter is lost.
+pub const ONE_OF_TWO: Scenario = Scenario {
+    title: "leader of two unplugged",
+    pis: 2,
+    ..UNPLUGGED
+};
+
+/// Each Pi also has a link-local address, as on a card with a fixed one. The laptop has no route to those.
+pub const FIXED_ADDRESSES: Scenario = Scenario {
+    title: "fixed and link-local addresses",
+    layout: |lan| {
+        lan.laptop.machine.run("ip route add unreachable 169.254.0.0/16");
+        for (host, last) in lan.hosts.iter().zip(1..) {
+            host.run(&format!("ip addr add 169.254.7.{last}/16 scope link dev eth0"));
+        }
+    },
+    ..UNPLUGGED
+};
+
+/// The last Pi has no lease, so it reaches the others only over IPv6.
+pub const NO_LEASE: Scenario = Scenario {
+    title: "one Pi without a lease",
+    layout: |lan| {
+        lan.laptop.machine.run("ip route add unreachable 169.254.0.0/16");
+        lan.hosts[2].run("ip -4 addr flush dev eth0 && ip addr add 169.254.7.7/16 scope link dev eth0");
+    },
+    ..UNPLUGGED
+};
+
+/// The Pis' addresses are on bridges.
+pub const BRIDGES: Scenario = Scenario {
+    title: "addresses on bridges",
+    layout: |lan| {
+        lan.hosts
+            .iter_mut()
+            .for_each(|host| host.put_bridge_before_cable("br0"))
+    },
+    ..UNPLUGGED
+};
+
+/// The Pis have Ethernet and Wi-Fi in one subnet. The address goes with the cable, as with systemd-networkd.
+pub const CABLE_PULLED: Scenario = Scenario {
+    title: "cable pulled, Wi-Fi stays",
+    layout: |lan| (0..3).for_each(|host| lan.add_wifi(host)),
+    fault: |lan, host| {
+        lan.cable(host, false);
+        lan.hosts[host].run("ip addr flush dev eth0");
+    },
+    ..UNPLUGGED
+};
+
+/// The leader gets a new lease.
+pub const NEW_ADDRESS: Scenario = Scenario {
+    title: "address changed",
+    fault: |lan, host| {
+        let address = lan.fresh_address();
+        lan.hosts[host].lend(address);
+    },
+    ..UNPLUGGED
+};
+
+/// The Pis share a private switch, and only the two followers are also on the laptop's network.
+pub const PRIVATE_SWITCH: Scenario = Scenario {
+    title: "private switch and home network",
+    layout: |lan| {
+        lan.use_private_switch();
+        (1..3).for_each(|host| lan.add_wifi(host));
+    },
+    ..UNPLUGGED
+};
+
+/// All scenarios.
+pub const ALL: [Scenario; 10] = [
+    UNPLUGGED,
+    SHUT_DOWN,
+    TWO_OF_THREE,
+    ONE_OF_TWO,
+    FIXED_ADDRESSES,
+    NO_LEASE,
+    BRIDGES,
+    CABLE_PULLED,
+    NEW_ADDRESS,
+    PRIVATE_SWITCH,
+];
+
+impl Scenario {
+    /// Returns the time from the fault until the name works again, or `None` if network namespaces are not available.
+    pub fn run(&self, client: Software) -> Option<Duration> {
+        let mut lan = Lan::lay()?;
+        lan.add(self.pis, CARD);
+        (self.layout)(&mut lan);
+        let resolver = lan.resolver(client, "laptop");
+        lan.hosts[0].power_on_alone();
+        FOUNDING.until("the first Pi to found a bramble", || lan.hosts[0].authority());
+        lan.hosts[1..].iter_mut().for_each(Host::power_on);
+        FOUNDING.until("every Pi to be up in the portal", || {
+            let nodes = nodes(&resolver);
+            let count = |key: &str, value: Value| nodes.iter().filter(|node| node[key] == value).count();
+            let voters = if self.pis < 3 { 1 } else { 3 };
+            let is_complete =
+                count("phase", "up".into()) == self.pis && count("votes", true.into()) == voters;
+            if is_complete { Ok(()) } else { Err(nodes) }
+        });
+        let (_, address) = until_it_opens(&resolver);
+        let has_it = |host: &Host| host.run("ip -brief addr").contains(&format!(" {address}/"));
+        let visited = lan.hosts.iter().position(has_it).expect("a Pi has responded");
+
+        (self.fault)(&mut lan, visited);
+        let struck = Instant::now();
+        let (recovered, _) = until_it_opens(&resolver);
+        Some(recovered - struck)
+    }
+}
+
+fn nodes(resolver: &Resolver) -> Vec<Value> {
+    let (user, url) = (
+        format!("admin:{PASSWORD}"),
+        format!("http://{NAME}:8080/api/v1/nodes"),
+    );
+    let list = resolver.run(
+        "curl",
+        &[
+            "--silent",
+            "--noproxy",
+            "*",
+            "--max-time",
+            "10",
+            "--user",
+            &user,
+            &url,
+        ],
+    );
+    serde_json::from_str(&list.unwrap_or_default()).unwrap_or_default()
+}
+
+/// Waits for twelve successful visits in a row. Returns the time of the first, and the address of the last.
+fn until_it_opens(resolver: &Resolver) -> (Instant, IpAddr) {
+    RECOVERY.until("the name to open twelve times in a row", || {
+        let mut address = resolver.visit(NAME)?;
+        let first = Instant::now();
+        for _ in 1..12 {
+            address = resolver.visit(NAME)?;
+        }
+        Some((first, address))
+    })
+}

@@ -1,0 +1,177 @@
+//! Every network layout with every resolver, and conflicts over the name.
+
+use std::{thread, time::Duration};
+
+use tests::hosts::{Host, Lan, Software, recovery};
+
+use super::{put, wait_for_owner, wait_for_warning};
+use crate::hosts::{CARD, FOUNDING, SOON, bramble};
+
+const OTHER_CARD: &str = "engine = \"process\"\njoin_key = \"maple river candle stone\"\n";
+
+macro_rules! recovers {
+    ($($test:ident: $scenario:ident,)*) => {$(
+        #[test]
+        fn $test() {
+            thread::scope(|scope| {
+                for client in recovery::CLIENTS {
+                    scope.spawn(move || println!("{client:?}: {:.1?}", recovery::$scenario.run(client)));
+                }
+            });
+        }
+    )*};
+}
+
+recovers! {
+    the_name_survives_an_unplugged_leader: UNPLUGGED,
+    the_name_survives_a_leader_that_shuts_down: SHUT_DOWN,
+    the_name_survives_the_loss_of_two_of_three_pis: TWO_OF_THREE,
+    the_name_survives_the_loss_of_the_leader_of_two: ONE_OF_TWO,
+    the_name_works_with_fixed_and_link_local_addresses: FIXED_ADDRESSES,
+    a_pi_without_a_lease_joins_and_does_not_publish_the_name: NO_LEASE,
+    the_name_works_on_bridges: BRIDGES,
+    the_name_moves_to_wifi_when_the_cable_is_pulled: CABLE_PULLED,
+    the_name_follows_a_new_address: NEW_ADDRESS,
+    the_name_works_on_a_network_without_the_leader: PRIVATE_SWITCH,
+}
+
+#[test]
+fn a_second_bramble_takes_the_next_name_and_keeps_it() {
+    let Some(mut lan) = bramble(1) else { return };
+    wait_for_owner(&lan, "bramble.local", 0);
+    lan.add(1, OTHER_CARD);
+    lan.hosts[1].power_on_alone();
+    wait_for_owner(&lan, "bramble-2.local", 1);
+    wait_for_owner(&lan, "bramble.local", 0);
+    assert!(
+        !lan.hosts[1]
+            .log()
+            .contains("publishing the bramble's name name=bramble.local")
+    );
+    let notice = "This bramble is at bramble-2.local, because bramble.local was already in use.";
+    wait_for_warning(&lan, 1, notice);
+    assert!(
+        lan.hosts[1]
+            .name_on_screen()
+            .starts_with(&format!("bramble-2\n{notice}"))
+    );
+    assert_eq!(lan.hosts[0].name_on_screen(), "bramble\n");
+
+    lan.hosts.iter_mut().for_each(Host::unplug);
+    lan.hosts[1].power_on();
+    wait_for_owner(&lan, "bramble-2.local", 1);
+    assert!(lan.ask("bramble.local").is_empty());
+}
+
+#[test]
+fn of_two_new_brambles_that_meet_late_exactly_one_is_renamed() {
+    let Some(mut lan) = bramble(1) else { return };
+    lan.add(1, OTHER_CARD);
+    lan.block_port(1, true);
+    lan.hosts[1].power_on_alone();
+    lan.wait("both to publish the name", FOUNDING, |lan| {
+        lan.hosts
+            .iter()
+            .all(|host| host.log().contains("publishing the bramble's name"))
+    });
+    lan.block_port(1, false);
+    let renamed = lan.wait("a new name", SOON, |lan| {
+        lan.hosts
+            .iter()
+            .position(|host| host.name_on_screen().starts_with("bramble-2\n"))
+    });
+    wait_for_owner(&lan, "bramble-2.local", renamed);
+    wait_for_owner(&lan, "bramble.local", 1 - renamed);
+    lan.wait("the other one to report no conflict", SOON, |lan| {
+        lan.hosts[1 - renamed].name_on_screen() == "bramble\n"
+    });
+}
+
+#[test]
+fn a_computer_called_bramble_keeps_its_name() {
+    let Some(mut lan) = Lan::lay() else { return };
+    let computer = lan.resolver(Software::Avahi, "bramble");
+    lan.add(1, CARD);
+    lan.hosts[0].power_on_alone();
+    let address = lan.wait("bramble-2.local to open", SOON, |_| {
+        computer.visit("bramble-2.local")
+    });
+    assert_eq!(address, lan.hosts[0].address());
+    assert!(!computer.log().contains("conflict"), "{}", computer.log());
+}
+
+#[test]
+fn a_changed_bramble_reports_a_conflict_until_an_admin_renames_it() {
+    let Some(mut lan) = bramble(1) else { return };
+    put(&lan, 0, "/api/v1/name", "Class 4b");
+    lan.hosts[0].unplug();
+    let computer = lan.resolver(Software::Avahi, "bramble");
+    lan.hosts[0].power_on();
+    let warning = "Another device, at 10.77.0.254, uses the name bramble.local";
+    wait_for_warning(&lan, 0, warning);
+    assert!(
+        lan.hosts[0]
+            .name_on_screen()
+            .starts_with(&format!("bramble\n{warning}"))
+    );
+
+    put(&lan, 0, "/api/v1/local-name", "class-4b");
+    lan.wait("the new name to open", SOON, |_| computer.visit("class-4b.local"));
+    assert_eq!(lan.hosts[0].name_on_screen(), "class-4b\n");
+    assert!(!lan.hosts[0].log().contains("bramble-2"));
+    assert!(!computer.log().contains("conflict"), "{}", computer.log());
+}
+
+#[test]
+fn a_members_avahi_and_a_reflector_are_not_conflicts() {
+    let Some(mut lan) = Lan::lay() else { return };
+    lan.add(3, CARD);
+    lan.use_private_switch();
+    [0, 2].into_iter().for_each(|host| lan.add_wifi(host));
+    // The third host is only a router between the two networks.
+    let _reflector = lan.hosts[2].resolver(Software::AvahiReflector, "router");
+    let _own = lan.hosts[0].resolver(Software::Avahi, "bramble");
+    lan.hosts[0].power_on_alone();
+    lan.wait("the name on both networks", FOUNDING, |lan| {
+        lan.hosts[0]
+            .log()
+            .matches("publishing the bramble's name name=bramble.local")
+            .count()
+            >= 2
+    });
+    lan.hosts[1].power_on();
+    lan.wait("the second Pi to join", FOUNDING, |lan| {
+        !lan.hosts[1].name_on_screen().is_empty()
+    });
+    // No event shows that a node has found no conflict. Confirming one takes about four seconds.
+    thread::sleep(Duration::from_secs(12));
+    for host in &lan.hosts[..2] {
+        assert!(!host.log().contains("name is in use"), "{}", host.log());
+        assert_eq!(host.name_on_screen(), "bramble\n");
+    }
+}
+
+#[test]
+fn the_node_list_and_qr_codes_prefer_the_lan_to_a_vpn() {
+    let Some(mut lan) = Lan::lay() else { return };
+    lan.add(1, CARD);
+    // A tun device has a carrier only while a program holds it open.
+    lan.hosts[0].run(
+        r#"ip link set eth0 down && ip link set eth0 name wlan0 up && ip tuntap add tailscale0 mode tun \
+        && ip addr add 100.64.0.7/32 dev tailscale0 && ip link set tailscale0 up \
+        && (python3 -c 'import fcntl, signal, struct; tun = open("/dev/net/tun", "r+b", 0); \
+        fcntl.ioctl(tun, 0x400454CA, struct.pack("16sH", b"tailscale0", 0x1001)); signal.pause()' >/dev/null 2>&1 &)"#,
+    );
+    lan.wait("the VPN", SOON, |lan| {
+        lan.hosts[0].run("ip link show tailscale0").contains("LOWER_UP")
+    });
+    lan.hosts[0].power_on_alone();
+    // This compares the addresses in the node list with those on the LAN.
+    lan.wait_for_one_bramble(FOUNDING);
+    let laptop = lan.resolver(Software::Avahi, "laptop");
+    let url = "http://bramble.local:8080/ui/address.json";
+    let response = lan.wait("the address", SOON, |_| {
+        laptop.run("curl", &["--silent", "--noproxy", "*", url])
+    });
+    assert_eq!(response, format!(r#"{{"host":"{}"}}"#, lan.hosts[0].address()));
+}

@@ -1,0 +1,96 @@
+//! The names of a bramble and its nodes, as other computers on the network see them.
+
+mod long;
+
+use std::{collections::BTreeSet, net::Ipv4Addr};
+
+use serde_json::json;
+use tests::hosts::{Lan, Software, recovery};
+
+use super::{CARD, SOON, bramble};
+
+/// Waits until this host, and no other, responds to `name`.
+fn wait_for_owner(lan: &Lan, name: &str, host: usize) {
+    lan.wait(&format!("host {host} to respond to {name}"), SOON, |lan| {
+        let addresses: Vec<Ipv4Addr> = lan.ask(name).iter().map(|answer| answer.address).collect();
+        if addresses == [lan.hosts[host].address()] {
+            Ok(())
+        } else {
+            Err(addresses)
+        }
+    });
+}
+
+/// Waits until the node list of `host` has a warning with this text.
+fn wait_for_warning(lan: &Lan, host: usize, text: &str) {
+    lan.wait(text, SOON, |lan| {
+        let warnings: String = lan.hosts[host]
+            .nodes()
+            .iter()
+            .map(|node| node["warnings"].to_string())
+            .collect();
+        if warnings.contains(text) {
+            Ok(())
+        } else {
+            Err(warnings)
+        }
+    });
+}
+
+/// Makes a change, as soon as the bramble accepts it.
+fn put(lan: &Lan, host: usize, path: &str, name: &str) {
+    lan.wait(path, SOON, |lan| {
+        let response = lan.hosts[host]
+            .client()
+            .try_send("PUT", path, json!({"name": name}).to_string());
+        match response {
+            Some(response) if response.status == 204 => Ok(()),
+            other => Err(other.map(|response| response.text())),
+        }
+    });
+}
+
+#[test]
+fn avahi_opens_the_name_again_after_the_leader_is_unplugged() {
+    recovery::UNPLUGGED.run(Software::Avahi);
+}
+
+#[test]
+fn the_interfaces_setting_limits_where_the_name_is_published() {
+    let Some(mut lan) = Lan::lay() else { return };
+    lan.add(1, &format!("{CARD}interfaces = [\"eth0\"]\n"));
+    lan.add_wifi(0);
+    lan.hosts[0].power_on_alone();
+    wait_for_owner(&lan, "bramble.local", 0);
+    assert!(!lan.hosts[0].log().contains("wlan0"));
+}
+
+#[test]
+fn a_renamed_node_and_bramble_keep_their_names_after_a_restart_without_a_leader() {
+    let Some(mut lan) = bramble(2) else { return };
+    wait_for_owner(&lan, "bramble.local", 0);
+    let old = lan.hosts[1].name().unwrap();
+    wait_for_owner(&lan, &format!("{old}.local"), 1);
+
+    put(&lan, 0, &format!("/api/v1/nodes/{old}/name"), "window");
+    put(&lan, 0, "/api/v1/local-name", "lab");
+    wait_for_owner(&lan, "window.local", 1);
+    wait_for_owner(&lan, "lab.local", 0);
+    lan.wait("the screen to show it", SOON, |lan| {
+        lan.hosts[1].name_on_screen() == "lab\n"
+    });
+
+    lan.hosts[0].unplug();
+    lan.hosts[1].unplug();
+    lan.hosts[1].set_card(&format!("{CARD}light = \"disco\"\n"));
+    lan.hosts[1].power_on();
+    wait_for_owner(&lan, "window.local", 1);
+    wait_for_owner(&lan, "lab.local", 1);
+    for old in [format!("{old}.local"), "bramble.local".to_owned()] {
+        assert_eq!(lan.ask(&old), BTreeSet::new());
+    }
+
+    lan.hosts[0].power_on();
+    wait_for_owner(&lan, "lab.local", 0);
+    wait_for_warning(&lan, 0, "line 3: light: unknown light `disco`");
+}

@@ -1,0 +1,47 @@
+//! The bramble's name while the Pis run different versions.
+
+use std::time::Duration;
+
+use tests::hosts::{Host, Lan};
+
+use super::released;
+
+const LIMIT: Duration = Duration::from_secs(180);
+
+/// Returns the hosts that respond to the name.
+fn responders(lan: &Lan) -> Vec<usize> {
+    let answers = lan.ask("bramble.local");
+    let responds = |host: &usize| {
+        answers
+            .iter()
+            .any(|answer| answer.address == lan.hosts[*host].address())
+    };
+    (0..lan.hosts.len()).filter(responds).collect()
+}
+
+#[test]
+fn updated_pis_leave_the_name_to_a_released_leader_until_it_is_lost() {
+    let Some(mut lan) = Lan::lay() else { return };
+    lan.add(
+        2,
+        "engine = \"process\"\njoin_key = \"otter paper violet engine\"\n",
+    );
+    lan.hosts[0].program = released();
+    lan.hosts[0].power_on_alone();
+    lan.wait("the leader to respond", LIMIT, |lan| responders(lan) == [0]);
+    lan.hosts[1..].iter_mut().for_each(Host::power_on);
+    lan.wait_for_one_bramble(LIMIT);
+    for _ in 0..5 {
+        assert!(!responders(&lan).contains(&1));
+    }
+    assert!(
+        !lan.hosts[1].log().contains("publishing"),
+        "{}",
+        lan.hosts[1].log()
+    );
+
+    lan.hosts[0].unplug();
+    lan.wait("the updated Pi to respond", LIMIT, |lan| responders(lan) == [1]);
+    lan.hosts[0].power_on();
+    lan.wait("the leader to respond again", LIMIT, |lan| responders(lan) == [0]);
+}
