@@ -25,7 +25,7 @@ part_journeys() {
   "$here/test-needs" chromium-headless-shell:chromium-headless-shell chromedriver:chromium-driver python3:python3
   cut_power one
   for name in near far; do
-    flash "$name" --bramble journeys --join-key "green otter paper violet" --first-visit-code "$code"
+    flash "$name" --join-key "green otter paper violet" --first-visit-code "$code"
     journey_power_on "$name"
   done
   for name in near far; do

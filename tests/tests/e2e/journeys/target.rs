@@ -3,28 +3,29 @@
 //! If `BRAMBLE_JOURNEY_URL` and `BRAMBLE_JOURNEY_PASSWORD` are set, they name a new bramble that the caller has started.
 //! The hook then prints `power: cut NODE` or `power: restore NODE`, and waits for a line on standard input.
 
-use std::{env, io, time::Duration};
+use std::{env, io, sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
 use tests::{
     apps::Bramble,
     browser::Browser,
     demo::{Answer, Client},
-    hosts::PASSWORD,
+    hosts::{PASSWORD, Resolver, Software},
 };
 use wait::{Check, Wait};
 
 use crate::hosts::docker::has_docker;
 
-enum Harness {
-    /// Three hosts, each with its own network namespace and Docker Engine.
-    Docker(Bramble),
-    /// Pis that the caller controls, at this address.
-    Caller(String),
+/// Three hosts, each with its own network namespace and Docker Engine, and a laptop that knows only `bramble.local`.
+struct DockerHarness {
+    _avahi: Arc<Resolver>,
+    bramble: Bramble,
 }
 
 pub(super) struct Target {
-    harness: Harness,
+    /// `None` if the caller controls the Pis.
+    docker: Option<DockerHarness>,
+    url: String,
     pub(super) password: String,
     /// The time limit for any step.
     pub(super) limit: Duration,
@@ -32,53 +33,48 @@ pub(super) struct Target {
 
 impl Target {
     pub(super) fn start() -> Option<Self> {
-        let (harness, password, minutes) = match env::var("BRAMBLE_JOURNEY_URL") {
-            Ok(url) => (
-                Harness::Caller(url),
-                env::var("BRAMBLE_JOURNEY_PASSWORD").unwrap(),
-                15,
-            ),
-            Err(_) => (
-                Harness::Docker(has_docker().then(|| Bramble::start(3))??),
-                PASSWORD.to_owned(),
-                5,
-            ),
-        };
+        if let Ok(url) = env::var("BRAMBLE_JOURNEY_URL") {
+            return Some(Self {
+                docker: None,
+                url,
+                password: env::var("BRAMBLE_JOURNEY_PASSWORD").unwrap(),
+                limit: Duration::from_mins(15),
+            });
+        }
+        let bramble = has_docker().then(|| Bramble::start(3))??;
+        let avahi = Arc::new(bramble.lan.resolver(Software::Avahi, "laptop"));
         Some(Self {
-            harness,
-            password,
-            limit: Duration::from_mins(minutes),
+            url: bramble.lan.url_by_name(&avahi),
+            docker: Some(DockerHarness {
+                _avahi: avahi,
+                bramble,
+            }),
+            password: PASSWORD.to_owned(),
+            limit: Duration::from_mins(5),
         })
     }
 
     /// Whether the Pis may be emulated.
     pub(super) fn is_slow(&self) -> bool {
-        matches!(self.harness, Harness::Caller(_))
+        self.docker.is_none()
     }
 
-    /// Returns the address of a Pi that is switched on.
     pub(super) fn url(&self) -> String {
-        match &self.harness {
-            Harness::Docker(bramble) => bramble.lan.hosts.iter().find(|host| host.is_on()).unwrap().url(),
-            Harness::Caller(url) => url.clone(),
-        }
+        self.url.clone()
     }
 
     pub(super) fn set_power(&mut self, node: &str, is_on: bool) {
-        match &mut self.harness {
-            Harness::Docker(bramble) => {
-                let mut hosts = bramble.lan.hosts.iter_mut();
-                let host = hosts.find(|host| host.name().unwrap() == node).unwrap();
-                if is_on {
-                    host.restore_power();
-                } else {
-                    host.cut_power();
-                }
-            }
-            Harness::Caller(_) => {
-                println!("power: {} {node}", if is_on { "restore" } else { "cut" });
-                assert_ne!(io::stdin().read_line(&mut String::new()).unwrap(), 0);
-            }
+        let Some(docker) = &mut self.docker else {
+            println!("power: {} {node}", if is_on { "restore" } else { "cut" });
+            assert_ne!(io::stdin().read_line(&mut String::new()).unwrap(), 0);
+            return;
+        };
+        let mut hosts = docker.bramble.lan.hosts.iter_mut();
+        let host = hosts.find(|host| host.name().unwrap() == node).unwrap();
+        if is_on {
+            host.restore_power();
+        } else {
+            host.cut_power();
         }
     }
 

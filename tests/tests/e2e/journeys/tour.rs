@@ -30,9 +30,15 @@ pub(super) fn every_page_as_every_role(target: &Target, pupil: &Browser) {
     errors.extend(tour(target, pupil, "pupil"));
 
     let link = target.send("POST", "/api/v1/show-link", &Value::Null).json();
-    target.open(
-        &browser,
-        &format!("/ui/show?code={}", link["code"].as_str().unwrap()),
+    let by_name = target.url().replace("127.0.0.1", "bramble.local");
+    browser.open(&format!(
+        "{by_name}/ui/show?code={}",
+        link["code"].as_str().unwrap()
+    ));
+    // Not every tablet resolves the name.
+    browser.wait(
+        "an IP address in the QR code",
+        r"/text=http%3A%2F%2F10\./.test(document.querySelector('#qr').src)",
     );
     browser.wait("the Pis", "!!document.querySelector('.pi.on')");
     browser.assert_no_errors("the projector's link", &[]);
