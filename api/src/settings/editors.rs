@@ -1,5 +1,8 @@
 //! Undoes what text editors and word processors do to a `bramble.toml`.
 
+use toml::de::DeTable;
+
+use super::parts::{Begins, begins};
 use crate::text;
 
 /// The fix for a file that a word processor has saved in its own format.
@@ -91,8 +94,19 @@ fn is_assignment(text: &str) -> bool {
     })
 }
 
+/// Returns whether `line` is valid as it stands and sets one string. A network's lines are excluded, because a valid
+/// `ssid` may have swallowed the password.
+fn is_valid_string_setting(line: &str) -> bool {
+    let has_strings = |table: &DeTable<'_>| table.values().all(|value| value.get_ref().is_str());
+    matches!(begins(line), Begins::OtherKey | Begins::CardKey)
+        && DeTable::parse(line).is_ok_and(|table| has_strings(table.get_ref()))
+}
+
 /// Replaces the curly quotes around values with straight ones.
 fn straighten(line: &str) -> String {
+    if is_valid_string_setting(line) {
+        return line.to_owned();
+    }
     let mut straight = String::with_capacity(line.len());
     let mut open: Option<OpenString> = None;
     let mut is_escaped = false;
@@ -176,6 +190,7 @@ mod tests {
             "ssid = \"the “best”\" # so “she” says\n",
             "join_key = \"say “one”, “two” and “three”\"",
             "password = \"a”, b = c” # d\"",
+            "join_key = 'the pupils’ #1 key' # don't change",
             "# write “straight” ones\n",
             "ssid = \"a \\\" ‘b\"",
         ] {

@@ -49,9 +49,9 @@ fn is_inside_string(before: &str, after: &str) -> bool {
     ["\"\"\"", "'''"].iter().any(|quotes| {
         let is_open = before.contains(quotes) && DeTable::parse(before).is_err();
         let end = after.find(quotes).filter(|_| is_open);
-        end.is_some_and(|end| {
-            before.matches(quotes).count() % 2 == 1 && !after[..end].trim_end().ends_with('=')
-        })
+        let is_odd = |text: &str| text.matches(quotes).count() % 2 == 1;
+        // After `=`, the quotes may open another value, or close one that ends with Base64 padding.
+        end.is_some_and(|end| is_odd(before) && (is_odd(after) || !after[..end].trim_end().ends_with('=')))
     })
 }
 
@@ -90,8 +90,9 @@ impl<'a> Piece<'a> {
             .iter()
             .any(|word| message.contains(word));
         // A backslash at the end of a value escapes the closing quote.
-        let words = if is_escape && line.contains('\\') || line.contains("\\\"") && message.contains("string")
-        {
+        let escaped_quotes = line.matches("\\\"").count();
+        let is_unclosed = escaped_quotes > 0 && (line.matches('"').count() - escaped_quotes) % 2 == 1;
+        let words = if is_escape && line.contains('\\') || is_unclosed {
             format!("this line has a stray backslash: {BACKSLASH_FIX}")
         } else {
             format!("this line is invalid ({message}); the other settings still apply")

@@ -276,7 +276,12 @@ fn a_syntax_error_costs_one_setting_and_is_reported_on_its_line() {
 
 #[test]
 fn a_stray_backslash_is_named() {
-    for value in [r#""my\secret""#, r#""C:\users\me""#, r#""my secret\""#] {
+    for value in [
+        r#""my\secret""#,
+        r#""C:\users\me""#,
+        r#""my secret\""#,
+        r#"["my secret\" ]"#,
+    ] {
         let problems = complaints(&format!("admin_password = {value}\n"));
         assert!(problems[0].contains("stray backslash"), "{value}: {problems:?}");
     }
@@ -295,6 +300,14 @@ fn valid_toml_keeps_its_values() {
     assert_eq!(settings.admin_password.unwrap(), "tab\there");
     assert_eq!((settings.peers.len(), settings.portal), (2, None));
     assert_eq!(settings.bramble.unwrap(), "garden");
+}
+
+#[test]
+fn a_multi_line_string_may_end_with_base64_padding() {
+    let (settings, problems) =
+        read("join_key = \"\"\"\nb3R0ZXIgcGFwZXIgdmlvbGV0IQ==\n\"\"\"\nportal = \"lab\"\n");
+    assert_eq!(problems, []);
+    assert_eq!(settings.join_key.unwrap(), "b3R0ZXIgcGFwZXIgdmlvbGV0IQ==");
 }
 
 #[test]

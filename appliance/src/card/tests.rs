@@ -213,12 +213,24 @@ fn a_stray_backslash_in_a_network_is_named() {
 
 #[test]
 fn a_password_never_becomes_part_of_a_network_name() {
-    let (card, problems, _) = all("[card]\nwifi = { ssid = 'Lab\", password = \"maple123' }\n");
-    assert!(card.wifi.is_empty());
-    assert!(
-        problems[0].contains("quotes") && !problems[0].contains("maple123"),
-        "{problems:?}"
-    );
+    for network in [
+        r#"ssid = 'Lab", password = "maple123'"#,
+        r#"ssid = "Lab”, Password = ‘maple123""#,
+        r#"ssid = "Lab”, password: “maple123""#,
+        r#"ssid = "Lab’, pass = ‘maple123""#,
+        r#"ssid = "Lab”, “maple123""#,
+    ] {
+        let (card, problems, _) = all(&format!("[card]\nwifi = {{ {network} }}\n"));
+        assert!(card.wifi.is_empty(), "{network}");
+        assert!(
+            !problems.is_empty() && !format!("{problems:?}").contains("maple123"),
+            "{network}: {problems:?}"
+        );
+    }
+    for name in ["Anna’s, Ben’s", "Guest (password: welcome)", "the “best”, really"] {
+        let (card, problems, _) = all(&format!("[card]\nwifi = {{ ssid = \"{name}\" }}\n"));
+        assert_eq!((card.wifi[0].name().as_str(), problems.len()), (name, 0));
+    }
 }
 
 #[test]

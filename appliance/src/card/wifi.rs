@@ -136,6 +136,15 @@ impl EnterpriseFields {
     }
 }
 
+/// Returns whether a network name looks like two values with mismatched quotes, such as `Lab”, password = “maple123`.
+fn runs_into_another_value(ssid: &str) -> bool {
+    const QUOTES: [char; 8] = ['"', '\'', '“', '”', '„', '‘', '’', '‚'];
+    let compact = ssid.to_lowercase().replace(char::is_whitespace, "");
+    let between_quotes = compact.split(QUOTES).skip(1);
+    let mut inner = between_quotes.take(compact.matches(QUOTES).count().saturating_sub(1));
+    compact.contains("password=") || inner.any(|part| part == "," || part.ends_with(['=', ':']))
+}
+
 /// In double quotes, TOML reads the `\t` of `SCHOOL\teacher` as a tab.
 fn stray_backslash(field: &str) -> String {
     format!("the {field} contains a control character, probably from a stray backslash: {BACKSLASH_FIX}")
@@ -176,10 +185,7 @@ impl Wifi {
                     .to_owned(),
             );
         }
-        if String::from_utf8_lossy(&ssid)
-            .replace(' ', "")
-            .contains("password=")
-        {
+        if password.is_none() && runs_into_another_value(&String::from_utf8_lossy(&ssid)) {
             return Err(
                 "the network name (ssid) runs into the password: check the quotes around both".to_owned(),
             );

@@ -251,9 +251,12 @@ impl Foreign {
                 let part = part.trim_matches('.');
                 part.parse::<Ipv4Addr>().is_ok()
             });
-            let has_port_or_password =
-                word.trim_end_matches(':').contains(':') && !word.starts_with("\"led:");
-            is_address || has_port_or_password || word.contains('@') || (word.contains('=') && word != "=")
+            let bare = word.trim_matches(['"', '`', ',', ':', ';', '(', ')']);
+            let is_light = ["led:", "gpio:", "rgb:"]
+                .iter()
+                .any(|kind| bare.starts_with(kind));
+            let has_port_or_password = word.trim_end_matches(':').contains(':') && !is_light;
+            is_address || has_port_or_password || word.contains('@') || (word.contains('=') && bare != "=")
         };
         let words = text.split_whitespace();
         let words: Vec<_> = words

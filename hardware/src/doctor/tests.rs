@@ -233,6 +233,12 @@ fn the_user_is_asked_only_about_a_working_light_and_only_once() {
 }
 
 #[test]
+fn advice_about_settings_is_not_filtered() {
+    let advice = "use `led:NAME`, `gpio:17` or `rgb:17,27,22` (expected `=`)";
+    assert_eq!(Foreign::new(advice).to_string(), advice);
+}
+
+#[test]
 fn a_mistake_in_the_settings_is_a_warning_without_addresses() {
     let problem = "bramble.toml, line 2: peers: `192.168.7.20:0` is not a valid address";
     let report = report(&Facts {

@@ -9,7 +9,7 @@ pub(crate) mod identity_copy;
 
 use std::{collections::BTreeSet, fs, path::PathBuf, sync::Arc};
 
-use api::settings::{self, Settings, SettingsProblem, editors};
+use api::settings::{self, Settings, SettingsProblem, editors, parts};
 use tracing::{info, warn};
 use transport::join::JoinSecret;
 
@@ -23,6 +23,8 @@ const PLACES: [&str; 3] = [
 /// The limits on the mistakes that a node reports, because they are sent with every sync.
 const MAX_PROBLEMS: usize = 10;
 const MAX_PROBLEM_CHARS: usize = 300;
+
+const CARD_SETTINGS_UNUSED: &str = "the [card] settings, such as wifi, apply only to a Bramble SD card: configure this computer itself instead";
 
 /// Reads the settings, from the given file if there is one. Also logs and returns the mistakes on the card.
 pub fn read(told: Option<PathBuf>) -> (Settings, Vec<String>) {
@@ -52,12 +54,16 @@ pub fn read(told: Option<PathBuf>) -> (Settings, Vec<String>) {
 /// Returns the settings and mistakes in a file.
 fn understand(bytes: &[u8]) -> (Settings, Vec<String>) {
     let decoded = editors::decode(bytes);
-    let (settings, problems) = settings::read(&decoded.text);
-    let encoding = decoded
-        .problem
-        .map(|problem| format!("{}: {problem}", settings::FILE_NAME));
-    let problems = encoding
+    let (for_node, for_card) = parts::split(&decoded.text);
+    let (settings, problems) = settings::read(&for_node);
+    let has_card_settings = for_card
+        .lines()
+        .any(|line| line.contains('=') && !line.trim_start().starts_with('#'));
+    let unused = has_card_settings.then_some(CARD_SETTINGS_UNUSED.to_owned());
+    let problems = [decoded.problem, unused]
         .into_iter()
+        .flatten()
+        .map(|problem| format!("{}: {problem}", settings::FILE_NAME))
         .chain(problems.iter().map(ToString::to_string));
     (settings, problems.collect())
 }
@@ -145,6 +151,15 @@ mod tests {
         for saved in [windows, notepad, phone, mac, page] {
             assert_eq!(read(understand(&saved).0), expected, "{saved:?}");
         }
+    }
+
+    #[test]
+    fn card_settings_on_another_computer_are_reported_once() {
+        let (settings, problems) =
+            understand(b"portal = 'lab'\n[card]\ncountry = 'DE'\nwifi = [\n{ ssid = 'A' },\n]\n");
+        assert_eq!(settings.portal.as_deref(), Some("lab"));
+        assert_eq!(problems, [format!("bramble.toml: {CARD_SETTINGS_UNUSED}")]);
+        assert_eq!(understand(b"[card]\n# country = 'DE'\n").1, [] as [&str; 0]);
     }
 
     #[test]
