@@ -11,7 +11,7 @@ use std::{
 use agent::{
     Members,
     discovery::{
-        Interfaces, Network,
+        Interfaces, Network, Reach,
         name::{Publication, lookup},
     },
 };
@@ -89,7 +89,9 @@ impl Publisher {
                 lookups = JoinSet::new();
             }
             let before = std::mem::replace(&mut networks, self.interfaces.networks());
-            self.connect(&mut links, &networks);
+            if self.connect(&mut links, &networks) {
+                lookups = JoinSet::new();
+            }
             let has_announced = self.round(&name, &mut links, before != networks).await;
 
             let settled = self
@@ -123,8 +125,11 @@ impl Publisher {
         }
     }
 
-    /// Gives each current network a link, and drops the others.
-    fn connect(&self, links: &mut BTreeMap<u32, Link>, networks: &[Network]) {
+    /// Gives each current network a link, and drops the others. Returns whether the name must be checked again,
+    /// because a lookup from before a DHCP lease may have missed a device that uses only IPv4.
+    fn connect(&self, links: &mut BTreeMap<u32, Link>, networks: &[Network]) -> bool {
+        let has_lease = |network: &Network| network.addresses.keys().any(|ip| Reach::of(*ip) == Reach::V4);
+        let mut has_new_lease = false;
         links.retain(|index, _| networks.iter().any(|network| network.index == *index));
         for network in networks {
             let link = links.entry(network.index).or_insert_with(|| Link {
@@ -133,8 +138,13 @@ impl Publisher {
                 state: NameState::default(),
                 publication: None,
             });
+            if has_lease(network) && !has_lease(&link.network) {
+                link.state = NameState::default();
+                has_new_lease = true;
+            }
             link.network.clone_from(network);
         }
+        has_new_lease
     }
 
     fn standing(&self) -> Standing {
