@@ -76,7 +76,7 @@ fn code(address: &str) -> Result<String> {
 }
 
 /// Where to look if the bramble had to choose another name.
-const NAME_TAKEN: &str = "Name already taken? See bramble-status.txt.";
+const NAME_TAKEN: &str = "Name taken? See bramble-status.txt";
 
 /// The lines of text, and the height of the card that they need.
 fn lines(settings: &Settings) -> (Vec<Line>, f64) {
@@ -86,7 +86,7 @@ fn lines(settings: &Settings) -> (Vec<Line>, f64) {
         (15.0, 11.0, "normal", Some(settings.address())),
         (12.0, 11.0, "normal", Some(settings.how_to_sign_in())),
         (12.0, 11.0, "normal", wifi),
-        (9.0, 9.0, "normal", Some(NAME_TAKEN.to_owned())),
+        (11.0, 11.0, "normal", Some(NAME_TAKEN.to_owned())),
     ];
     let (mut lines, mut y) = (Vec::new(), 44.0);
     for (wanted, least, weight, text) in texts {
@@ -101,7 +101,7 @@ fn lines(settings: &Settings) -> (Vec<Line>, f64) {
             });
             y += size * 1.3;
         }
-        y += 30.0 - size * 0.65;
+        y += 24.0 - size * 0.65;
     }
     let bottom = lines.last().map_or(0.0, |line: &Line| line.y);
     (lines, HEIGHT.max((bottom + 20.0).ceil()))
