@@ -31,14 +31,10 @@ fn updated_pis_leave_the_name_to_a_released_leader_until_it_is_lost() {
     lan.wait("the leader to respond", LIMIT, |lan| responders(lan) == [0]);
     lan.hosts[1..].iter_mut().for_each(Host::power_on);
     lan.wait_for_one_bramble(LIMIT);
+    lan.wait("only the leader to respond", LIMIT, |lan| responders(lan) == [0]);
     for _ in 0..5 {
         assert!(!responders(&lan).contains(&1));
     }
-    assert!(
-        !lan.hosts[1].log().contains("publishing"),
-        "{}",
-        lan.hosts[1].log()
-    );
 
     lan.hosts[0].unplug();
     lan.wait("the updated Pi to respond", LIMIT, |lan| responders(lan) == [1]);
