@@ -1,19 +1,18 @@
 //! Handles the join requests that a member receives, by passing them to the leader.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError};
 
 use agent::{Members, RejectedPeers};
-use api::{NodeId, join::Announcement};
+use api::NodeId;
 use controller::Controller;
 use futures_util::future::BoxFuture;
 use rustls_pki_types::CertificateDer;
 use tracing::info;
 use transport::join::{Admission, Attempt, Decision, HostSelf, JoinRequest, JoinSecret, Refusal};
 
-use crate::{control::supervisor::LocalController, membership::candidate::rejected_peer};
-
-/// This node's current announcement.
-pub(crate) type OwnAnnouncement = Arc<RwLock<Announcement>>;
+use crate::{
+    control::supervisor::LocalController, membership::candidate::rejected_peer, names::OwnAnnouncement,
+};
 
 /// The join handler of a member.
 pub(crate) struct MemberJoinHandler {

@@ -27,10 +27,9 @@ use crate::{
     control::supervisor::LocalController,
     membership::{
         discovery::{DiscoveryConfig, MEMBER_POLL_INTERVAL, NodeDiscovery},
-        join_handler::OwnAnnouncement,
         meetings::{self, Meetings},
     },
-    names::Names,
+    names::{Names, OwnAnnouncement},
 };
 
 /// The interval between checks for changes to this node's announcement.

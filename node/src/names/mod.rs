@@ -13,7 +13,10 @@ mod conflicts;
 mod publisher;
 mod rank;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, RwLock},
+};
 
 use agent::{
     Members, NameStatus, ScreenMessage,
@@ -21,7 +24,7 @@ use agent::{
 };
 use api::{
     NodeId,
-    join::{BrambleId, Sighting, Standing},
+    join::{Announcement, BrambleId, Sighting, Standing},
     message,
     names::{LocalName, NameClaim, NameReport},
     sensors::{Severity, Warning},
@@ -32,7 +35,10 @@ use transport::Identity;
 
 pub(crate) use self::address::{ADDRESS_PATH, VisitorAddress};
 use self::{conflicts::Conflict, publisher::Publisher};
-use crate::{card::home::NodeDirectory, membership::join_handler::OwnAnnouncement};
+use crate::card::home::NodeDirectory;
+
+/// This node's current announcement.
+pub(crate) type OwnAnnouncement = Arc<RwLock<Announcement>>;
 
 /// The channels through which the rest of the node learns about the name.
 #[derive(Clone, Debug)]

@@ -32,11 +32,10 @@ use tracing::{debug, info, warn};
 use transport::{Body, Client, Identity, Peer, PeerStatus};
 
 use super::{
-    NameChannels, Neighbours,
+    NameChannels, Neighbours, OwnAnnouncement,
     conflicts::{Conflict, NameState, Step, Surroundings},
     rank::{self, Rank, Response},
 };
-use crate::membership::join_handler::OwnAnnouncement;
 
 /// The interval between requests for a superior's claim.
 const INTERVAL: Duration = Duration::from_millis(500);

@@ -10,13 +10,10 @@ use transport::join::JoinHost;
 use super::Member;
 use crate::{
     membership::{
-        candidate,
-        discovery::DiscoveryConfig,
-        join_handler::{MemberJoinHandler, OwnAnnouncement},
-        meetings::Meetings,
+        candidate, discovery::DiscoveryConfig, join_handler::MemberJoinHandler, meetings::Meetings,
         presence::Presence,
     },
-    names::Names,
+    names::{Names, OwnAnnouncement},
 };
 
 impl Member<'_> {
