@@ -34,8 +34,8 @@ pub struct Scenario {
     pis: usize,
     /// Changes the network before the Pis start. The first Pi founds the bramble.
     layout: fn(&mut Lan),
-    /// Strikes the host that the laptop has just visited.
-    fault: fn(&mut Lan, usize),
+    /// Strikes the host that the laptop has just visited, at this address.
+    fault: fn(&mut Lan, usize, IpAddr),
 }
 
 /// Unlike a killed process, an unplugged Pi does not refuse connections.
@@ -50,13 +50,13 @@ pub const UNPLUGGED: Scenario = Scenario {
     title: "leader unplugged",
     pis: 3,
     layout: |_| {},
-    fault: unplug,
+    fault: |lan, host, _| unplug(lan, host),
 };
 
 /// The leader stops gracefully.
 pub const SHUT_DOWN: Scenario = Scenario {
     title: "leader shut down",
-    fault: |lan, host| {
+    fault: |lan, host, _| {
         lan.hosts[host].shut_down();
         lan.block_port(host, true);
     },
@@ -66,7 +66,7 @@ pub const SHUT_DOWN: Scenario = Scenario {
 /// One Pi is left, without a majority.
 pub const TWO_OF_THREE: Scenario = Scenario {
     title: "two of three unplugged",
-    fault: |lan, host| {
+    fault: |lan, host, _| {
         [host, (host + 1) % 3]
             .into_iter()
             .for_each(|host| unplug(lan, host))
@@ -114,13 +114,18 @@ pub const BRIDGES: Scenario = Scenario {
     ..UNPLUGGED
 };
 
-/// The Pis have Ethernet and Wi-Fi in one subnet. The address goes with the cable, as with systemd-networkd.
+/// The Pis have Ethernet and Wi-Fi in one subnet, and the connection that the laptop used is lost. Its address goes with it,
+/// as with systemd-networkd.
 pub const CABLE_PULLED: Scenario = Scenario {
-    title: "cable pulled, Wi-Fi stays",
+    title: "one of two connections lost",
     layout: |lan| (0..3).for_each(|host| lan.add_wifi(host)),
-    fault: |lan, host| {
-        lan.cable(host, false);
-        lan.hosts[host].run("ip addr flush dev eth0");
+    fault: |lan, host, address| {
+        if address == lan.hosts[host].address() {
+            lan.cable(host, false);
+            lan.hosts[host].run("ip addr flush dev eth0");
+        } else {
+            lan.hosts[host].run("ip link set wlan0 down && ip addr flush dev wlan0");
+        }
     },
     ..UNPLUGGED
 };
@@ -128,7 +133,7 @@ pub const CABLE_PULLED: Scenario = Scenario {
 /// The leader gets a new lease.
 pub const NEW_ADDRESS: Scenario = Scenario {
     title: "address changed",
-    fault: |lan, host| {
+    fault: |lan, host, _| {
         let address = lan.fresh_address();
         lan.hosts[host].lend(address);
     },
@@ -181,7 +186,7 @@ impl Scenario {
         let has_it = |host: &Host| host.run("ip -brief addr").contains(&format!(" {address}/"));
         let visited = lan.hosts.iter().position(has_it).expect("a Pi has responded");
 
-        (self.fault)(&mut lan, visited);
+        (self.fault)(&mut lan, visited, address);
         let struck = Instant::now();
         let (recovered, _) = until_it_opens(&resolver);
         Some(recovered - struck)

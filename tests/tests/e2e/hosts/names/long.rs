@@ -30,7 +30,7 @@ recovers! {
     the_name_works_with_fixed_and_link_local_addresses: FIXED_ADDRESSES,
     a_pi_without_a_lease_joins_and_does_not_publish_the_name: NO_LEASE,
     the_name_works_on_bridges: BRIDGES,
-    the_name_moves_to_wifi_when_the_cable_is_pulled: CABLE_PULLED,
+    the_name_moves_to_a_pis_other_connection: CABLE_PULLED,
     the_name_follows_a_new_address: NEW_ADDRESS,
     the_name_works_on_a_network_without_the_leader: PRIVATE_SWITCH,
 }

@@ -52,7 +52,8 @@ fn put(lan: &Lan, host: usize, path: &str, name: &str) {
 
 #[test]
 fn avahi_opens_the_name_again_after_the_leader_is_unplugged() {
-    recovery::UNPLUGGED.run(Software::Avahi);
+    // avahi has one cache per IP version. With both, the IPv4 cache can hide a stale address in the other.
+    recovery::UNPLUGGED.run(Software::AvahiOverIpv6);
 }
 
 #[test]
