@@ -84,6 +84,8 @@ fn every_page_fits_the_screen_and_is_accessible_in_both_languages() {
     assert!(links.len() > 10, "{links:?}");
     // Settings links to itself over HTTPS, which this browser does not trust.
     links.retain(|link| !(link.starts_with("https://127.0.0.1:") && link.ends_with("/ui/settings")));
+    // It also links to the bramble's name, which the demo does not publish.
+    links.retain(|link| !link.contains(".local:"));
     for link in links {
         let script = "return fetch(arguments[0], { headers: { accept: 'text/html' } }).then((answer) => answer.status);";
         let status = browser.run(script, vec![json!(link)]);
