@@ -52,7 +52,7 @@ impl LocalName {
     }
 }
 
-/// What a node reports to the leader about the name.
+/// The name status that a node reports to the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NameReport {

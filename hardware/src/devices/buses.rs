@@ -29,7 +29,7 @@ const SERIAL: [u32; 11] = [
     0x03_c000, 0x04_0000,
 ];
 
-/// What a device is attached to.
+/// The bus controller that a device is attached to.
 #[derive(Default)]
 struct Controller {
     /// Whether it is a USB adapter, or a bus that an overlay drives in software.

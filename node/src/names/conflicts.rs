@@ -24,7 +24,7 @@ pub(super) struct Conflict {
     pub(super) yields: bool,
 }
 
-/// What this node does about a name on one network.
+/// This node's next action for a name on one network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// Stay silent, because the name is in use or has not been checked yet.
@@ -34,7 +34,7 @@ pub(super) enum Step {
     Publish,
 }
 
-/// What this node knows about a name on one network.
+/// The state of a name on one network, as seen by this node.
 #[derive(Debug, Default)]
 pub(super) struct NameState {
     /// Whether the bramble has published the name here since this node connected. If so, a takeover needs no lookup.

@@ -29,7 +29,7 @@ const RECOVERY: Wait = Wait::up_to(Duration::from_secs(60)).every(Duration::from
 /// A network, and something that goes wrong on it.
 #[derive(Clone, Copy, Debug)]
 pub struct Scenario {
-    /// What it is called in the benchmark.
+    /// The label of its row in the benchmark.
     pub title: &'static str,
     pis: usize,
     /// Changes the network before the Pis start. The first Pi founds the bramble.

@@ -45,7 +45,7 @@ sed -e "s/^\[server\]/&\nenable-dbus=no\nhost-name=$NAME/" -e "$EDIT" "$ROOT/etc
 exec "$ROOT/usr/sbin/avahi-daemon" --file /run/avahi.conf --no-chroot --no-drop-root --no-rlimits
 "#;
 
-/// The file stands in for `MulticastDNS=yes` in systemd-networkd.
+/// Writes the link file that systemd-networkd would create for `MulticastDNS=yes`.
 const RESOLVED: &str = r#"
 printf 'ADMIN_STATE=configured\nOPER_STATE=routable\nMDNS=yes\n' >"/run/systemd/netif/links/$(ip -o link show eth0 | cut -d : -f 1)"
 SYSTEMD_LOG_TARGET=console exec "$ROOT/usr/lib/systemd/systemd-resolved"
