@@ -12,7 +12,7 @@ part_buses() {
   mcopy -o -i "$work/buses/card.img@@4194304" "$config" ::/config.txt
   power_on_pi3 buses
   comes_up buses
-  first_visit buses
+  until_it "$patience" "the first visit" first_visit buses
   until_it "$patience" "the buses in the portal" has_buses
   on buses 'readlink -f /sys/class/i2c-dev/i2c-1' | grep -q '804000\.i2c' || fail "/dev/i2c-1 is not the header's bus"
   on buses 'stat -c "%n %G" /dev/i2c-1 /dev/spidev0.0 /dev/spidev0.1' | grep -c ' plugdev$' | grep -qx 3 ||

@@ -28,7 +28,7 @@ part_disks() {
 
   local cpu=cortex-a76
   boots_from pi5 pi5 6 nvme0n1p -device nvme,serial=bramble,drive=card
-  first_visit pi5
+  until_it "$patience" "the first visit" first_visit pi5
   deploy pi5 figlet
   until_it "$patience" "a response from figlet" invoke pi5 figlet
   until_it "$patience" "the end of the boot" settled pi5

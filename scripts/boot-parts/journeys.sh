@@ -11,16 +11,16 @@ journey_power_on() {
   fi
 }
 
-# run_journeys: JOURNEYS may name a test program that is already built.
+# run_journeys NAME: uses the portal of that Pi. JOURNEYS may name a test program that is already built.
 run_journeys() {
   local command=(cargo test --locked --workspace --test e2e --)
   [ -z "${JOURNEYS-}" ] || command=("$JOURNEYS")
-  BRAMBLE_JOURNEY_URL=http://127.0.0.1:${portal_port[near]} BRAMBLE_JOURNEY_PASSWORD=$password \
+  BRAMBLE_JOURNEY_URL=http://127.0.0.1:${portal_port[$1]} BRAMBLE_JOURNEY_PASSWORD=$password \
     env -C "$here/.." "${command[@]}" --nocapture --test-threads 2 journeys::
 }
 
 part_journeys() {
-  local cable=$((30000 + RANDOM % 2000)) name line action node has_passed=
+  local cable=$((30000 + RANDOM % 2000)) name line action node leader has_passed=
   local -A pi_of
   "$here/test-needs" chromium-headless-shell:chromium-headless-shell chromedriver:chromium-driver python3:python3
   cut_power one
@@ -38,6 +38,10 @@ part_journeys() {
     pi_of[$(on "$name" hostname)]=$name
   done
 
+  # An emulated Pi can stall for so long that the other one responds with 503.
+  node=$(ask near GET /api/v1/nodes | jq -er '.[] | select(.leader).name')
+  leader=${pi_of[$node]}
+
   # The test prints its requests to switch the power, and waits for a line in return.
   rm -f "$work/replies"
   mkfifo "$work/replies"
@@ -48,8 +52,13 @@ part_journeys() {
     read -r _ action node <<<"$line"
     if [ "$action" = cut ]; then cut_power "${pi_of[$node]}"; else journey_power_on "${pi_of[$node]}" 3<&-; fi
     echo >&4
-  done 4<>"$work/replies" 3< <(run_journeys <"$work/replies")
-  [ -n "$has_passed" ] || fail "the journeys failed"
+  done 4<>"$work/replies" 3< <(run_journeys "$leader" <"$work/replies")
+  if [ -z "$has_passed" ]; then
+    for name in near far; do
+      on "$name" 'hostname; docker ps --all; journalctl -b --no-pager -n 150' >&2 || true
+    done
+    fail "the journeys failed"
+  fi
 
   for name in near far; do
     check_system "$name"

@@ -1,5 +1,7 @@
 //! A homelab owner runs a broker as an app, connects functions to it, and recovers from a mistake and from power cuts.
 
+use std::time::Instant;
+
 use serde_json::{Value, json};
 
 use super::target::{Target, python};
@@ -74,9 +76,13 @@ pub(super) fn assert_everything_works(target: &Target) {
         let response = target.visitor().try_send("POST", "/function/diary", "read")?;
         (response.status == 200).then(|| response.text())
     };
-    // A sensor keeps publishing.
+    // A sensor keeps publishing, but not so often that the calls pile up.
+    let mut due = Instant::now();
     target.wait("a message to reach the function", || {
-        target.expect("garden", &format!("garden/moisture {moisture}"), "published");
+        if Instant::now() >= due {
+            target.expect("garden", &format!("garden/moisture {moisture}"), "published");
+            due = Instant::now() + target.limit / 60;
+        }
         read().is_some_and(|text| text.starts_with(&format!("moisture {moisture},")))
     });
     let ticks = || read()?.rsplit(' ').next()?.parse::<u32>().ok();

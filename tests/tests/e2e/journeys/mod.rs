@@ -11,6 +11,7 @@ mod tour;
 
 use std::time::Instant;
 
+use serde_json::json;
 use target::Target;
 
 #[test]
@@ -18,6 +19,9 @@ fn a_homelab_owner_a_teacher_and_an_openfaas_user_share_one_bramble() {
     let Some(mut target) = Target::start() else {
         return;
     };
+    if target.is_slow() {
+        target.send("PUT", "/api/v1/gateway", &json!({"upstream_timeout_s": 600}));
+    }
     let started = Instant::now();
     let done = |name: &str| println!("{name}: done after {} s", started.elapsed().as_secs());
 

@@ -23,11 +23,16 @@ def handle(event, context):
 /// Gives one function each `bramble.egress` value in turn, and checks whether it reaches a Pi on the local network. The first
 /// response of each version must already be right.
 pub(super) fn assert_access(target: &Target, namespace: &str, rounds: &[(Option<&str>, &str)]) {
-    let address = target.nodes()[0]["address"].as_str().unwrap().to_owned();
+    let node = target.nodes().remove(0);
+    let address = node["address"].as_str().unwrap().to_owned();
     for (round, (egress, expected)) in rounds.iter().enumerate() {
         let mut probe = python("probe", namespace, PROBE);
         probe["envVars"]["ROUND"] = json!(round.to_string());
         probe["annotations"] = egress.map_or(Value::Null, |egress| json!({"bramble.egress": egress}));
+        if target.is_slow() {
+            // Each emulated card has its preferred address on a network of its own.
+            probe["constraints"] = json!([format!("node={}", node["name"].as_str().unwrap())]);
+        }
         target.send(
             if round == 0 { "POST" } else { "PUT" },
             "/system/functions",

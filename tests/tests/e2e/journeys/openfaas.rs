@@ -14,7 +14,7 @@ pub(super) fn journey(target: &Target) {
     ];
     assert_access(target, "openfaas-fn", &rounds);
     target.wait("the leader to record that the rules apply", || {
-        let events = target.get("/api/v1/activity?limit=200").to_string();
+        let events = target.get("/api/v1/activity?limit=400").to_string();
         events.contains("namespaces.egress-enforced")
     });
 

@@ -134,7 +134,12 @@ impl Target {
     pub(super) fn expect(&self, function: &str, body: &str, expected: &str) {
         let path = format!("/function/{function}");
         self.wait(&format!("{function} to respond with {expected}"), || {
-            match self.visitor().try_send("POST", &path, body.to_owned()) {
+            // A connection to a Pi that is still booting can hang.
+            match self
+                .visitor()
+                .patient(self.limit / 3)
+                .try_send("POST", &path, body.to_owned())
+            {
                 Some(response) if response.status == 200 && response.text().contains(expected) => Ok(()),
                 other => Err(other.map(|response| (response.status, response.text()))),
             }

@@ -60,7 +60,11 @@ fn send_rows(table: &str, limit: Duration, mut client_for: impl FnMut(&Row<'_>) 
         let mut differs = || row.differs_at(client_for(&row));
         if row.is_soon {
             let check = || differs().map_or(Ok(()), Err);
-            wait::Wait::up_to(limit).until_or_explain("the expected response", check, || wrong.join("\n\n"));
+            wait::Wait::up_to(limit).every(limit / 600).until_or_explain(
+                "the expected response",
+                check,
+                || wrong.join("\n\n"),
+            );
         } else {
             wrong.extend(differs());
         }
