@@ -25,7 +25,7 @@ part_journeys() {
   "$here/test-needs" chromium-headless-shell:chromium-headless-shell chromedriver:chromium-driver python3:python3
   cut_power one
   for name in near far; do
-    flash "$name" --join-key "green otter paper violet" --first-visit-code "$code"
+    flash "$name" --join-key "green otter paper violet" --first-visit-code "$code" --time-zone Asia/Tokyo
     journey_power_on "$name"
   done
   for name in near far; do
@@ -41,6 +41,7 @@ part_journeys() {
   # An emulated Pi can stall for so long that the other one responds with 503.
   node=$(ask near GET /api/v1/nodes | jq -er '.[] | select(.leader).name')
   leader=${pi_of[$node]}
+  tells "$leader" /api/v1/time-zone Asia/Tokyo || fail "the bramble does not use the cards' time zone"
 
   # The test prints its requests to switch the power, and waits for a line in return.
   rm -f "$work/replies"

@@ -43,7 +43,14 @@ impl Clock {
 
     /// Returns the name of this controller's time zone, or UTC if it has none.
     pub(crate) fn own_zone(&self) -> String {
-        TimeZone::system().iana_name().unwrap_or("UTC").to_owned()
+        // jiff follows only one link, and a card's read-only root needs two.
+        let linked = || {
+            let path = std::env::var_os("TZ").unwrap_or_else(|| "/etc/localtime".into());
+            let file = std::fs::canonicalize(path).ok()?;
+            Some(file.to_str()?.rsplit_once("/zoneinfo/")?.1.to_owned())
+        };
+        let name = TimeZone::system().iana_name().map(str::to_owned);
+        name.or_else(linked).unwrap_or_else(|| "UTC".to_owned())
     }
 
     /// Date and time in the bramble's time zone.

@@ -31,6 +31,8 @@ pub struct Host {
     pub docker: Option<DockerEngine>,
     /// The program that its next start runs.
     pub program: PathBuf,
+    /// Additional environment variables for its next start.
+    pub environment: Vec<(&'static str, String)>,
     pub(super) machine: Machine,
     /// The interface that has its address.
     uplink: String,
@@ -47,6 +49,7 @@ impl Host {
         Self {
             docker: None,
             program: std::env::var_os("BRAMBLE_HOST_PROGRAM").map_or_else(program, PathBuf::from),
+            environment: Vec::new(),
             machine,
             uplink: "eth0".to_owned(),
             lease,
@@ -109,6 +112,7 @@ impl Host {
                     .flatten(),
             )
             .env("BRAMBLE_ADMIN_PASSWORD", PASSWORD)
+            .envs(self.environment.clone())
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::piped());

@@ -3,6 +3,7 @@
 
 mod closed_networks;
 pub(crate) mod docker;
+mod environment;
 mod founding;
 mod idle;
 mod interfaces;
