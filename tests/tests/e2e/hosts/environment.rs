@@ -1,6 +1,10 @@
 //! The settings that a card passes to its node through the system.
 
-use std::os::unix::fs::symlink;
+use std::{
+    io::{BufRead as _, BufReader},
+    net::TcpListener,
+    os::unix::fs::symlink,
+};
 
 use serde_json::json;
 use tests::hosts::Lan;
@@ -32,4 +36,37 @@ fn schedules_use_the_cards_time_zone() {
     assert_eq!(client.post_json("/system/functions", &bell).status, 202);
     let next = &client.get("/api/v1/functions/openfaas-fn/bell").json()["trigger"]["next"];
     assert!(next.as_str().unwrap().ends_with("T23:00:00Z"), "{next}");
+}
+
+#[test]
+fn the_proxy_variables_decide_where_callbacks_go() {
+    let environment = [
+        ("BRAMBLE_PROXY", "http://127.0.0.1:3128".to_owned()),
+        ("BRAMBLE_PROXY_EXCEPTIONS", "203.0.113.2".to_owned()),
+    ];
+    let Some(lan) = one_node(&environment) else { return };
+    let (host, function) = (
+        &lan.hosts[0],
+        json!({"service": "env", "image": "bramble/env:latest"}),
+    );
+    let client = host.client().patient(SOON);
+    assert_eq!(client.post_json("/system/functions", &function).status, 202);
+    host.run("ip route add local 203.0.113.0/24 dev lo");
+    for (url, receiver, expected) in [
+        (
+            "http://203.0.113.1:81/a",
+            "127.0.0.1:3128",
+            "POST http://203.0.113.1:81/a HTTP/1.1",
+        ),
+        ("http://203.0.113.2:81/b", "203.0.113.2:81", "POST /b HTTP/1.1"),
+    ] {
+        let listener = host.inside(|| TcpListener::bind(receiver).unwrap());
+        listener.set_nonblocking(true).unwrap();
+        let caller = client.clone().with("x-callback-url", url);
+        lan.wait("the call to be queued", SOON, |_| {
+            caller.post("/async-function/env", "").status == 202
+        });
+        let (stream, _) = lan.wait(url, SOON, |_| listener.accept().ok());
+        assert_eq!(BufReader::new(stream).lines().next().unwrap().unwrap(), expected);
+    }
 }

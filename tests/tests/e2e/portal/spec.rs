@@ -238,6 +238,17 @@ fn every_type_of_response_is_shown(visit: &Visit) {
     );
     let file = browser.value("document.querySelector('#answer a[download]').download");
     assert_eq!(file, "tone.wav");
+    let labels = json!({"com.openfaas.ui.ext": "ini"});
+    visit
+        .demo
+        .deploy(json!({"service": "labelled", "image": "bramble/env:latest", "labels": labels}));
+    visit.open("/ui/functions/openfaas-fn/labelled");
+    browser.wait_for_text("#status", "ready");
+    visit.invoke();
+    browser.wait(
+        "the label's file extension",
+        "document.querySelector('#answer a[download]')?.download === 'labelled.ini'",
+    );
     invoke("jq");
     browser.wait("JSON", "!!document.querySelector('#answer pre')");
     invoke("markdown");
