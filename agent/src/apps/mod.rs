@@ -11,12 +11,13 @@
 //! | `worker` | carries out the task for one copy |
 //! | `services`, `steps` | starts and restarts containers; `steps` decides |
 //! | `storage`, `transfer`, `usage` | the copy's files: creating, sending, receiving and measuring them |
-//! | `sent_files` | the files that were sent with the Compose file |
+//! | `sent_files`, `file_ops` | the files that were sent with the Compose file, and the operations that copy them |
 //! | `disks`, `reserve` | USB disks, and the space on the card that apps must leave free |
 //! | `ports`, `links`, `relay` | published ports, functions' connections, and their forwarding |
 //! | `node_port` | requests from other nodes |
 
 mod disks;
+mod file_ops;
 mod links;
 mod node_port;
 mod ports;

@@ -295,6 +295,7 @@ async fn resolve(
     order: &Order,
 ) -> Result<Resolved, EngineError> {
     let model = order.model.as_deref().cloned().unwrap_or_default();
+    storage.upgrade_markers(&model.volumes).await?;
     let starting = model
         .services
         .keys()

@@ -8,7 +8,7 @@
 //! ```
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     ffi::OsString,
     fs::{self, DirBuilder},
     io,
@@ -22,7 +22,7 @@ use std::{
 
 use api::{
     Generation, Message,
-    apps::{Model, Mount, MountSource, Volume, sync::Order},
+    apps::{Mount, MountSource, Volume, sync::Order},
     message,
     text::hex,
 };
@@ -34,7 +34,7 @@ use super::{
     Shared,
     disks::Disks,
     reserve::{self, Reserve},
-    sent_files::{self, write_file, write_files},
+    sent_files::{write_file, write_files},
 };
 use crate::{
     engine::{
@@ -287,53 +287,6 @@ impl Storage {
             "failed to read or write the volumes: {error}",
             error
         )))
-    }
-
-    /// Creates the volumes that never existed, and copies changed files into the others.
-    ///
-    /// # Errors
-    /// Fails if a volume that was created is missing.
-    pub(super) async fn prepare_volumes(
-        &self,
-        volumes: &BTreeMap<String, Volume>,
-    ) -> Result<(), EngineError> {
-        let folder = self.intact_folder().map_err(EngineError::Refused)?;
-        let scratch = self.scratch("write")?;
-        let (mut script, mut markers) = (String::new(), String::new());
-        for (name, volume) in volumes {
-            let marker = fs::read_to_string(folder.join("created").join(name)).ok();
-            if marker
-                .as_ref()
-                .is_none_or(|marker| !sent_files::is_current(volume, marker))
-            {
-                script += &sent_files::seed(name, volume, marker.is_some(), &scratch).map_err(io_failed)?;
-                markers += &sent_files::mark(name, volume);
-            }
-        }
-        match script.is_empty() {
-            true => Ok(()),
-            false => {
-                self.run_tool(
-                    "write",
-                    &folder,
-                    &format!("{script}sync -f .\n{markers}sync -f ."),
-                    &scratch,
-                )
-                .await
-            }
-        }
-    }
-
-    /// Returns the first few files whose new versions were not copied into their volumes, by their paths in the containers.
-    pub(super) fn skipped_files(&self, model: &Model) -> Vec<String> {
-        let (folder, mut files) = (self.folder(), BTreeSet::new());
-        for Mount { target, source } in model.services.values().flat_map(|service| &service.mounts) {
-            if let (MountSource::Volume { name, .. }, Ok(folder)) = (source, &folder) {
-                let marker = fs::read_to_string(folder.join("created").join(name)).unwrap_or_default();
-                files.extend(sent_files::skipped(&marker).map(|path| format!("{target}{path}")));
-            }
-        }
-        files.into_iter().take(5).collect()
     }
 
     fn service_files(&self, service: &str) -> PathBuf {

@@ -258,7 +258,7 @@ fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) 
     {
         warnings.push(message!(
             "apps.files-skipped",
-            "These files were not updated, because a service has modified them: {files}. To always use your version, mount it read-only.",
+            "These files were not updated, because a service has modified or deleted them: {files}. To always use your version, mount it read-only.",
             files = report.skipped_files.join(", ")
         ));
     }

@@ -3,6 +3,7 @@
 mod backup;
 mod guestbook;
 mod long;
+mod redeploying;
 mod servers;
 mod surroundings;
 
@@ -28,6 +29,14 @@ fn start(hosts: usize) -> Option<Bramble> {
 
 fn sign_in(operator: &Operator, bramble: &Bramble, host: usize) {
     operator.logs_in_at(&bramble.lan.hosts[host].url(), PASSWORD);
+}
+
+/// Starts one host that has the image `debian-tools:test`, and signs in to it.
+fn start_with_operator() -> Option<(Bramble, Operator)> {
+    let (bramble, operator) = (start(1)?, Operator::new());
+    bramble.push("tools");
+    sign_in(&operator, &bramble, 0);
+    Some((bramble, operator))
 }
 
 /// Deploys a Compose file on a host, and waits until it runs.

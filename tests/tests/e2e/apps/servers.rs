@@ -216,32 +216,6 @@ fn an_app_is_closed_to_other_namespaces_and_never_starts_without_its_volume() {
 }
 
 #[test]
-fn deploying_again_replaces_sent_files_unless_the_service_has_changed_them() {
-    let Some(bramble) = start(1) else { return };
-    bramble.push("tools");
-    let operator = Operator::new();
-    sign_in(&operator, &bramble, 0);
-    let mounts = "[./data:/data, ./log.txt:/log.txt, ./app.ini:/app.ini]";
-    operator.file("compose.yaml", &FILES.replace("[data:/data]", mounts));
-    fs::create_dir(operator.home.path().join("data")).unwrap();
-    let deploy_with = |text: &str| {
-        for name in ["data/app.db", "data/my settings", "log.txt", "app.ini"] {
-            operator.file(name, text);
-        }
-        operator.succeeds("app up compose.yaml --name files");
-    };
-    deploy_with("old ");
-    bramble.exec("files", "printf 'live ' | tee /data/app.db >/log.txt");
-    deploy_with("new ");
-    let content = bramble.exec("files", "cat /data/app.db /log.txt '/data/my settings' /app.ini");
-    assert_eq!(content, "live live new new");
-    let owners = bramble.exec("files", "stat -c %u:%g /data /data/* /log.txt /app.ini | sort -u");
-    assert_eq!(owners, "1000:1000");
-    let warning = bramble.app("files")["warnings"][0]["text"].to_string();
-    assert!(warning.contains("them: /data/app.db, /log.txt. "), "{warning}");
-}
-
-#[test]
 fn mariadb_from_the_store_starts_and_stays_healthy_after_a_backup() {
     let Some(bramble) = start(1) else { return };
     let variables = json!({"MARIADB_PASSWORD": "one", "MARIADB_ROOT_PASSWORD": "two"});

@@ -1,0 +1,72 @@
+//! A volume's record of the files that were sent for it.
+//!
+//! ```text
+//! FINGERPRINT       of the latest files
+//! HASH              of each file; 0.7 reads these, and writes no `file` lines
+//! file HASH PATH
+//! skipped PATH
+//! ```
+//!
+//! A path starts with a slash, or is empty if the volume is a single file.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
+
+use super::is_safe;
+
+/// Stands for the hash of a file that was sent, if no version of it is known to have been copied.
+pub(super) const UNKNOWN: &str = "-";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Marker {
+    pub(super) fingerprint: String,
+    /// The hash of the version that was last copied, for every path that was ever sent.
+    pub(super) files: BTreeMap<String, String>,
+    /// The paths whose latest version was not copied.
+    pub(super) skipped: BTreeSet<String>,
+    /// The hashes that were read without a path.
+    pub(super) hashes: Vec<String>,
+}
+
+impl Marker {
+    pub(super) fn parse(text: &str) -> Self {
+        let mut lines = text.lines();
+        let mut marker = Self {
+            fingerprint: lines.next().unwrap_or_default().to_owned(),
+            ..Self::default()
+        };
+        for line in lines {
+            match line.split_once(' ') {
+                Some(("skipped", path)) => _ = marker.skipped.insert(path.to_owned()),
+                Some(("file", rest))
+                    if let Some((hash, path)) = rest.split_once(' ')
+                        && (path.is_empty() || path.strip_prefix('/').is_some_and(is_safe)) =>
+                {
+                    marker.files.insert(path.to_owned(), hash.to_owned());
+                }
+                Some(_) => {}
+                None => marker.hashes.push(line.to_owned()),
+            }
+        }
+        marker
+    }
+
+    /// Whether 0.7 wrote it for a volume with files.
+    pub(super) fn lacks_paths(&self) -> bool {
+        self.files.is_empty() && !self.hashes.is_empty()
+    }
+}
+
+impl fmt::Display for Marker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{}", self.fingerprint)?;
+        for (path, hash) in &self.files {
+            writeln!(f, "{hash}\nfile {hash} {path}")?;
+        }
+        self.skipped
+            .iter()
+            .try_for_each(|path| writeln!(f, "skipped {path}"))
+    }
+}

@@ -1,0 +1,116 @@
+//! Writes the files that were sent with a Compose file, and copies them into volumes.
+
+mod marker;
+mod plan;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, Permissions},
+    io,
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+};
+
+use api::apps::{File, Files, Model, Mount, MountSource, Volume};
+
+use super::storage::{Storage, io_failed};
+use crate::engine::{EngineError, open_folder};
+use marker::Marker;
+use plan::Update;
+
+fn read_marker(folder: &Path, name: &str) -> io::Result<Option<Marker>> {
+    match fs::read_to_string(folder.join("created").join(name)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        text => Ok(Some(Marker::parse(&text?))),
+    }
+}
+
+impl Storage {
+    /// Creates the volumes that never existed, and copies changed files into the others.
+    ///
+    /// # Errors
+    /// Fails if a volume that was created is missing.
+    pub(super) async fn prepare_volumes(
+        &self,
+        volumes: &BTreeMap<String, Volume>,
+    ) -> Result<(), EngineError> {
+        self.update_volumes(volumes, |update| !update.is_current()).await
+    }
+
+    /// Adds paths to the markers that 0.7 wrote, while the model still has the files that they describe.
+    pub(super) async fn upgrade_markers(
+        &self,
+        volumes: &BTreeMap<String, Volume>,
+    ) -> Result<(), EngineError> {
+        self.update_volumes(volumes, |update| {
+            update.is_current() && update.marker.as_ref().is_some_and(Marker::lacks_paths)
+        })
+        .await
+    }
+
+    async fn update_volumes(
+        &self,
+        volumes: &BTreeMap<String, Volume>,
+        is_due: fn(&Update<'_>) -> bool,
+    ) -> Result<(), EngineError> {
+        let folder = self.intact_folder().map_err(EngineError::Refused)?;
+        let mut updates = Vec::new();
+        for (name, volume) in volumes {
+            if name.contains('/') || !volume.files.keys().chain([name]).all(|path| is_safe(path)) {
+                return Err(io_failed(io::ErrorKind::InvalidFilename.into()));
+            }
+            let marker = read_marker(&folder, name).map_err(io_failed)?;
+            updates.extend(Some(Update { name, volume, marker }).filter(is_due));
+        }
+        if updates.is_empty() {
+            return Ok(());
+        }
+        let paths = updates.iter().flat_map(Update::paths_to_inspect).collect();
+        let entries = self.inspect(&folder, paths).await?;
+        self.execute(&folder, &plan::operations(&updates, &entries)).await
+    }
+
+    /// Returns the first few files whose new versions were not copied into their volumes, by their paths in the containers.
+    pub(super) fn skipped_files(&self, model: &Model) -> Vec<String> {
+        let (folder, mut files) = (self.folder(), BTreeSet::new());
+        for Mount { target, source } in model.services.values().flat_map(|service| &service.mounts) {
+            if let (MountSource::Volume { name, .. }, Ok(folder)) = (source, &folder)
+                && let Ok(Some(marker)) = read_marker(folder, name)
+            {
+                files.extend(marker.skipped.iter().map(|path| format!("{target}{path}")));
+            }
+        }
+        files.into_iter().take(5).collect()
+    }
+}
+
+/// Whether `path` stays inside its folder. A model from a backup has not been checked by this bramble.
+fn is_safe(path: &str) -> bool {
+    !path.contains(char::is_control) && path.split('/').all(|part| !matches!(part, "" | "." | ".."))
+}
+
+/// Writes a file that every user of a container can read. On the node, its private parent folder protects it.
+pub(super) fn write_file(path: &Path, file: &File) -> io::Result<()> {
+    fs::write(path, &file.content)?;
+    fs::set_permissions(
+        path,
+        Permissions::from_mode(if file.executable { 0o755 } else { 0o644 }),
+    )
+}
+
+pub(super) fn write_files(folder: &Path, files: &Files) -> io::Result<()> {
+    open_folder(folder)?;
+    for (path, file) in files {
+        if !is_safe(path) {
+            return Err(io::ErrorKind::InvalidFilename.into());
+        }
+        Path::new(path)
+            .ancestors()
+            .skip(1)
+            .try_for_each(|parent| open_folder(&folder.join(parent)))?;
+        write_file(&folder.join(path), file)?;
+    }
+    Ok(())
+}

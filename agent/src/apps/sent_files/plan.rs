@@ -1,0 +1,256 @@
+//! Decides which sent files to copy into a volume, without I/O. A change that a service has made is never undone.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{
+    apps::{File, Volume},
+    text::hex,
+};
+use sha2::{Digest as _, Sha256};
+
+use super::marker::{Marker, UNKNOWN};
+use crate::apps::{
+    file_ops::{Entries, Entry, Operation, Owner, STAGING},
+    storage::fingerprint,
+};
+
+const ROOT: Owner = (0, 0);
+
+/// The owner of files that were sent for a volume without an owner: the first user of a typical computer.
+const SENDER: Owner = (1000, 1000);
+
+/// The endings of the files that form an SQLite database. Mixing versions of them destroys it.
+const DATABASE_PARTS: [&str; 4] = ["-wal", "-shm", "-journal", ""];
+
+/// Files that only keep a folder in version control. Some servers refuse a folder that is not empty.
+const PLACEHOLDERS: [&str; 2] = ["/.gitkeep", "/.keep"];
+
+pub(super) fn hash(file: &File) -> String {
+    hex(&Sha256::digest(&file.content))
+}
+
+/// Returns `path` and the files that must only change together with it.
+fn related(path: &str) -> impl Iterator<Item = String> {
+    let stem = DATABASE_PARTS.iter().find_map(|ending| path.strip_suffix(ending));
+    let stem = stem.filter(|stem| !stem.is_empty() && !stem.ends_with('/'));
+    let parts = stem
+        .into_iter()
+        .flat_map(|stem| DATABASE_PARTS.map(|ending| format!("{stem}{ending}")));
+    parts.chain([path.to_owned()])
+}
+
+/// Returns the folders that contain `path`, starting with the volume itself.
+fn parents(path: &str) -> impl Iterator<Item = &str> {
+    path.match_indices('/').map(|(end, _)| &path[..end])
+}
+
+/// A volume to bring up to date.
+#[derive(Debug)]
+pub(super) struct Update<'a> {
+    pub(super) name: &'a str,
+    pub(super) volume: &'a Volume,
+    /// `None` until the volume has been created.
+    pub(super) marker: Option<Marker>,
+}
+
+impl Update<'_> {
+    fn fingerprint(&self) -> String {
+        fingerprint(&(&self.volume.files, &self.volume.file))
+    }
+
+    /// Whether the marker describes the volume's current files.
+    pub(super) fn is_current(&self) -> bool {
+        self.marker
+            .as_ref()
+            .is_some_and(|marker| marker.fingerprint == self.fingerprint())
+    }
+
+    /// Returns the sent files, by their paths in the marker.
+    fn sent(&self) -> BTreeMap<String, &File> {
+        let files = self
+            .volume
+            .files
+            .iter()
+            .map(|(path, file)| (format!("/{path}"), file));
+        files
+            .chain(self.volume.file.iter().map(|file| (String::new(), file)))
+            .collect()
+    }
+
+    fn in_copy(&self, path: &str) -> String {
+        format!("volumes/{}{path}", self.name)
+    }
+
+    /// Returns the paths that [`operations`] needs to know about.
+    pub(super) fn paths_to_inspect(&self) -> BTreeSet<String> {
+        let mut paths = BTreeSet::new();
+        if let Some(marker) = self.marker.as_ref().filter(|_| !self.is_current()) {
+            for path in self.sent().keys().chain(marker.files.keys()) {
+                paths.extend(related(path).map(|path| self.in_copy(&path)));
+                paths.extend(parents(path).map(|path| self.in_copy(path)));
+            }
+        }
+        paths
+    }
+
+    /// Returns the hash of the file at `path`, or `None` if one could be created there. Anything else matches no hash.
+    fn actual<'e>(&self, path: &str, entries: &'e Entries) -> Option<&'e str> {
+        let entry = |path| entries.get(&self.in_copy(path));
+        let is_reachable = parents(path).all(|parent| matches!(entry(parent), None | Some(Entry::Folder)));
+        match entry(path) {
+            None if is_reachable => None,
+            Some(Entry::File { hash, .. }) if is_reachable => Some(hash),
+            _ => Some(""),
+        }
+    }
+
+    /// Works out which paths the hashes in a marker of 0.7 belong to. If in doubt, an absent file counts as deleted.
+    fn recover_paths(&self, marker: &Marker, entries: &Entries) -> BTreeMap<String, String> {
+        let (mut unmatched, mut files) = (marker.hashes.clone(), BTreeMap::new());
+        let mut take = |hash: &str| {
+            let index = unmatched.iter().position(|other| other == hash)?;
+            Some(unmatched.swap_remove(index))
+        };
+        let mut absent = Vec::new();
+        for (path, file) in self.sent() {
+            match self.actual(&path, entries) {
+                Some(actual) => files.extend(
+                    take(actual)
+                        .or_else(|| take(&hash(file)))
+                        .map(|hash| (path, hash)),
+                ),
+                None => absent.push((path, hash(file))),
+            }
+        }
+        let matches: Vec<_> = absent.iter().filter_map(|(_, hash)| take(hash)).collect();
+        absent.retain(|(_, hash)| matches.contains(hash) || !unmatched.is_empty());
+        files.extend(absent.into_iter().map(|(path, _)| (path, UNKNOWN.to_owned())));
+        files
+    }
+
+    /// Adds the changes to the volume to `plan`, and returns its next marker.
+    fn decide(&self, entries: &Entries, plan: &mut Plan) -> Marker {
+        let (sent, mut marker) = (self.sent(), self.marker.clone().unwrap_or_default());
+        let mut hashes: BTreeMap<_, _> = sent
+            .iter()
+            .map(|(path, file)| (path.clone(), hash(file)))
+            .collect();
+        if self.is_current() {
+            hashes.extend(
+                marker
+                    .skipped
+                    .iter()
+                    .map(|path| (path.clone(), UNKNOWN.to_owned())),
+            );
+            return Marker {
+                files: hashes,
+                ..marker
+            };
+        }
+        if marker.lacks_paths() {
+            marker.files = self.recover_paths(&marker, entries);
+        }
+        (marker.fingerprint, marker.skipped) = (self.fingerprint(), BTreeSet::new());
+        let owner = self
+            .volume
+            .owner
+            .unwrap_or(if sent.is_empty() { ROOT } else { SENDER });
+        if self.marker.is_none() && self.volume.file.is_none() {
+            plan.folders.insert(self.in_copy(""), owner);
+        }
+
+        let copied = marker.files.clone();
+        let has_hash_in = |hashes: &BTreeMap<String, String>, path: &str| {
+            self.actual(path, entries) == hashes.get(path).map(String::as_str)
+        };
+        // After a power cut, some files may already have their new content.
+        let may_replace =
+            |path: &str| related(path).all(|path| has_hash_in(&copied, &path) || has_hash_in(&hashes, &path));
+        let mut written = BTreeSet::new();
+        for (path, &file) in &sent {
+            let (file_owner, has_mode) = match entries.get(&self.in_copy(path)) {
+                Some(Entry::File {
+                    owner, executable, ..
+                }) => (*owner, *executable == file.executable),
+                _ => (owner, false),
+            };
+            let has_content = has_hash_in(&hashes, path);
+            if !(has_content && has_mode) && may_replace(path) {
+                let missing = parents(path)
+                    .map(|parent| self.in_copy(parent))
+                    .filter(|parent| !entries.contains_key(parent));
+                plan.folders.extend(missing.map(|parent| (parent, owner)));
+                plan.files.push((self.in_copy(path), file.clone(), file_owner));
+                written.extend(related(path));
+            } else if !has_content && copied.get(path) != hashes.get(path) {
+                marker.skipped.insert(path.clone());
+                marker
+                    .files
+                    .entry(path.clone())
+                    .or_insert_with(|| UNKNOWN.to_owned());
+                continue;
+            }
+            marker.files.insert(path.clone(), hashes[path].clone());
+        }
+        // Other files that are no longer sent stay, because the volume may hold their only copy.
+        for path in copied
+            .keys()
+            .filter(|path| !sent.contains_key(*path) && has_hash_in(&copied, path))
+        {
+            let is_old_journal =
+                written.contains(path) && DATABASE_PARTS[..3].iter().any(|ending| path.ends_with(ending));
+            if is_old_journal || PLACEHOLDERS.iter().any(|name| path.ends_with(name)) {
+                plan.removed.push(self.in_copy(path));
+                marker.files.remove(path);
+            }
+        }
+        marker
+    }
+}
+
+#[derive(Debug, Default)]
+struct Plan {
+    folders: BTreeMap<String, Owner>,
+    files: Vec<(String, File, Owner)>,
+    removed: Vec<String>,
+}
+
+/// Returns the operations for these updates. Every file is durable before it is renamed into place, and the markers come
+/// last, so planning again after a power cut completes the work.
+pub(super) fn operations(updates: &[Update<'_>], entries: &Entries) -> Vec<Operation> {
+    let (mut plan, mut markers) = (Plan::default(), Vec::new());
+    for update in updates {
+        let content = update.decide(entries, &mut plan).to_string().into_bytes();
+        markers.push((
+            format!("created/{}", update.name),
+            File {
+                content,
+                executable: false,
+            },
+            ROOT,
+        ));
+    }
+    let mut operations = vec![
+        Operation::Remove(STAGING.to_owned()),
+        Operation::CreateFolder(STAGING.to_owned(), ROOT),
+    ];
+    let [files, markers] = [plan.files, markers].map(|files| {
+        Vec::from_iter(files.into_iter().map(|(to, file, owner)| {
+            let from = format!("{STAGING}/{}", operations.len());
+            operations.push(Operation::Write(from.clone(), file, owner));
+            Operation::Rename { from, to }
+        }))
+    });
+    operations.extend(
+        plan.folders
+            .into_iter()
+            .map(|(path, owner)| Operation::CreateFolder(path, owner)),
+    );
+    operations.extend(plan.removed.into_iter().map(Operation::Remove));
+    for renames in [files, markers] {
+        operations.push(Operation::Sync);
+        operations.extend(renames);
+    }
+    operations.extend([Operation::Remove(STAGING.to_owned()), Operation::Sync]);
+    operations
+}

@@ -1,0 +1,211 @@
+use proptest::{collection::btree_map, option, prelude::*, sample::select};
+
+use super::{plan::hash, *};
+use crate::apps::file_ops::{Entry, Operation};
+
+const MARKER: &str = "created/v";
+
+/// The content that makes [`Disk`] treat a file as a link.
+const LINK: &str = "link";
+
+fn file(text: &str) -> File {
+    File {
+        content: text.into(),
+        executable: false,
+    }
+}
+
+/// Parses files in the form `PATH=CONTENT PATH=CONTENT`.
+fn pairs(files: &str) -> impl Iterator<Item = (&str, &str)> {
+    files.split_whitespace().map(|pair| pair.split_once('=').unwrap())
+}
+
+/// A copy with the volume `v`. Each file has its text, and whether that is durable.
+#[derive(Clone, Debug, Default)]
+struct Disk(BTreeMap<String, (String, bool)>);
+
+impl Disk {
+    fn marker(&self) -> Option<Marker> {
+        self.0.get(MARKER).map(|(text, _)| Marker::parse(text))
+    }
+
+    fn plan(&self, files: &str) -> Vec<Operation> {
+        let volume = Volume {
+            files: pairs(files)
+                .map(|(path, text)| (path.to_owned(), file(text)))
+                .collect(),
+            ..Volume::default()
+        };
+        let update = Update {
+            name: "v",
+            volume: &volume,
+            marker: self.marker(),
+        };
+        if update.is_current() && !self.marker().unwrap().lacks_paths() {
+            return Vec::new();
+        }
+        let entries = update.paths_to_inspect().into_iter().filter_map(|path| {
+            let entry = match self.0.get(&path)?.0.as_str() {
+                LINK => Entry::Other,
+                text => Entry::File {
+                    hash: hash(&file(text)),
+                    owner: (0, 0),
+                    executable: false,
+                },
+            };
+            Some((path, entry))
+        });
+        plan::operations(&[update], &entries.collect())
+    }
+
+    /// Executes the operations, and then loses power, which empties the files that were not synced.
+    fn execute(&mut self, operations: &[Operation]) {
+        for operation in operations.iter().cloned() {
+            match operation {
+                Operation::CreateFolder(..) => {}
+                Operation::Write(path, file, _) => {
+                    _ = self
+                        .0
+                        .insert(path, (String::from_utf8(file.content).unwrap(), false))
+                }
+                Operation::Rename { from, to } => {
+                    let file = self.0.remove(&from).unwrap();
+                    self.0.insert(to, file);
+                }
+                Operation::Remove(path) => self.0.retain(|other, _| !Path::new(other).starts_with(&path)),
+                Operation::Sync => self.0.values_mut().for_each(|(_, is_durable)| *is_durable = true),
+            }
+        }
+        for (text, _) in self.0.values_mut().filter(|(_, is_durable)| !is_durable) {
+            text.clear();
+        }
+    }
+
+    fn deploy(&mut self, files: &str) {
+        self.execute(&self.plan(files));
+    }
+
+    /// Deploys `files`, and then changes them as a service would. An empty text deletes a file.
+    fn used(files: &str, changes: &str) -> Self {
+        let mut disk = Self::default();
+        disk.deploy(files);
+        for (path, text) in pairs(changes) {
+            disk.0
+                .insert(format!("volumes/v/{path}"), (text.to_owned(), true));
+        }
+        disk.0.retain(|_, (text, _)| !text.is_empty());
+        disk
+    }
+
+    fn with_marker_of_0_7(mut self) -> Self {
+        let (text, _) = self.0.get_mut(MARKER).unwrap();
+        *text = text
+            .split_inclusive('\n')
+            .filter(|line| !line.starts_with("file "))
+            .collect();
+        self
+    }
+
+    fn files(&self) -> String {
+        let files = self
+            .0
+            .iter()
+            .filter_map(|(path, (text, _))| Some(format!("{}={text}", path.strip_prefix("volumes/v/")?)));
+        Vec::from_iter(files).join(" ")
+    }
+
+    fn skipped(&self) -> String {
+        Vec::from_iter(self.marker().unwrap().skipped).join(" ")
+    }
+}
+
+#[test]
+fn deploying_again_copies_only_what_the_service_has_left_alone() {
+    for (first, changes, second, expected, skipped) in [
+        ("a=1 b=1", "", "a=2 b=1 c=1", "a=2 b=1 c=1", ""),
+        ("a=1 b=2", "b=", "a=3 b=2", "a=3", ""),
+        ("a=1", "a=", "a=2", "", "/a"),
+        ("a=1", "a=live", "a=2", "a=live", "/a"),
+        ("a=1 b=2", "a=2", "a=3 b=2", "a=2 b=2", "/a"),
+        ("a=1", "b=live", "a=1 b=1", "a=1 b=live", "/b"),
+        ("a=1", "d=link", "a=1 d/b=1", "a=1 d=link", "/d/b"),
+        ("db=1", "db=live", "db=1 db-wal=2", "db=live", "/db-wal"),
+        ("db=1", "db-wal=live", "db=2", "db=1 db-wal=live", "/db"),
+        ("db=1 db-wal=2", "", "db=3", "db=3", ""),
+        (".gitkeep=1 a=1", "", "", "a=1", ""),
+    ] {
+        let mut upgraded = Disk::used(first, changes).with_marker_of_0_7();
+        upgraded.deploy(first);
+        for mut disk in [Disk::used(first, changes), upgraded] {
+            disk.deploy(second);
+            assert_eq!(
+                [disk.files(), disk.skipped()],
+                [expected, skipped],
+                "{first}, {changes}, {second}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_marker_of_0_7_never_brings_back_a_deleted_file() {
+    for (changes, second, expected, skipped) in [
+        ("", "a=3 b=2 c=2", "a=3 b=2 c=2", ""),
+        ("b=", "a=3 b=2 c=4", "a=3 c=4", "/b"),
+        ("b=", "a=1 b=3", "a=1", "/b"),
+        ("b=live", "a=3 b=2", "a=3 b=live", ""),
+    ] {
+        let mut disk = Disk::used("a=1 b=2", changes).with_marker_of_0_7();
+        disk.deploy(second);
+        assert_eq!(
+            [disk.files(), disk.skipped()],
+            [expected, skipped],
+            "{changes}, {second}"
+        );
+    }
+}
+
+#[test]
+fn a_deleted_file_stays_deleted_after_a_deployment_without_it() {
+    let mut disk = Disk::used("a=1 b=1", "b=");
+    disk.deploy("a=2");
+    disk.deploy("a=3 b=1");
+    assert_eq!(disk.files(), "a=3");
+}
+
+#[test]
+fn the_markers_format_is_stable() {
+    let text = "0a1b\n2c3d\nfile 2c3d /my settings\nskipped /my settings\n";
+    assert_eq!(Marker::parse(text).to_string(), text);
+    assert!(Marker::parse("0a1b\nfile 2c3d /../.keep\n").files.is_empty());
+}
+
+fn any_files(texts: [&'static str; 2]) -> impl Strategy<Value = String> {
+    let paths = select(vec!["a", "d/b", "db", "db-wal", ".keep"]);
+    btree_map(paths, select(texts.to_vec()), 0..4)
+        .prop_map(|files| Vec::from_iter(files.iter().map(|(path, text)| format!("{path}={text}"))).join(" "))
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn a_power_cut_at_any_step_changes_nothing_about_the_result(
+        earlier in option::of((any_files(["1", "2"]), any_files(["live", ""]))),
+        files in any_files(["1", "3"]),
+    ) {
+        let before = earlier.map(|(files, changes)| Disk::used(&files, &changes)).unwrap_or_default();
+        let (operations, mut expected) = (before.plan(&files), before.clone());
+        expected.execute(&operations);
+        prop_assert_eq!(expected.files().matches("live").count(), before.files().matches("live").count());
+        for cut in 0..operations.len() {
+            let mut disk = before.clone();
+            disk.execute(&operations[..cut]);
+            disk.deploy(&files);
+            prop_assert_eq!([disk.files(), disk.skipped()], [expected.files(), expected.skipped()]);
+        }
+    }
+}
