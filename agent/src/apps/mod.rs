@@ -253,7 +253,7 @@ impl Shared {
         services::stop(engine, &strays, Some(URGENT_GRACE)).await?;
         for stray in &strays {
             engine.remove_service(&stray.id).await?;
-            engine.remove_app_networks(stray.copy).await?;
+            engine.remove_app_resources(stray.copy).await?;
         }
         Ok(())
     }

@@ -215,7 +215,7 @@ impl Storage {
     /// Deletes the copy.
     pub(super) async fn delete(&self) -> Result<(), EngineError> {
         self.engine.remove_tools(Some(self.copy)).await?;
-        self.engine.remove_app_networks(Some(self.copy)).await?;
+        self.engine.remove_app_resources(Some(self.copy)).await?;
         let partial = self.partial()?;
         self.remove(&partial).await?;
         // A half-deleted copy must not look complete.

@@ -246,7 +246,7 @@ impl Worker<'_> {
             for container in &containers {
                 engine.remove_service(&container.id).await?;
             }
-            engine.remove_app_networks(Some(storage.copy)).await?;
+            engine.remove_app_resources(Some(storage.copy)).await?;
         }
         shared.update(storage, |report| report.services.clear());
         Ok(())

@@ -2,6 +2,7 @@
 
 mod backup;
 mod guestbook;
+mod lifecycle;
 mod long;
 mod redeploying;
 mod servers;

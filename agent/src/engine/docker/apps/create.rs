@@ -11,11 +11,13 @@ use api::{
     apps::{MOSQUITTO_IMAGE, Service, sync::Order},
     images::built_in,
     message,
+    text::hex,
 };
 use bollard::models::{
     ContainerCreateBody, DeviceMapping, EndpointSettings, HealthConfig, HostConfig, Mount, MountType,
     MountVolumeOptions, MountVolumeOptionsDriverConfig, NetworkingConfig, ResourcesUlimits,
 };
+use sha2::{Digest as _, Sha256};
 
 use super::{
     super::{
@@ -99,6 +101,10 @@ impl Bind {
         };
         Mount {
             typ: Some(MountType::VOLUME),
+            // Docker refuses an anonymous volume that is read-only.
+            source: self
+                .read_only
+                .then(|| format!("bramble-app-{}", hex(&Sha256::digest(&source)[..16]))),
             volume_options: Some(MountVolumeOptions {
                 driver_config: Some(driver),
                 ..MountVolumeOptions::default()

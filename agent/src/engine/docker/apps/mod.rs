@@ -22,8 +22,8 @@ use bollard::{
     errors::Error,
     models::{self, ContainerInspectResponse, HealthStatusEnum, NetworkCreateRequest},
     query_parameters::{
-        EventsOptionsBuilder, ListContainersOptionsBuilder, ListNetworksOptionsBuilder, StatsOptionsBuilder,
-        StopContainerOptionsBuilder,
+        EventsOptionsBuilder, ListContainersOptionsBuilder, ListNetworksOptionsBuilder,
+        ListVolumesOptionsBuilder, RemoveVolumeOptions, StatsOptionsBuilder, StopContainerOptionsBuilder,
     },
 };
 use futures_util::{StreamExt as _, stream::BoxStream};
@@ -223,6 +223,13 @@ impl DockerEngine {
         body.labels
             .get_or_insert_default()
             .extend(self.copy_labels(new.copy));
+        let mounts = body
+            .host_config
+            .iter_mut()
+            .flat_map(|host| host.mounts.iter_mut().flatten());
+        for options in mounts.filter_map(|mount| mount.volume_options.as_mut()) {
+            options.labels = Some(self.copy_labels(new.copy));
+        }
         let created = self
             .create_named(&open, &format!("{prefix}-{}", new.name), body)
             .await;
@@ -283,8 +290,8 @@ impl DockerEngine {
         removed.map_err(|error| self.app_failed(error))
     }
 
-    /// Removes the unused networks of one copy, or of all.
-    pub(crate) async fn remove_app_networks(&self, copy: Option<Generation>) -> Result<(), EngineError> {
+    /// Removes the unused networks and Docker volumes of one copy, or of all. Those volumes only refer to the copy's data.
+    pub(crate) async fn remove_app_resources(&self, copy: Option<Generation>) -> Result<(), EngineError> {
         let docker = self.opened()?.docker;
         let options = ListNetworksOptionsBuilder::new()
             .filters(&self.app_filter(copy))
@@ -296,6 +303,19 @@ impl DockerEngine {
         for id in networks.into_iter().filter_map(|network| network.id) {
             // Docker refuses to remove a network that is in use.
             _ = docker.remove_network(&id).await;
+        }
+        let options = ListVolumesOptionsBuilder::new()
+            .filters(&self.app_filter(copy))
+            .build();
+        let listed = docker.list_volumes(Some(options)).await;
+        for volume in listed
+            .map_err(|error| self.app_failed(error))?
+            .volumes
+            .unwrap_or_default()
+        {
+            _ = docker
+                .remove_volume(&volume.name, None::<RemoveVolumeOptions>)
+                .await;
         }
         Ok(())
     }
