@@ -233,6 +233,10 @@ fn mariadb_from_the_store_starts_and_stays_healthy_after_a_backup() {
     );
     let (_, id) = bramble.containers("db").remove(0);
     let host = bramble.wait_for_status("db", "running");
+    // Some servers allocate memory for every file that they may open.
+    let format = "{{range .HostConfig.Ulimits}}{{.Hard}}{{end}}";
+    let open_files = bramble.engine(host).docker(&["inspect", "--format", format, &id]);
+    assert!(open_files.unwrap().parse::<u32>().unwrap() <= 65_536);
     let last_check = || {
         let format = "{{range .State.Health.Log}}{{.End}}{{end}}";
         bramble.engine(host).docker(&["inspect", "--format", format, &id])

@@ -17,6 +17,7 @@ use bollard::models::{
     ContainerCreateBody, DeviceMapping, EndpointSettings, HealthConfig, HostConfig, Mount, MountType,
     MountVolumeOptions, MountVolumeOptionsDriverConfig, NetworkingConfig, ResourcesUlimits,
 };
+use rustix::process::{Resource, getrlimit};
 use sha2::{Digest as _, Sha256};
 
 use super::{
@@ -31,6 +32,9 @@ use crate::engine::EngineError;
 
 /// The default limit on a service's processes and threads.
 const PIDS: i64 = 2048;
+
+/// The default limit on a service's open files. Debian's Docker allows a billion, and some servers allocate memory for each.
+const OPEN_FILES: i64 = 65_536;
 
 /// When memory runs out, the kernel kills functions first, then apps, and the node last.
 const OOM_SCORE: i64 = 100;
@@ -241,6 +245,15 @@ fn host(new: &NewContainer<'_>, mode: &str, gateway: Option<IpAddr>, can: &Capab
     let gateway_hosts = base.extra_hosts.clone().into_iter().flatten().filter(is_free);
     let uses_system = built_in(&service.image) == built_in(MOSQUITTO_IMAGE);
     let system = uses_system.then(system_mounts).into_iter().flatten();
+    // A Docker that runs in a container cannot exceed that container's limit.
+    let own_limit = getrlimit(Resource::Nofile)
+        .maximum
+        .and_then(|limit| i64::try_from(limit).ok());
+    let open_files = own_limit.map_or(OPEN_FILES, |limit| limit.min(OPEN_FILES));
+    let mut ulimits = service.ulimits.clone();
+    ulimits
+        .entry("nofile".to_owned())
+        .or_insert((open_files, open_files));
     let ulimit = |(name, (soft, hard)): (&String, &(i64, i64))| ResourcesUlimits {
         name: Some(name.clone()),
         soft: Some(*soft),
@@ -275,7 +288,7 @@ fn host(new: &NewContainer<'_>, mode: &str, gateway: Option<IpAddr>, can: &Capab
         // Docker's default differs between cards and other computers.
         security_opt: Some(vec![format!("no-new-privileges:{}", service.no_new_privileges)]),
         sysctls: Some(HashMap::from_iter(service.sysctls.clone())),
-        ulimits: Some(service.ulimits.iter().map(ulimit).collect()),
+        ulimits: Some(ulimits.iter().map(ulimit).collect()),
         shm_size: service.shm_size.and_then(|size| i64::try_from(size.bytes()).ok()),
         pids_limit: Some(service.pids_limit.map_or(PIDS, i64::from)),
         oom_score_adj: Some(OOM_SCORE),
