@@ -13,7 +13,7 @@
 //! | `storage`, `transfer`, `usage` | the copy's files: creating, sending, receiving and measuring them |
 //! | `sent_files`, `file_ops` | the files that were sent with the Compose file, and the operations that copy them |
 //! | `disks`, `reserve` | USB disks, and the space on the card that apps must leave free |
-//! | `ports`, `links`, `relay` | published ports, functions' connections, and their forwarding |
+//! | `ports`, `links`, `relay`, `udp` | published ports, functions' connections, and their forwarding |
 //! | `node_port` | requests from other nodes |
 
 mod disks;
@@ -29,6 +29,7 @@ mod steps;
 mod storage;
 mod sync;
 mod transfer;
+mod udp;
 mod usage;
 mod worker;
 
@@ -100,6 +101,10 @@ struct Shared {
     /// The addresses of the running services, by copy and service.
     addresses: Mutex<BTreeMap<Generation, BTreeMap<String, IpAddr>>>,
     limits: relay::Limits,
+    /// The clients of this node's UDP ports.
+    udp_senders: udp::Clients,
+    /// The clients of the UDP services that run here, through any node.
+    udp_sockets: udp::Clients,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -134,6 +139,8 @@ impl Apps {
             copies: Mutex::default(),
             addresses: Mutex::default(),
             limits: relay::Limits::default(),
+            udp_senders: udp::Clients::default(),
+            udp_sockets: udp::Clients::default(),
         }))
     }
 

@@ -4,9 +4,12 @@ use std::{io, sync::Arc, time::Duration};
 
 use api::{
     Generation, Message, NodeId, ToMessage,
-    apps::sync::{
-        COPY_PREFIX, CopyPhase, FORMAT_PREFIX, LOGS_PATH, LogLine, LogsRequest, Order, Reason, TUNNEL_PREFIX,
-        Task,
+    apps::{
+        Protocol,
+        sync::{
+            COPY_PREFIX, CopyPhase, FORMAT_PREFIX, LOGS_PATH, LogLine, LogsRequest, Order, Reason,
+            TUNNEL_PREFIX, Task,
+        },
     },
     message,
     versioned::decode,
@@ -138,8 +141,12 @@ impl Apps {
         target: &str,
         request: Request<Incoming>,
     ) -> Result<Response<Body>, Message> {
-        let permits = self.0.limits.admit(Party::Node(peer)).ok_or_else(forbidden)?;
         let target = Target::parse(target).ok_or_else(forbidden)?;
+        let permits = match target.protocol {
+            Protocol::Tcp => Some(self.0.limits.admit(Party::Node(peer)).ok_or_else(forbidden)?),
+            // UDP clients have their own limit.
+            Protocol::Udp => None,
+        };
         let service = self.0.connect_here(&target).await.ok_or_else(forbidden)?;
         tokio::spawn(async move {
             if let Ok(tunnel) = hyper::upgrade::on(request).await {

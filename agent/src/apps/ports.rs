@@ -1,7 +1,7 @@
 //! Listens on the published ports of all apps.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet},
     io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
     sync::Arc,
@@ -9,26 +9,32 @@ use std::{
 };
 
 use api::apps::{Port, Protocol};
-use bytes::Bytes;
-use futures_util::{SinkExt as _, StreamExt as _};
 use tokio::{
-    net::{TcpListener, UdpSocket},
-    sync::mpsc,
-    task::JoinSet,
+    net::TcpListener,
     time::{sleep, timeout},
 };
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     RETRY, Shared,
-    relay::{MAX_DATAGRAM, Party, Target, datagrams},
+    relay::{Party, Target},
+    udp,
 };
 
-/// A UDP client is forgotten after this time without traffic.
-const UDP_IDLE: Duration = Duration::from_secs(120);
+/// The time between checks for new addresses, while a port is published on each address separately.
+const ADDRESS_CHECK: Duration = Duration::from_secs(5);
 
-/// The number of a UDP client's datagrams that can wait. Further ones are dropped.
-const UDP_QUEUE: usize = 32;
+/// Returns the addresses at which other computers reach this node.
+fn own_addresses() -> Vec<Option<IpAddr>> {
+    let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
+    let usable = interfaces
+        .map(|interface| interface.ip())
+        .filter(|address| match address {
+            IpAddr::V4(address) => !address.is_loopback(),
+            IpAddr::V6(address) => !address.is_loopback() && !address.is_unicast_link_local(),
+        });
+    usable.map(Some).collect()
+}
 
 /// Keeps a listener on each of the `addresses` for every published port.
 pub(super) async fn run(shared: &Arc<Shared>, addresses: &[Option<IpAddr>]) {
@@ -52,27 +58,39 @@ pub(super) async fn run(shared: &Arc<Shared>, addresses: &[Option<IpAddr>]) {
                 wanted.insert(*port, target);
             }
         }
+        let own = own_addresses();
         let outdated: Vec<_> = listeners
-            .extract_if(.., |(port, _), (target, _)| wanted.get(port) != Some(target))
+            .extract_if(.., |(port, address), (target, _)| {
+                wanted.get(port) != Some(target) || !(addresses.contains(address) || own.contains(address))
+            })
             .collect();
         for (_, (_, task)) in outdated {
             // Another service may be about to take the port.
             task.abort();
             _ = task.await;
         }
-        let mut blocked = BTreeSet::new();
+        let (mut blocked, mut pause) = (BTreeSet::new(), Duration::MAX);
         for (port, target) in wanted {
-            for address in addresses {
-                if listeners.contains_key(&(port, *address)) {
+            let mut pending = addresses.to_vec();
+            while let Some(address) = pending.pop() {
+                if listeners.contains_key(&(port, address)) {
                     continue;
                 }
-                match listen(shared, *address, port.published, &target).await {
-                    Ok(task) => _ = listeners.insert((port, *address), (target.clone(), task)),
-                    Err(_) => _ = blocked.insert(port),
+                match listen(shared, address, port.published, &target).await {
+                    Ok(task) => _ = listeners.insert((port, address), (target.clone(), task)),
+                    // The port may be taken only on loopback, as port 53 is by systemd-resolved.
+                    Err(_) if address.is_none_or(|address| address.is_unspecified()) => {
+                        let is_ipv4 = |address: &Option<IpAddr>| matches!(address, Some(IpAddr::V4(_)));
+                        pending.extend(own.iter().filter(|own| is_ipv4(own) || !is_ipv4(&address)));
+                        pause = pause.min(ADDRESS_CHECK);
+                    }
+                    Err(_) => {
+                        blocked.insert(port);
+                        pause = RETRY;
+                    }
                 }
             }
         }
-        let pause = if blocked.is_empty() { Duration::MAX } else { RETRY };
         // The virtual Pis of a demo share their ports, so only one of them can listen.
         if shared.config.is_its_own_machine() {
             shared.report.send_if_modified(|report| {
@@ -101,7 +119,7 @@ async fn listen(
             TcpListener::bind(&addresses[..]).await?,
             target,
         )),
-        Protocol::Udp => tokio::spawn(serve_udp(shared, UdpSocket::bind(&addresses[..]).await?, target)),
+        Protocol::Udp => tokio::spawn(udp::serve(shared, udp::Socket::bind(&addresses).await?, target)),
     }))
 }
 
@@ -111,51 +129,5 @@ async fn serve_tcp(shared: Arc<Shared>, listener: TcpListener, target: Target) {
             Ok((client, _)) => shared.forward(client, target.clone(), Party::Clients(target.app.clone())),
             Err(_) => sleep(RETRY / 10).await,
         }
-    }
-}
-
-async fn serve_udp(shared: Arc<Shared>, socket: UdpSocket, target: Target) {
-    let socket = Arc::new(socket);
-    let mut clients: HashMap<SocketAddr, mpsc::Sender<Bytes>> = HashMap::new();
-    let (mut sessions, mut buffer) = (JoinSet::new(), vec![0; MAX_DATAGRAM]);
-    loop {
-        let Ok((length, client)) = socket.recv_from(&mut buffer).await else {
-            sleep(RETRY / 10).await;
-            continue;
-        };
-        if clients.get(&client).is_none_or(mpsc::Sender::is_closed) {
-            clients.retain(|_, queue| !queue.is_closed());
-            while sessions.try_join_next().is_some() {}
-            let Some(permits) = shared.limits.admit(Party::Clients(target.app.clone())) else {
-                continue;
-            };
-            let (queue, requests) = mpsc::channel(UDP_QUEUE);
-            let session = udp_session(shared.clone(), socket.clone(), client, target.clone(), requests);
-            sessions.spawn(async move { (Box::pin(session).await, drop(permits)) });
-            clients.insert(client, queue);
-        }
-        _ = clients[&client].try_send(Bytes::copy_from_slice(&buffer[..length]));
-    }
-}
-
-/// Forwards one client's datagrams, until it is idle or the app moves.
-async fn udp_session(
-    shared: Arc<Shared>,
-    socket: Arc<UdpSocket>,
-    client: SocketAddr,
-    target: Target,
-    mut requests: mpsc::Receiver<Bytes>,
-) -> Option<()> {
-    let mut orders = shared.orders.subscribe();
-    let mut service = datagrams(shared.connect(&target).await?);
-    loop {
-        let exchange = async {
-            tokio::select! {
-                request = requests.recv() => service.send(request?).await.ok(),
-                reply = service.next() => socket.send_to(&reply?.ok()?, client).await.ok().map(drop),
-                _ = orders.changed() => None,
-            }
-        };
-        timeout(UDP_IDLE, exchange).await.ok()??;
     }
 }

@@ -1,44 +1,35 @@
 //! Forwards connections to a service: directly if it runs here, and otherwise through a tunnel to its node.
-//!
-//! A UDP client's datagrams travel as a stream too, each preceded by its length.
 
 use std::{
     collections::BTreeMap,
-    io,
-    net::{Ipv4Addr, SocketAddr},
+    net::SocketAddr,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
 use api::apps::{Protocol, sync::TUNNEL_PREFIX};
-use bytes::Bytes;
-use futures_util::{SinkExt as _, StreamExt as _};
 use http::{Request, StatusCode, header};
 use hyper_util::rt::TokioIo;
 use tokio::{
-    io::{AsyncRead, AsyncWrite, copy_bidirectional_with_sizes, duplex},
-    net::{TcpStream, UdpSocket},
+    io::{AsyncRead, AsyncWrite, copy_bidirectional_with_sizes},
+    net::TcpStream,
     sync::{OwnedSemaphorePermit, Semaphore},
     time::timeout,
 };
-use tokio_util::codec::{Framed, LengthDelimitedCodec};
 use transport::Body;
 
-use super::{Shared, lock};
+use super::{Shared, lock, udp};
 
 /// The name of a tunnel's protocol in the `Upgrade` header.
 pub(super) const TUNNEL: &str = "bramble-tunnel";
 
 /// The size of the buffer for each direction of a connection.
-const BUFFER: usize = 32 << 10;
-
-/// The largest UDP datagram.
-pub(super) const MAX_DATAGRAM: usize = u16::MAX as usize;
+pub(super) const BUFFER: usize = 32 << 10;
 
 /// The time limit for reaching a service.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
-/// The most connections that a node forwards, and the most for one app's ports or one namespace's functions.
+/// The most TCP connections that a node forwards, and the most for one app's ports or one namespace's functions.
 const CONNECTIONS: (usize, usize) = (1024, 256);
 
 pub(super) trait Connection: AsyncRead + AsyncWrite + Unpin + Send {}
@@ -155,11 +146,7 @@ impl Shared {
             tune(&stream);
             return Some(Box::new(stream));
         }
-        let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await.ok()?;
-        socket.connect(address).await.ok()?;
-        let (ours, theirs) = duplex(BUFFER);
-        tokio::spawn(exchange_datagrams(ours, socket));
-        Some(Box::new(theirs))
+        Some(Box::new(udp::connect(self, &target.app, address).await.ok()?))
     }
 
     /// Forwards a TCP client's connection in the background, or closes it if the party has too many.
@@ -191,32 +178,4 @@ fn tune(stream: &TcpStream) {
 /// Copies in both directions until both have ended, or either fails.
 pub(super) async fn join(mut client: impl Connection, mut service: Box<dyn Connection>) {
     _ = copy_bidirectional_with_sizes(&mut client, &mut service, BUFFER, BUFFER).await;
-}
-
-/// Reads and writes datagrams on a stream.
-pub(super) fn datagrams<C: Connection>(stream: C) -> Framed<C, LengthDelimitedCodec> {
-    LengthDelimitedCodec::builder()
-        .length_field_type::<u16>()
-        .new_framed(stream)
-}
-
-async fn exchange_datagrams(stream: impl Connection, socket: UdpSocket) -> io::Result<()> {
-    let (mut replies, mut requests) = datagrams(stream).split();
-    let send = async {
-        while let Some(datagram) = requests.next().await {
-            socket.send(&datagram?).await?;
-        }
-        Ok(())
-    };
-    let receive = async {
-        let mut buffer = vec![0; MAX_DATAGRAM];
-        loop {
-            let length = socket.recv(&mut buffer).await?;
-            replies.send(Bytes::copy_from_slice(&buffer[..length])).await?;
-        }
-    };
-    tokio::select! {
-        ended = send => ended,
-        ended = receive => ended,
-    }
 }

@@ -4,6 +4,7 @@ mod backup;
 mod guestbook;
 mod lifecycle;
 mod long;
+mod ports;
 mod redeploying;
 mod servers;
 mod surroundings;

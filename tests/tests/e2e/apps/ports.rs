@@ -1,0 +1,78 @@
+//! Published ports, used as a DNS server's are.
+
+use std::{
+    io::read_to_string,
+    net::{IpAddr, TcpListener, TcpStream, UdpSocket},
+    time::Duration,
+};
+
+use serde_json::json;
+
+use super::{deploy, start};
+
+/// Echoes datagrams and greets connections. The image provides the node's own programs.
+const SERVER: &str = r#"services:
+  server:
+    image: bramble/mosquitto:latest
+    ports: ['53:7/udp', '53:7', '7007:7/udp']
+    stop_signal: SIGKILL
+    command:
+      - /usr/bin/python3
+      - -c
+      - |
+        import select, socket
+        udp = socket.socket(type=socket.SOCK_DGRAM)
+        udp.bind(("", 7))
+        tcp = socket.create_server(("", 7))
+        while True:
+            if udp in select.select([udp, tcp], [], [])[0]:
+                udp.sendto(*udp.recvfrom(65535))
+            else:
+                tcp.accept()[0].sendall(b"hello")
+"#;
+
+/// Whether a datagram from a new socket comes back from the address that it was sent to.
+fn echoes(address: IpAddr, port: u16, limit: Duration) -> bool {
+    let socket = UdpSocket::bind(if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).unwrap();
+    socket.set_read_timeout(Some(limit)).unwrap();
+    socket.connect((address, port)).unwrap();
+    let (request, mut response) = (fastrand::u64(..).to_le_bytes(), [0; 8]);
+    socket.send(&request).is_ok() && socket.recv(&mut response).is_ok() && response == request
+}
+
+#[test]
+fn port_53_serves_any_number_of_clients_on_every_address() {
+    let Some(mut bramble) = start(2) else { return };
+    let stub = "127.0.0.53:53";
+    let _resolved =
+        bramble.lan.hosts[0].inside(|| (UdpSocket::bind(stub).unwrap(), TcpListener::bind(stub).unwrap()));
+    deploy(&bramble, "dns", SERVER, 0);
+
+    let second = bramble.lan.fresh_address();
+    let lan = &bramble.lan;
+    let wait_for_echo = |address: IpAddr, port| {
+        bramble.wait(&format!("an echo from {address}:{port}"), || {
+            lan.elsewhere(|| echoes(address, port, Duration::from_secs(1)))
+        });
+    };
+    for address in [1, 0].map(|host| IpAddr::from(lan.hosts[host].address())) {
+        wait_for_echo(address, 53);
+        lan.elsewhere(|| {
+            for client in 0..600 {
+                assert!(
+                    echoes(address, 53, Duration::from_mins(1)),
+                    "client {client} of {address}"
+                );
+            }
+            assert_eq!(
+                read_to_string(TcpStream::connect((address, 53)).unwrap()).unwrap(),
+                "hello"
+            );
+        });
+    }
+    lan.hosts[0].run(&format!("ip address add {second}/32 dev lo"));
+    for port in [53, 7007] {
+        wait_for_echo(second.into(), port);
+    }
+    bramble.wait("no warnings", || bramble.app("dns")["warnings"] == json!([]));
+}
