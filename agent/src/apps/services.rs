@@ -147,6 +147,8 @@ impl Resolved {
 #[derive(Debug)]
 pub(super) struct Services {
     began: Instant,
+    /// The latest version whose exited containers have been removed.
+    version: Option<u64>,
     resolved: Option<Resolved>,
     histories: BTreeMap<String, History>,
 }
@@ -155,6 +157,7 @@ impl Default for Services {
     fn default() -> Self {
         Self {
             began: Instant::now(),
+            version: None,
             resolved: None,
             histories: BTreeMap::new(),
         }
@@ -186,6 +189,13 @@ impl Services {
             self.resolved = Some(resolve(shared, storage, order).await?);
             self.histories.clear();
         }
+        // As in Compose, deploying again starts the services that have exited.
+        if self.version.is_some_and(|version| version != order.version) {
+            for container in containers.iter().filter(|container| !container.state.is_live()) {
+                engine.remove_service(&container.id).await?;
+            }
+        }
+        self.version = Some(order.version);
         let resolved = self.resolved.take().expect("it was set above");
         let pause = self.converge(shared, storage, order, &resolved).await;
         // After an error, the images are checked again.

@@ -64,13 +64,13 @@ pub enum AppPhase {
     /// Some services are not ready yet.
     #[default]
     Starting,
-    /// Every service is running or has completed.
+    /// At least one service is running, and any others have completed.
     Running,
     /// A service is failing, or the app cannot start.
     Failing,
     /// Its services are being stopped.
     Stopping,
-    /// An admin has stopped it.
+    /// An admin has stopped it, or every service has completed.
     Stopped,
     /// It is moving.
     Moving,

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use api::{
     Message, NodeId, Timestamp, ToMessage,
-    apps::sync::{CopyPhase, LEASE, Task},
+    apps::sync::{CopyPhase, LEASE, ServicePhase, Task},
     message,
 };
 
@@ -248,5 +248,35 @@ pub fn recover(nodes: Nodes<'_>, app: &App, now: Moment) -> Result<AppChange, Me
     Ok(AppChange::Recover {
         from: app.home.generation,
         node_epoch: nodes.state.node(app.home.node).map(|node| node.epoch),
+    })
+}
+
+/// Returns the action that starts a stopped app, or the exited services of any other.
+///
+/// # Errors
+/// If its node can no longer run it. Functions may have taken its memory while it was stopped.
+pub fn start(nodes: Nodes<'_>, name: &str, app: &App) -> Result<AppAction, Message> {
+    nodes.check_home(nodes.needs(app), app.home.node)?;
+    let mut services = nodes
+        .apps
+        .copy(&app.home)
+        .into_iter()
+        .flat_map(|copy| copy.services.values());
+    let has_exited =
+        services.any(|service| matches!(service.phase, ServicePhase::Completed | ServicePhase::Failing));
+    if app.stopped || app.moving().is_some() || !has_exited {
+        return Ok(AppAction::change(name, AppChange::Start));
+    }
+    // A new version with the same content leaves the running services alone.
+    Ok(AppAction::PutApp {
+        name: name.to_owned(),
+        replaces: Some(app.version),
+        definition: app.definition.clone(),
+        outline: app.outline.clone(),
+        images: app.images.clone(),
+        namespaces: app.namespaces.clone(),
+        place: app.home.place(),
+        restoring: false,
+        stopped: false,
     })
 }

@@ -216,6 +216,15 @@ fn status(
     if let Some(failing) = with(ServicePhase::Failing).next() {
         return (AppPhase::Failing, explained(failing).unwrap_or_default());
     }
+    if with(ServicePhase::Completed).count() == services.len() {
+        return (
+            AppPhase::Stopped,
+            message!(
+                "apps.status-exited",
+                "All its services have exited. To keep one running, give it `restart: unless-stopped`."
+            ),
+        );
+    }
     let is_settled =
         |service: &v1::AppService| matches!(service.status, ServicePhase::Running | ServicePhase::Completed);
     if services.iter().all(is_settled) && report.is_some_and(|report| report.phase == CopyPhase::Present) {

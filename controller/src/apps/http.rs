@@ -134,14 +134,16 @@ async fn stop(State(apps): State<Apps>, user: User, Path(name): Path<String>) ->
     apps.change(user, &name, AppChange::Stop).await
 }
 
-async fn start(State(apps): State<Apps>, user: User, Path(name): Path<String>) -> Done {
-    // Functions may have taken its memory while it was stopped.
-    apps.inspect(&name, |nodes, app| {
-        nodes
-            .check_home(nodes.needs(app), app.home.node)
-            .map_err(ApiError::conflict)
+async fn start(
+    State(apps): State<Apps>,
+    Extension(SignedIn { user }): User,
+    Path(name): Path<String>,
+) -> Done {
+    let action = apps.inspect(&name, |nodes, app| {
+        plan::start(nodes, &name, app).map_err(ApiError::conflict)
     })?;
-    apps.change(user, &name, AppChange::Start).await
+    apps.bramble.change(&user, action).await?;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 async fn allow(State(apps): State<Apps>, user: User, Path(name): Path<String>, body: Bytes) -> Done {

@@ -43,7 +43,7 @@ This command needs no bramble.")]
     /// Stop an app
     #[command(after_help = "Examples:\n  bramble app stop shop")]
     Stop(Named),
-    /// Start a stopped app
+    /// Start a stopped app, or the services that have exited
     #[command(after_help = "Examples:\n  bramble app start shop")]
     Start(Named),
     /// Move an app and its volumes to another node or disk

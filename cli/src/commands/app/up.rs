@@ -3,7 +3,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use api::{
-    apps::Build,
+    apps::{Build, sync::ServicePhase},
     v1::{App, AppPhase, PutApp},
 };
 use clap::Args;
@@ -23,6 +23,9 @@ const LOOKUP: Duration = Duration::from_secs(120);
 
 /// How many consecutive polls must find an app failing, since the first ones can still describe its previous version.
 const FAILING_POLLS: u32 = 20;
+
+/// How many consecutive polls must find an app running, since a misconfigured server exits just after it has started.
+const RUNNING_POLLS: u32 = 3;
 
 /// Arguments of `app up`.
 #[derive(Args, Debug)]
@@ -73,24 +76,31 @@ pub(super) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
 
 /// Waits until an app has started, and shows how to reach it.
 pub(super) async fn wait(api: &Api, name: &str, out: &Out) -> Result<(), Failure> {
-    let mut failing = 0;
+    let (mut last, mut polls) = (AppPhase::Starting, 0);
     let settled = |app: &App| {
-        failing = if app.status == AppPhase::Failing {
-            failing + 1
-        } else {
-            0
-        };
-        failing == FAILING_POLLS
-            || matches!(
-                app.status,
-                AppPhase::Running | AppPhase::Stopped | AppPhase::Offline
-            )
+        (last, polls) = (app.status, if app.status == last { polls + 1 } else { 1 });
+        match app.status {
+            AppPhase::Failing => polls == FAILING_POLLS,
+            AppPhase::Running => polls == RUNNING_POLLS,
+            status => matches!(status, AppPhase::Stopped | AppPhase::Offline),
+        }
     };
     let app = manage::watch(api, name, out, settled).await?;
     out.table(&show::services(&app))?;
     show::warn(&app, out);
     match app.status {
         AppPhase::Running => out.line(format!("App {name} is running on {}.", app.node)),
+        AppPhase::Stopped
+            if app
+                .services
+                .iter()
+                .all(|service| service.status == ServicePhase::Completed) =>
+        {
+            out.line(format!(
+                "App {name} is not running. {}",
+                table::plain(&app.sentence.text)
+            ))
+        }
         AppPhase::Stopped => out.line(format!(
             "App {name} is stopped. Start it with `bramble app start {name}`."
         )),

@@ -1,6 +1,8 @@
 //! Starting an app's services.
 
-use super::start_with_operator;
+use std::fs;
+
+use super::{FILES, start_with_operator};
 
 const SHARED: &str = "services:
   writer:
@@ -35,5 +37,30 @@ fn a_read_only_volume_can_be_read_and_survives_the_apps_removal() {
         bramble.wait("Docker's volumes to be removed", || {
             bramble.engine(0).docker(&["volume", "ls", "-q"]) == Ok(String::new())
         });
+    }
+}
+
+#[test]
+fn an_exited_service_is_not_called_running_and_can_be_started_again() {
+    let Some((bramble, operator)) = start_with_operator() else {
+        return;
+    };
+    let command =
+        "sh -c 'cd /data; until [ -s code ]; do sleep 0.2; done; read code <code; rm code; exit $$code'";
+    operator.file("compose.yaml", &FILES.replace("[sleep, infinity]", command));
+    operator.succeeds("app up --name files");
+    for (code, status, command) in [
+        ("0", "stopped", "app start files"),
+        ("0", "stopped", "app up --name files"),
+        ("3", "failing", "app start files"),
+    ] {
+        fs::write(bramble.copies("files")[0].1.join("volumes/data/code"), code).unwrap();
+        bramble.wait_for_status("files", status);
+        assert!(operator.succeeds(command).contains("is running"));
+        assert_eq!(
+            bramble.containers("files").len(),
+            1,
+            "{command} after code {code}"
+        );
     }
 }
