@@ -28,7 +28,7 @@ use api::{
 };
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Notify};
 
 use super::{
     Shared,
@@ -67,6 +67,8 @@ pub(super) struct Storage {
     pub(super) engine: Arc<DockerEngine>,
     /// Held by whoever starts, stops or pauses the copy's containers, or fills the copy.
     pub(super) gate: Arc<Mutex<()>>,
+    /// Requests a measurement of the volumes before the next regular one.
+    pub(super) measure: Notify,
     disk: Option<String>,
     disks: Option<Disks>,
     state_dir: PathBuf,
@@ -84,6 +86,7 @@ impl Storage {
             copy,
             engine,
             gate: Arc::default(),
+            measure: Notify::new(),
             disk: order.disk.clone(),
             disks: shared.disks.clone(),
             state_dir: config.state_dir.clone(),

@@ -9,7 +9,7 @@ use std::{
 };
 
 use api::apps::sync::{Task, VolumeUsage};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 
 use super::{Shared, storage::Storage};
 
@@ -96,13 +96,13 @@ pub(super) async fn run(shared: &Shared, storage: &Storage) {
     let (mut meter, mut counters, mut free) = (Meter::default(), BTreeMap::new(), None);
     let mut pause = Duration::from_secs(3);
     loop {
-        sleep(pause).await;
+        let is_requested = timeout(pause, storage.measure.notified()).await.is_ok();
         let task = shared
             .order(storage)
             .map(|order| order.task)
             .filter(|_| storage.folder().is_ok());
         let is_running = matches!(task, Some(Task::Run { .. }));
-        if !is_running && (task != Some(Task::Keep) || free.is_some()) {
+        if !is_requested && !is_running && (task != Some(Task::Keep) || free.is_some()) {
             continue;
         }
         let (mut writes, mut now_counters, mut is_uncounted) = (Vec::new(), BTreeMap::new(), false);
@@ -119,7 +119,8 @@ pub(super) async fn run(shared: &Shared, storage: &Storage) {
             writes.push((total.map(|total| total.saturating_sub(before)), container.volumes));
             now_counters.insert(run, total);
         }
-        let has_changed = is_uncounted
+        let has_changed = is_requested
+            || is_uncounted
             || now_counters != counters
             || free
                 .zip(storage.free_bytes())

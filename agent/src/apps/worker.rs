@@ -203,6 +203,10 @@ impl Worker<'_> {
             return Ok(Some(pause.unwrap_or(CHECK).min(CHECK)));
         }
         self.stop(order, obstacle.is_some()).await?;
+        // The owner needs to see which volume has filled the card.
+        if obstacle.is_some() && storage.is_full() {
+            storage.measure.notify_one();
+        }
         let (phase, problem) = match (order.task, obstacle) {
             (_, Some(Obstacle::Missing(message))) => (CopyPhase::Missing, Some(message)),
             (_, Some(Obstacle::Blocked(message))) => (CopyPhase::Present, Some(message)),
