@@ -101,7 +101,10 @@ impl Storage {
     pub(super) async fn execute(&self, folder: &Path, operations: &[Operation]) -> Result<(), EngineError> {
         let scratch = self.scratch("write")?;
         write_commands(operations, &scratch).map_err(io_failed)?;
-        self.run_tool("write", folder, EXECUTE, &scratch).await
+        self.run_tool("write", folder, EXECUTE, &scratch).await?;
+        // The leader learns from measurements which volumes exist.
+        self.measure.notify_one();
+        Ok(())
     }
 
     /// Describes those of the paths that exist.

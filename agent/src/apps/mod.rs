@@ -12,6 +12,7 @@
 //! | `services`, `steps` | starts and restarts containers; `steps` decides |
 //! | `storage`, `transfer`, `usage` | the copy's files: creating, sending, receiving and measuring them |
 //! | `sent_files`, `file_ops` | the files that were sent with the Compose file, and the operations that copy them |
+//! | `unused_volumes` | the volumes that no service mounts any more |
 //! | `disks`, `reserve` | USB disks, and the space on the card that apps must leave free |
 //! | `ports`, `links`, `relay`, `udp` | published ports, functions' connections, and their forwarding |
 //! | `node_port` | requests from other nodes |
@@ -30,6 +31,7 @@ mod storage;
 mod sync;
 mod transfer;
 mod udp;
+mod unused_volumes;
 mod usage;
 mod worker;
 
@@ -41,8 +43,9 @@ use std::{
 };
 
 use api::{
-    Generation, NodeId,
+    Generation, Message, NodeId,
     apps::sync::{Orders, Report},
+    message,
 };
 use futures_util::StreamExt as _;
 use tokio::{
@@ -109,6 +112,13 @@ struct Shared {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn forbidden() -> Message {
+    message!(
+        "apps.request-refused",
+        "it has no order that allows this request; try again in a moment"
+    )
 }
 
 /// The parts of the agent and the node that apps depend on.

@@ -8,10 +8,9 @@ use api::{
         Protocol,
         sync::{
             COPY_PREFIX, CopyPhase, FORMAT_PREFIX, LOGS_PATH, LogLine, LogsRequest, Order, Reason,
-            TUNNEL_PREFIX, Task,
+            TUNNEL_PREFIX, Task, UNUSED_VOLUME_PREFIX,
         },
     },
-    message,
     versioned::decode,
 };
 use bytes::Bytes;
@@ -25,22 +24,15 @@ use hyper_util::rt::TokioIo;
 use tokio::time::sleep;
 
 use super::{
-    Apps, lock,
+    Apps, forbidden, lock,
     relay::{Party, TUNNEL, Target, join},
     storage::Storage,
-    transfer,
+    transfer, unused_volumes,
 };
 use crate::engine::LogsWanted;
 
 /// How often and how long to wait for this node's order, which can arrive just after another node's request.
 const ORDER_WAIT: (u32, Duration) = (300, Duration::from_millis(50));
-
-fn forbidden() -> Message {
-    message!(
-        "apps.request-refused",
-        "it has no order that allows this request; try again in a moment"
-    )
-}
 
 fn streamed(pieces: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Response<Body> {
     Response::new(Body::other(StreamBody::new(pieces.map_ok(Frame::data))))
@@ -71,6 +63,9 @@ impl Apps {
             _ if !is_controller => Err(forbidden()),
             (Some(copy), ..) => Box::pin(self.import(copy, request.into_body())).await,
             (.., Some(disk)) => self.format(disk).await,
+            _ if let Some(volume) = path.strip_prefix(UNUSED_VOLUME_PREFIX) => {
+                Box::pin(self.delete_volume(volume)).await
+            }
             _ if path == LOGS_PATH => self.logs(request.into_body()).await,
             _ => Err(forbidden()),
         };
@@ -132,6 +127,20 @@ impl Apps {
         }
         self.0
             .update(&storage, |report| report.phase = CopyPhase::Present);
+        Ok(Response::new(Body::empty()))
+    }
+
+    async fn delete_volume(&self, path: &str) -> Result<Response<Body>, Message> {
+        let [copy, version, name] = Vec::from_iter(path.split('/'))
+            .try_into()
+            .map_err(|_| forbidden())?;
+        let (copy, version) = copy
+            .parse()
+            .ok()
+            .zip(version.parse().ok())
+            .ok_or_else(forbidden)?;
+        let (storage, _) = self.ordered(copy, |order| order.version == version).await?;
+        unused_volumes::delete(&self.0, &storage, version, name).await?;
         Ok(Response::new(Body::empty()))
     }
 

@@ -9,7 +9,7 @@ use std::{
 use api::{
     Message, ToMessage,
     apps::{
-        Model, Mount, MountSource, Service, Volume,
+        Model, Mount, MountSource, Service, Volume, image_volume_stem,
         sync::{Order, ServiceReport},
     },
 };
@@ -85,20 +85,17 @@ impl Resolved {
             return;
         };
         for target in paths {
-            let mut used = service
-                .mounts
-                .iter()
-                .map(|mount| &mount.target)
-                .chain(service.tmpfs.keys());
-            if used.any(|used| used.trim_end_matches('/') == target.trim_end_matches('/')) {
+            if service
+                .mount_points()
+                .any(|used| used == target.trim_end_matches('/'))
+            {
                 continue;
             }
-            let slug: String = target
-                .chars()
-                .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
-                .take(60)
-                .collect();
-            let volume = format!("{name}{slug}-{}", &fingerprint(&target)[..4]);
+            let volume = format!(
+                "{}-{}",
+                image_volume_stem(name, &target),
+                &fingerprint(&target)[..4]
+            );
             self.model.volumes.insert(volume.clone(), Volume::default());
             let source = MountSource::Volume {
                 name: volume,
@@ -253,8 +250,10 @@ impl Services {
                 ((*name).clone(), report)
             });
             let skipped_files = storage.skipped_files(model);
+            let unused_volumes = storage.unused_volumes(model).filter(|_| outdated.is_empty());
             shared.update(storage, |report| {
                 (report.version, report.services) = (order.version, reports.collect());
+                report.unused_volumes = unused_volumes;
                 report.skipped_files = skipped_files;
             });
 
@@ -312,7 +311,8 @@ async fn resolve(
         .map(|name| (name.clone(), ServiceReport::default()))
         .collect();
     shared.update(storage, |report| {
-        (report.version, report.services) = (order.version, starting)
+        (report.version, report.services) = (order.version, starting);
+        report.unused_volumes = None;
     });
     let mut resolved = Resolved {
         version: order.version,

@@ -5,6 +5,7 @@
 
 mod model;
 pub mod sync;
+mod volumes;
 
 use std::{collections::BTreeMap, fmt};
 
@@ -16,6 +17,7 @@ pub use model::{
     Build, Condition, File, Files, HealthCheck, Model, Mount, MountSource, Port, Protocol, Restart, Service,
     Volume,
 };
+pub use volumes::image_volume_stem;
 
 /// The maximum number of apps in a bramble.
 pub const MAX_APPS: usize = 32;

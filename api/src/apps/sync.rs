@@ -31,6 +31,9 @@ pub const NODE_PREFIX: &str = "/v1/apps/";
 /// query of a transfer is the generation of its new copy.
 pub const COPY_PREFIX: &str = "/v1/apps/copies/";
 
+/// Followed by `GENERATION/VERSION/VOLUME`. `DELETE` deletes that volume if this version of the app is current and does not use it.
+pub const UNUSED_VOLUME_PREFIX: &str = "/v1/apps/unused-volumes/";
+
 /// Followed by `APP/SERVICE/PROTOCOL/PORT`. The request is upgraded to a connection to that port.
 pub const TUNNEL_PREFIX: &str = "/v1/apps/tunnels/";
 
@@ -87,6 +90,9 @@ pub struct CopyReport {
     /// Some of the files whose new versions were not copied into their volumes, because a service had modified them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub skipped_files: Vec<String>,
+    /// The volumes that no service of `version` mounts. `None` until that version has started, and from a node with 0.7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unused_volumes: Option<BTreeSet<String>>,
 }
 
 /// How far a node has got with a copy.

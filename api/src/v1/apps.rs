@@ -108,6 +108,9 @@ pub struct AppVolume {
     pub bytes: Option<u64>,
     /// The estimated bytes written per day, once it has been watched for long enough.
     pub daily_write_bytes: Option<u64>,
+    /// Whether no service mounts it any more, so that it can be deleted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unused: bool,
 }
 
 /// The progress of a move or a standby copy.
@@ -170,6 +173,9 @@ pub struct PutApp {
     /// Refuses the request if the app exists.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub create_only: bool,
+    /// Refuses the request with status 428 if the app would stop using a volume.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_volumes: bool,
 }
 
 /// A place for an app, and the body of POST `/api/v1/apps/{name}/move`.

@@ -10,7 +10,7 @@ use std::{
 use api::{FunctionName, ids::DEFAULT_NAMESPACE};
 use bytes::Bytes;
 use clap::Args;
-use http::{HeaderMap, Method, Response, header};
+use http::{HeaderMap, Method, Response, StatusCode, header};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use serde::{Serialize, de::DeserializeOwned};
@@ -189,6 +189,24 @@ impl Api {
     ) -> Result<Answer, Failure> {
         let answer = self.client.send_json(method, path, value).await;
         answer.map_err(|error| self.failure(error))
+    }
+
+    /// Like [`Self::send_json_slowly`], but returns the bramble's question if it needs confirmation.
+    pub(crate) async fn propose(
+        &self,
+        method: Method,
+        path: &str,
+        value: &impl Serialize,
+        extra: Duration,
+    ) -> Result<Option<String>, Failure> {
+        match self.client.send_json_slowly(method, path, value, extra).await {
+            Ok(_) => Ok(None),
+            Err(ClientError::Refused {
+                status: StatusCode::PRECONDITION_REQUIRED,
+                words,
+            }) => Ok(Some(words)),
+            Err(error) => Err(self.failure(error)),
+        }
     }
 
     /// Sends JSON, and waits `extra` longer for the response.

@@ -10,6 +10,7 @@
 //! | [`ports`] | port conflicts, and the names that functions use |
 //! | [`orders`] | each node's orders |
 //! | [`plan`] | the leader's next steps |
+//! | [`volumes`] | the volumes that an app no longer uses |
 //! | [`view`] | API responses |
 
 mod action;
@@ -19,6 +20,7 @@ pub mod place;
 pub mod plan;
 pub mod ports;
 pub mod view;
+pub mod volumes;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

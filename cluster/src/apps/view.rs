@@ -9,7 +9,9 @@ use api::{
     v1::{self, AppPhase},
 };
 
-use super::{App, Content, Fate, Place, Step, Transfer, orders::home_task, place::Nodes, plan, ports};
+use super::{
+    App, Content, Fate, Place, Step, Transfer, orders::home_task, place::Nodes, plan, ports, volumes::unused,
+};
 use crate::{nodes::NodePhase, state::versions::Release};
 
 /// The daily writes that wear out a typical card within a few years.
@@ -52,17 +54,20 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
     let services = services(nodes, name, app, report.filter(|_| is_up));
     let (status, sentence) = status(nodes, app, report, &services);
     let usage = |name: &String| report.and_then(|report| report.volumes.get(name));
+    let unused = unused(app, report);
     // The node adds volumes that only an image asks for.
     let volumes: BTreeSet<_> = app
         .outline
         .volumes
         .iter()
         .chain(report.iter().flat_map(|report| report.volumes.keys()))
+        .chain(unused.into_iter().flatten())
         .collect();
     let volumes = volumes.into_iter().map(|name| v1::AppVolume {
         name: name.clone(),
         bytes: usage(name).map(|usage| usage.bytes),
         daily_write_bytes: usage(name).and_then(|usage| usage.daily_write_bytes),
+        unused: unused.is_some_and(|unused| unused.contains(name)),
     });
     let volumes: Vec<_> = volumes.collect();
     let standby = app.standby.as_ref().map(|standby| {
@@ -253,11 +258,12 @@ fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) 
             gigabytes = writes >> 30
         ));
     }
-    if !app.dropped_volumes.is_empty() {
+    let unused = unused(app, nodes.apps.copy(&app.home)).unwrap_or(&app.dropped_volumes);
+    if !unused.is_empty() {
         warnings.push(message!(
             "apps.volumes-dropped",
-            "The last deployment stopped using these volumes: {names}. Their data is kept. If that was a mistake, deploy the app with its previous names, paths and variables.",
-            names = Vec::from_iter(app.dropped_volumes.iter().map(String::as_str)).join(", ")
+            "The app no longer uses these volumes: {names}. Their data is kept until you delete them. To use them again, deploy the app with its previous names, paths and variables.",
+            names = Vec::from_iter(unused.iter().map(String::as_str)).join(", ")
         ));
     }
     if let Some(report) = nodes

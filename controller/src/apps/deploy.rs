@@ -111,6 +111,9 @@ async fn deploy(
     check_name(&name)?;
     let (reading, project) = read(Some(name.clone()), request.project).await?;
     let model = reading.model.ok_or_else(|| refusal(reading.check))?;
+    if request.keep_volumes {
+        apps.check_volumes_stay(&name, &model)?;
+    }
     let deployment = Deployment {
         name: &name,
         definition: Definition { project, model },

@@ -1,11 +1,9 @@
-//! The routes that show and change existing apps, their volumes and USB disks.
+//! The routes that show and change existing apps and USB disks.
 
 use std::ops::RangeInclusive;
 
 use api::{
-    Generation, ToMessage,
     apps::{Project, sync::FORMAT_PREFIX},
-    ids::IdError,
     message, v1,
 };
 use axum::{
@@ -66,8 +64,6 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
             Tag::Apps,
             "Continue from the standby copy after an app's node is lost",
         ),
-        delete("/api/v1/app-volumes/{id}", ChangeNodes, delete_volumes)
-            .doc(Tag::Apps, "Delete unused volumes"),
         post("/api/v1/nodes/{name}/disks/{disk}/format", ChangeNodes, format)
             .doc(Tag::Apps, "Erase a USB disk, and prepare it for volumes")
             .describe(|op| op.json_body::<v1::FormatDisk>()),
@@ -76,7 +72,7 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
 
 impl Apps {
     /// Calls `with` on the app `name` and the leader's knowledge of the nodes.
-    fn inspect<T>(
+    pub(super) fn inspect<T>(
         &self,
         name: &str,
         with: impl FnOnce(Nodes<'_>, &App) -> Result<T, ApiError>,
@@ -228,20 +224,6 @@ async fn recover(State(apps): State<Apps>, user: User, Path(name): Path<String>)
         plan::recover(nodes, app, now).map_err(ApiError::conflict)
     })?;
     apps.change(user, &name, change).await
-}
-
-async fn delete_volumes(
-    State(apps): State<Apps>,
-    Extension(SignedIn { user }): User,
-    Path(id): Path<String>,
-) -> Done {
-    let generation: Generation = id
-        .parse()
-        .map_err(|error: IdError| ApiError::not_found(error.message()))?;
-    apps.bramble
-        .change(&user, AppAction::DeleteVolumes { generation })
-        .await?;
-    Ok(StatusCode::NO_CONTENT)
 }
 
 async fn format(State(apps): State<Apps>, Path((name, disk)): Path<(String, String)>, body: Bytes) -> Done {

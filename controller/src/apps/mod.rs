@@ -6,6 +6,7 @@ mod http;
 mod logs;
 mod orders;
 mod store;
+mod volumes;
 
 use std::time::Duration;
 
@@ -60,7 +61,13 @@ impl Apps {
     pub(crate) fn routes(&self) -> Vec<Route> {
         bind(
             self,
-            [http::routes(), deploy::routes(), logs::routes(), store::routes()],
+            [
+                http::routes(),
+                deploy::routes(),
+                logs::routes(),
+                store::routes(),
+                volumes::routes(),
+            ],
         )
     }
 

@@ -9,7 +9,7 @@ import { dropped, fileList, picked } from "./files.js";
 import { showFindings } from "./findings.js";
 import { pageOf, pathOf } from "./model.js";
 import { variableFields } from "./variables.js";
-import { byId, load, submits, tryTo } from "./view.js";
+import { byId, confirmFirst, load, submits, tryTo } from "./view.js";
 
 /** The pause in typing after which the file is checked. */
 const PAUSE_MS = 300;
@@ -96,8 +96,14 @@ function edit({ compose, variables = {}, files = {} }, kept) {
     clearTimeout(timer);
     if (!await check()) throw new Refusal(0, byId("verdict").textContent || t("apps.compose_hint"));
     const settings = { namespaces: chosenNamespaces(byId("namespaces")), ...chosenPlace(byId("place")), create_only: isNew };
-    await send("PUT", pathOf(name.value.trim()), { ...project(), ...settings });
-    location.assign(pageOf(name.value.trim()));
+    const deploy = async (/** @type {boolean} */ keepVolumes) => {
+      await send("PUT", pathOf(name.value.trim()), { ...project(), ...settings, keep_volumes: keepVolumes });
+      location.assign(pageOf(name.value.trim()));
+    };
+    await deploy(true).catch((error) => {
+      if (error.status !== 428) throw error;
+      confirmFirst({ title: t("apps.leave_volumes"), text: error.message, action: t("apps.deploy_anyway") }, () => deploy(false));
+    });
   });
   form.hidden = false;
   changed();

@@ -6,7 +6,7 @@ import { t } from "../texts.js";
 /** @typedef {{ text: string }} Reason */
 /** @typedef {{ published: number, target: number, protocol: string }} Port */
 /** @typedef {{ name: string, image: string, host: string, ports: Port[], status: string, reason?: Reason, restarts: number }} Service */
-/** @typedef {{ name: string, bytes: number | null, daily_write_bytes: number | null }} Volume */
+/** @typedef {{ name: string, bytes: number | null, daily_write_bytes: number | null, unused?: boolean }} Volume */
 /** @typedef {{ to: string, is_move: boolean, sentence: Reason, done_bytes: number, total_bytes: number }} Transfer */
 /** @typedef {{ node: string, disk: string | null, every_minutes: number, age_seconds: number | null }} Standby */
 /**

@@ -34,10 +34,17 @@ function serviceRow({ name, image, host, ports, status, reason, restarts }) {
     ports.length > 0 && h("span", { class: "ports" }, t("apps.published"), ports.map(portLink))));
 }
 
+/** @param {string} name An unused volume. */
+function deleteButton(name) {
+  const question = { title: t("apps.delete_volume", { name }), text: t("apps.delete_volume_warning"), action: t("apps.delete") };
+  const onclick = () => confirmFirst(question, () => send("DELETE", `${pathOf(byId("app").dataset.name)}/volumes/${encodeURIComponent(name)}`));
+  return h("button", { type: "button", class: "risky", "data-changes": "", "aria-label": `${question.action}: ${name}`, onclick }, question.action);
+}
+
 /** @param {import("./model.js").Volume} volume */
-function volumeRow({ name, bytes: size, daily_write_bytes: writes }) {
+function volumeRow({ name, bytes: size, daily_write_bytes: writes, unused }) {
   const cell = (/** @type {number | null} */ value) => h("td", { class: value === null ? "number faint" : "number" }, value === null ? t("apps.not_measured") : bytes(value));
-  return h("tr", null, h("td", null, name), cell(size), cell(writes));
+  return h("tr", null, h("td", null, name), cell(size), unused ? h("td", { class: "number" }, deleteButton(name)) : cell(writes));
 }
 
 const isStopped = (/** @type {import("./model.js").App} */ app) => ["stopped", "stopping"].includes(app.status);

@@ -87,7 +87,7 @@ impl Storage {
 }
 
 /// Whether `path` stays inside its folder. A model from a backup has not been checked by this bramble.
-fn is_safe(path: &str) -> bool {
+pub(super) fn is_safe(path: &str) -> bool {
     !path.contains(char::is_control) && path.split('/').all(|part| !matches!(part, "" | "." | ".."))
 }
 

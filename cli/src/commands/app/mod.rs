@@ -85,7 +85,7 @@ This command needs no bramble.")]
     /// Continue from the standby copy after an app's node was lost
     #[command(after_help = "Examples:\n  bramble app recover shop --yes")]
     Recover(manage::RecoverArgs),
-    /// List the volumes, or delete those that a removed app left behind
+    /// List the volumes, or delete those that are no longer used
     #[command(after_help = "Examples:\n  bramble app volumes\n  bramble app volumes --delete ID")]
     Volumes(show::VolumesArgs),
     /// List the USB disks

@@ -1,5 +1,7 @@
 //! The tables of apps, services, volumes and disks.
 
+use std::time::Duration;
+
 use api::{
     apps::Port,
     v1::{App, Apps, StoreApp},
@@ -18,10 +20,13 @@ use crate::commands::{
 
 const APPS: &str = "/api/v1/apps";
 
+/// Extra time for deleting a large volume.
+const DELETING: Duration = Duration::from_secs(600);
+
 /// Arguments of `app volumes`.
 #[derive(Args, Debug)]
 pub(crate) struct VolumesArgs {
-    /// Permanently delete the kept volumes with this id
+    /// Permanently delete the kept or unused volumes with this id
     #[arg(long, value_name = "ID", conflicts_with = "json")]
     delete: Option<String>,
 
@@ -123,13 +128,18 @@ pub(super) async fn store(listing: &Listing, out: &Out) -> Result<(), Failure> {
 pub(super) async fn volumes(VolumesArgs { delete, listing }: VolumesArgs, out: &Out) -> Result<(), Failure> {
     if let Some(id) = delete {
         let api = listing.target.connect(None).await?;
-        api.send_json(
-            Method::DELETE,
-            &format!("/api/v1/app-volumes/{}", encoded(&id)),
-            &(),
-        )
-        .await?;
-        return out.line("Deleted the volumes.");
+        let (path, done) = match id.split_once('/') {
+            Some((app, volume)) => (
+                format!("{APPS}/{}/volumes/{}", encoded(app), encoded(volume)),
+                "Deleted the volume.",
+            ),
+            None => (
+                format!("/api/v1/app-volumes/{}", encoded(&id)),
+                "Deleted the volumes.",
+            ),
+        };
+        api.send_json_slowly(Method::DELETE, &path, &(), DELETING).await?;
+        return out.line(done);
     }
     let Some(Apps { apps, kept, .. }) = listing.get(APPS, out).await? else {
         return Ok(());
@@ -139,7 +149,11 @@ pub(super) async fn volumes(VolumesArgs { delete, listing }: VolumesArgs, out: &
             let disk = app.disk.clone().unwrap_or_else(|| "card".to_owned());
             [
                 app.name.clone(),
-                volume.name.clone(),
+                if volume.unused {
+                    format!("unused, id {}/{}", app.name, volume.name)
+                } else {
+                    volume.name.clone()
+                },
                 app.node.clone(),
                 disk,
                 size(volume.bytes),

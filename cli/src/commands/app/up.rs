@@ -1,6 +1,11 @@
 //! `bramble app up`.
 
-use std::{fs, path::Path, time::Duration};
+use std::{
+    fs,
+    io::{self, IsTerminal as _},
+    path::Path,
+    time::Duration,
+};
 
 use api::{
     apps::{Build, sync::ServicePhase},
@@ -11,6 +16,7 @@ use http::Method;
 
 use super::{Place, manage, path, project::Source, show};
 use crate::commands::{
+    backup::confirm,
     connect::{Api, Target},
     failure::Failure,
     out::Out,
@@ -44,6 +50,10 @@ pub(crate) struct UpArgs {
     #[arg(long)]
     no_wait: bool,
 
+    /// Do not ask before the app stops using a volume
+    #[arg(short, long)]
+    yes: bool,
+
     #[command(flatten)]
     target: Target,
 }
@@ -60,14 +70,18 @@ pub(super) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
             .build(&api, image, out)
             .await?;
     }
-    let request = PutApp {
+    let mut request = PutApp {
         project: loaded.project,
         namespaces: (!args.allow.is_empty()).then(|| args.allow.into_iter().collect()),
         place: args.place.into(),
         create_only: false,
+        keep_volumes: !args.yes && io::stdin().is_terminal() && io::stderr().is_terminal(),
     };
-    api.send_json_slowly(Method::PUT, &path(&name), &request, LOOKUP)
-        .await?;
+    while let Some(question) = api.propose(Method::PUT, &path(&name), &request, LOOKUP).await? {
+        out.note(table::plain(&question));
+        confirm(out)?;
+        request.keep_volumes = false;
+    }
     if args.no_wait {
         return out.line(format!("Deployed app {name}."));
     }

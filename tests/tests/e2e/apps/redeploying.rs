@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use serde_json::json;
+
 use super::{FILES, start_with_operator};
 
 #[test]
@@ -36,4 +38,55 @@ fn sent_files_are_replaced_unless_the_service_has_changed_or_deleted_them() {
     assert_eq!(owners, "1000:1000\n5:6");
     let warning = bramble.app("files")["warnings"][0]["text"].to_string();
     assert!(warning.contains("them: /data/app.db, /log.txt. "), "{warning}");
+}
+
+#[test]
+fn an_abandoned_volume_is_reported_until_it_is_used_again_or_deleted() {
+    let Some((bramble, operator)) = start_with_operator() else {
+        return;
+    };
+    // This image declares a volume.
+    bramble.push("postgres");
+    let compose = |service: &str| {
+        format!(
+            "services:\n  {service}: {{image: 'debian-postgres:test', entrypoint: sleep 1d, stop_signal: SIGKILL}}"
+        )
+    };
+    let up = |service| {
+        operator.file("compose.yaml", &compose(service));
+        let done = operator.does("app up --name shop");
+        assert_eq!(done.code, 0, "{done:?}");
+        done.err
+    };
+    let volume = |index: usize| {
+        bramble.wait("a volume", || {
+            bramble.app("shop")["volumes"][index]["name"]
+                .as_str()
+                .map(str::to_owned)
+        })
+    };
+    up("db");
+    bramble.exec("shop", "echo rows >$PGDATA/table");
+    let first = volume(0);
+    for (service, status) in [("renamed", 428), ("db", 200)] {
+        let request = json!({"compose": compose(service), "keep_volumes": true});
+        assert_eq!(bramble.send("PUT", "/api/v1/apps/shop", &request).status, status);
+    }
+    for _ in 0..2 {
+        assert!(up("renamed").contains(&format!("no longer uses these volumes: {first}.")));
+    }
+
+    assert!(!up("db").contains(&first));
+    let refused = operator.does(&format!("app volumes --delete shop/{first}"));
+    assert!(refused.err.contains("has no unused volume"), "{refused:?}");
+    let second = volume(1);
+    assert!(
+        operator
+            .succeeds("app volumes")
+            .contains(&format!("id shop/{second}"))
+    );
+    operator.succeeds(&format!("app volumes --delete shop/{second}"));
+    assert!(!bramble.copies("shop")[0].1.join("volumes").join(second).exists());
+    assert!(!up("db").contains("no longer uses"));
+    assert_eq!(bramble.exec("shop", "cat $PGDATA/table"), "rows");
 }

@@ -137,6 +137,9 @@ fn a_pasted_compose_file_becomes_an_app_that_is_moved_and_cannot_use_the_portals
     );
     assert_eq!(admin.send("DELETE", "/api/v1/apps/diary/standby", "").status, 204);
 
+    a_renamed_volume_needs_confirmation_and_can_be_deleted(&visit);
+
+    browser.click("#tab-options");
     browser.click("#power");
     says(browser, "#status", "Stopped");
     is_accessible(browser);
@@ -153,6 +156,30 @@ fn a_pasted_compose_file_becomes_an_app_that_is_moved_and_cannot_use_the_portals
     browser.click("dialog .bad");
     browser.wait("the deletion", "document.querySelector('#kept').hidden");
     a_browser_that_loses_its_key_signs_in_again(&visit);
+}
+
+fn a_renamed_volume_needs_confirmation_and_can_be_deleted(visit: &Visit) {
+    let browser = &visit.browser;
+    visit.open("/ui/apps/diary/edit");
+    paste(
+        browser,
+        &COMPOSE
+            .replace("    privileged: true\n", "")
+            .replace("data:", "fresh:"),
+    );
+    browser.click("#deploy");
+    says(browser, "dialog", "would stop using these volumes: data.");
+    browser.click("dialog .bad");
+    says(browser, "#status", "Running");
+    says(browser, "#warnings", "no longer uses these volumes: data.");
+    // Each measurement redraws the table, so this finds and clicks the button in one step.
+    browser.run("document.querySelector('#volumes button').click()", Vec::new());
+    browser.click("dialog .bad");
+    browser.wait(
+        "the deletion",
+        "!document.querySelector('dialog, #volumes button, #warnings li')",
+    );
+    visit.no_complaints("renaming a volume", &[UNAVAILABLE[0], "status of 428"]);
 }
 
 fn cookie_of(visit: &Visit) -> Client {

@@ -1,0 +1,83 @@
+//! Finds and deletes the volumes that an app no longer mounts.
+
+use std::{collections::BTreeSet, fs};
+
+use api::{Message, ToMessage, apps::Model};
+
+use super::{
+    Shared,
+    file_ops::{Operation, STAGING},
+    forbidden,
+    sent_files::is_safe,
+    storage::Storage,
+};
+
+impl Storage {
+    /// Returns the volumes that are not in `model`, which must include those of the images.
+    pub(super) fn unused_volumes(&self, model: &Model) -> Option<BTreeSet<String>> {
+        let entries = fs::read_dir(self.folder().ok()?.join("volumes")).ok()?.flatten();
+        let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+        Some(
+            names
+                .filter(|name| is_safe(name) && !model.volumes.contains_key(name))
+                .collect(),
+        )
+    }
+}
+
+/// Deletes a volume, if `version` of its app is current and was found not to use it.
+pub(super) async fn delete(
+    shared: &Shared,
+    storage: &Storage,
+    version: u64,
+    name: &str,
+) -> Result<(), Message> {
+    let _gate = storage.gate.lock().await;
+    let is_unused = shared
+        .report
+        .borrow()
+        .copies
+        .get(&storage.copy)
+        .is_some_and(|report| {
+            report.version == version
+                && report
+                    .unused_volumes
+                    .as_ref()
+                    .is_some_and(|unused| unused.contains(name))
+        });
+    if !is_unused || shared.order(storage).is_none_or(|order| order.version != version) {
+        return Err(forbidden());
+    }
+    // A power cut must leave neither a marker without its volume, nor half a volume.
+    let operations = [
+        Operation::Remove(STAGING.to_owned()),
+        Operation::Remove(format!("created/{name}")),
+        Operation::Sync,
+        Operation::Rename {
+            from: format!("volumes/{name}"),
+            to: STAGING.to_owned(),
+        },
+        Operation::Sync,
+        Operation::Remove(STAGING.to_owned()),
+    ];
+    let folder = storage.folder()?;
+    let deleted = tokio::select! {
+        deleted = storage.execute(&folder, &operations) => deleted.map_err(|error| error.message()),
+        // The worker needs the gate to stop the app in time.
+        () = until_lease_ends(shared) => Err(forbidden()),
+    };
+    deleted?;
+    shared.update(storage, |report| {
+        report.volumes.remove(name);
+        report.unused_volumes.get_or_insert_default().remove(name);
+    });
+    Ok(())
+}
+
+async fn until_lease_ends(shared: &Shared) {
+    _ = shared
+        .has_lease
+        .subscribe()
+        .wait_for(|has_lease| !has_lease)
+        .await;
+}

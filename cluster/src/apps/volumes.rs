@@ -1,0 +1,102 @@
+//! Finds the volumes that an app no longer uses, or would stop using.
+
+use std::collections::BTreeSet;
+
+use api::apps::{Model, image_volume_stem, sync::CopyReport};
+
+use super::{App, Outline};
+
+/// Returns the volumes that the app's node has found to be unused in the current version.
+pub fn unused<'a>(app: &App, report: Option<&'a CopyReport>) -> Option<&'a BTreeSet<String>> {
+    report
+        .filter(|report| report.version == app.version)?
+        .unused_volumes
+        .as_ref()
+}
+
+/// Returns the volumes in use that `new` would not mount. A removed app has a report on its kept volumes, but no outline.
+///
+/// A service's new image is assumed to declare the same volumes as its old one.
+pub fn left_behind(old: Option<&Outline>, report: Option<&CopyReport>, new: &Model) -> BTreeSet<String> {
+    let declared = old.map(|old| old.volumes.clone()).unwrap_or_default();
+    let unused = report
+        .and_then(|report| report.unused_volumes.clone())
+        .unwrap_or_default();
+    let others = report.iter().flat_map(|report| report.volumes.keys());
+    let others = others.filter(|name| !unused.contains(*name) && !stays_with_image(name, old, new));
+    let left = declared
+        .iter()
+        .chain(others)
+        .filter(|name| !new.volumes.contains_key(*name));
+    left.cloned().collect()
+}
+
+/// Whether `volume` belongs to the image of a service that is also in `new`, and that mounts nothing else in its place.
+fn stays_with_image(volume: &str, old: Option<&Outline>, new: &Model) -> bool {
+    let is_hash = |text: &str| text.len() == 4 && text.chars().all(|c| c.is_ascii_hexdigit());
+    let Some((stem, _)) = volume.rsplit_once('-').filter(|(_, hash)| is_hash(hash)) else {
+        return false;
+    };
+    let names = old
+        .iter()
+        .flat_map(|old| old.services.keys())
+        .chain(new.services.keys());
+    let owner = names.filter(|name| stem.starts_with(&format!("{name}-"))).max();
+    owner
+        .and_then(|name| new.services.get_key_value(name))
+        .is_some_and(|(name, service)| {
+            service
+                .mount_points()
+                .all(|path| image_volume_stem(name, path).trim_end_matches('-') != stem.trim_end_matches('-'))
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use api::apps::{Mount, MountSource, Service, Volume, sync::VolumeUsage};
+
+    use super::*;
+
+    /// Returns a model whose only service mounts one volume.
+    fn model([service, volume, target]: [&str; 3]) -> Model {
+        let source = MountSource::Volume {
+            name: volume.to_owned(),
+            read_only: false,
+        };
+        let mounts = vec![Mount {
+            target: target.to_owned(),
+            source,
+        }];
+        Model {
+            services: [(
+                service.to_owned(),
+                Service {
+                    mounts,
+                    ..Service::default()
+                },
+            )]
+            .into(),
+            volumes: [(volume.to_owned(), Volume::default())].into(),
+        }
+    }
+
+    #[test]
+    fn renaming_or_covering_a_volume_leaves_it_behind() {
+        let old = Outline::of(&model(["db-1", "logs", "/logs"]));
+        let report = CopyReport {
+            volumes: ["logs", "older", "db-1-data--0a1b"]
+                .map(|name| (name.to_owned(), VolumeUsage::default()))
+                .into(),
+            unused_volumes: Some(["older".to_owned()].into()),
+            ..CopyReport::default()
+        };
+        let left = |old, new| String::from_iter(left_behind(old, Some(&report), &model(new)));
+        for old in [Some(&old), None] {
+            assert_eq!(left(old, ["db-1", "logs", "/logs"]), "");
+            assert_eq!(left(old, ["db-1", "journal", "/logs"]), "logs");
+            assert_eq!(left(old, ["db-2", "logs", "/logs"]), "db-1-data--0a1b");
+            assert_eq!(left(old, ["db-1", "logs", "/data"]), "db-1-data--0a1b");
+        }
+        assert_eq!(left(Some(&old), ["db", "logs", "/logs"]), "db-1-data--0a1b");
+    }
+}

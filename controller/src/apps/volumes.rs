@@ -1,0 +1,96 @@
+//! Keeps a deployment from abandoning volumes by mistake, and deletes the unused ones.
+
+use api::{
+    apps::{Model, sync::UNUSED_VOLUME_PREFIX},
+    message,
+};
+use axum::{
+    Extension,
+    body::Body,
+    extract::{Path, State},
+};
+use cluster::{AppAction, BackupAction, access::permissions::Permission::ChangeNodes, apps::volumes};
+use http::{Request, StatusCode};
+
+use super::Apps;
+use crate::http::{ApiError, Route, SignedIn, Tag, V1Error, delete};
+
+pub(super) fn routes() -> Vec<Route<Apps>> {
+    vec![
+        delete("/api/v1/app-volumes/{id}", ChangeNodes, delete_kept).doc(Tag::Apps, "Delete unused volumes"),
+        delete("/api/v1/apps/{name}/volumes/{volume}", ChangeNodes, delete_unused)
+            .doc(Tag::Apps, "Delete a volume that an app no longer uses"),
+    ]
+}
+
+impl Apps {
+    /// Asks for confirmation if deploying `model` would leave volumes behind.
+    pub(super) fn check_volumes_stay(&self, name: &str, model: &Model) -> Result<(), ApiError> {
+        let (state, memory) = (self.bramble.state(), self.bramble.memory());
+        let old = state.apps().get(name);
+        let home = old.map(|old| &old.home).or(state.apps().kept_for(name));
+        let report = home.and_then(|home| memory.apps.copy(home));
+        let left = volumes::left_behind(old.map(|old| &old.outline), report, model);
+        if left.is_empty() {
+            return Ok(());
+        }
+        let question = message!(
+            "apps.leaves-volumes",
+            "The app would stop using these volumes: {names}. Their data would be kept, but its services would start without it.",
+            names = Vec::from_iter(left).join(", ")
+        );
+        Err(ApiError::with_status(StatusCode::PRECONDITION_REQUIRED, question))
+    }
+}
+
+async fn delete_kept(
+    State(apps): State<Apps>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(id): Path<String>,
+) -> Result<StatusCode, V1Error> {
+    let generation = id.parse().map_err(|_| {
+        ApiError::not_found(message!(
+            "apps.no-such-volumes",
+            "no unused volumes have the id {id}; use an id that `bramble app volumes` lists",
+            id
+        ))
+    })?;
+    apps.bramble
+        .change(&user, AppAction::DeleteVolumes { generation })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn delete_unused(
+    State(apps): State<Apps>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path((name, volume)): Path<(String, String)>,
+) -> Result<StatusCode, V1Error> {
+    let (home, version) = apps.inspect(&name, |nodes, app| {
+        let unused = volumes::unused(app, nodes.apps.copy(&app.home));
+        if !unused.is_some_and(|unused| unused.contains(&volume)) {
+            return Err(ApiError::conflict(message!(
+                "apps.volume-not-unused",
+                "app {name} has no unused volume named {volume}; check the name, and run the app without that volume first",
+                name = name.as_str(),
+                volume = volume.as_str()
+            )));
+        }
+        Ok((app.home.clone(), app.version))
+    })?;
+    let path = format!("{UNUSED_VOLUME_PREFIX}{}/{version}/{volume}", home.generation);
+    apps.ask(home.node, Request::delete(path), Body::empty())
+        .await
+        .map(drop)?;
+    // This action records any event, and every release with apps can read it.
+    let event = message!(
+        "apps.volume-deleted",
+        "The unused volume {volume} of app {name} was deleted.",
+        volume,
+        name
+    );
+    apps.bramble
+        .change(&user, BackupAction::note(event, Some(home.node), false))
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
