@@ -218,7 +218,7 @@ pub struct FormatDisk {
 pub struct AppCheck {
     /// Whether it can be deployed as it is.
     pub accepted: bool,
-    /// The name that the Compose file gives the app, if any.
+    /// The name that `COMPOSE_PROJECT_NAME` or the Compose file gives the app, if any.
     pub name: Option<String>,
     /// Everything that is refused, ignored or changed, by line.
     pub findings: Vec<Finding>,

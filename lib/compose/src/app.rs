@@ -9,7 +9,7 @@ use api::{
 };
 
 use crate::{
-    extends, folders, paths,
+    NAME_VARIABLE, extends, folders, paths,
     reader::{Reader, too_large},
     service::{self, Scope},
     yaml::{self, Node},
@@ -171,14 +171,15 @@ fn document(reader: &mut Reader, name: Option<&str>) -> Option<Node> {
     }
     if let Some(mut node) = root.get("name").cloned() {
         reader.interpolate(&mut node, "name".to_owned())?;
-        reader.check.name = reader
-            .string(&node)
-            .map(|name| name.to_ascii_lowercase().replace('_', "-"));
+        reader.check.name = reader.string(&node);
     }
+    let variable = reader.values.get(NAME_VARIABLE).filter(|name| !name.is_empty());
+    let own_name = variable.or(reader.check.name.as_ref());
+    reader.check.name = own_name.map(|name| name.to_ascii_lowercase().replace('_', "-"));
     let name = name.or(reader.check.name.as_deref()).unwrap_or("app").to_owned();
-    reader.values.insert("COMPOSE_PROJECT_NAME".to_owned(), name);
+    reader.values.insert(NAME_VARIABLE.to_owned(), name);
     reader.interpolate(&mut root, String::new())?;
-    for provided in ["PWD", "COMPOSE_PROJECT_NAME"] {
+    for provided in ["PWD", NAME_VARIABLE] {
         reader.variables.remove(provided);
     }
     Some(root)

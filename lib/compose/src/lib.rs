@@ -35,6 +35,9 @@ use api::{
     v1::AppCheck,
 };
 
+/// The variable that names an app. It takes precedence over the name in the file.
+pub const NAME_VARIABLE: &str = "COMPOSE_PROJECT_NAME";
+
 /// The result of reading a project.
 #[derive(Debug, Default)]
 pub struct Reading {

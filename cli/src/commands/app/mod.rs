@@ -2,6 +2,7 @@
 
 mod logs;
 mod manage;
+mod previous;
 mod project;
 mod show;
 mod up;

@@ -13,6 +13,7 @@ use api::{
     v1::{AppCheck, Finding, Verdict},
 };
 use clap::Args;
+use compose::NAME_VARIABLE;
 
 use crate::commands::{failure::Failure, out::Out, table};
 
@@ -34,9 +35,9 @@ pub(super) struct Source {
     #[arg(long, value_name = "NAME", conflicts_with = "file")]
     store: Option<String>,
 
-    /// The app's name [default: the name in the file, or the folder's name]
+    /// The app's name [default: $COMPOSE_PROJECT_NAME, the name in the file, or the folder's name]
     #[arg(long, value_parser = super::app_name)]
-    name: Option<String>,
+    pub(super) name: Option<String>,
 
     /// Set a variable
     #[arg(long, short, value_name = "NAME=VALUE")]
@@ -152,6 +153,16 @@ impl Source {
             }
         };
         let (given, from_files) = (self.given()?, self.variable_files()?);
+        let value_of = |name: &str| {
+            given
+                .get(name)
+                .cloned()
+                .or_else(|| inherited(name))
+                .or_else(|| from_files.get(name).cloned())
+        };
+        if let Some(name) = value_of(NAME_VARIABLE).filter(|_| self.store.is_none()) {
+            project.variables.insert(NAME_VARIABLE.to_owned(), name);
+        }
         let folder = folder_of(&file);
         let is_link_out = |path: &str| self.store.is_none() && leads_outside(folder, path);
         let read = |name: Option<&str>, project: &Project| {
@@ -164,12 +175,9 @@ impl Source {
             let before = project.clone();
             for variable in &check.variables {
                 let name = &variable.name;
-                let value = given
-                    .get(name)
-                    .cloned()
-                    .or_else(|| inherited(name))
-                    .or_else(|| from_files.get(name).cloned());
-                project.variables.extend(value.map(|value| (name.clone(), value)));
+                project
+                    .variables
+                    .extend(value_of(name).map(|value| (name.clone(), value)));
             }
             if self.store.is_none() && project.variables == before.variables {
                 // A path can change once `.env` has been read.
@@ -301,7 +309,7 @@ fn leads_outside(folder: &Path, path: &str) -> bool {
 }
 
 /// Derives an app's name from its folder.
-fn name_of(folder: &Path) -> String {
+pub(super) fn name_of(folder: &Path) -> String {
     let folder = fs::canonicalize(folder).unwrap_or_default();
     let name = folder
         .file_name()

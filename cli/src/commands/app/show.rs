@@ -18,7 +18,7 @@ use crate::commands::{
     table::{self, Column, Table},
 };
 
-const APPS: &str = "/api/v1/apps";
+pub(super) const APPS: &str = "/api/v1/apps";
 
 /// Extra time for deleting a large volume.
 const DELETING: Duration = Duration::from_secs(600);

@@ -14,7 +14,7 @@ use api::{
 use clap::Args;
 use http::Method;
 
-use super::{Place, manage, path, project::Source, show};
+use super::{Place, manage, path, previous, project::Source, show};
 use crate::commands::{
     backup::confirm,
     connect::{Api, Target},
@@ -58,20 +58,31 @@ pub(crate) struct UpArgs {
     target: Target,
 }
 
-pub(super) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
-    let loaded = args.source.load(out)?;
+pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
+    let mut loaded = args.source.load(out)?;
     loaded.findings().for_each(|line| out.note(line));
     loaded.accepted()?;
+    let api = args.target.connect(None).await?;
+    let apps = api.get(show::APPS).await?;
+    if args.source.name.is_none()
+        && let Some(name) = previous::earlier_name(&api, &apps, &loaded).await?
+    {
+        out.note(format!(
+            "This project is already deployed as {name}, so it keeps that name and its volumes."
+        ));
+        args.source.name = Some(name);
+        loaded = args.source.load(out)?;
+    }
     let name = super::app_name(&loaded.name)
         .map_err(|hint| Failure::usage(format!("{hint}; choose one with --name")))?;
-    let api = args.target.connect(None).await?;
+    previous::announce(&api, &apps, &loaded, out).await?;
     for (image, build) in &loaded.check.builds {
         context(&loaded.folder().join(&build.context), build, out)?
             .build(&api, image, out)
             .await?;
     }
     let mut request = PutApp {
-        project: loaded.project,
+        project: previous::with_requested_name(loaded),
         namespaces: (!args.allow.is_empty()).then(|| args.allow.into_iter().collect()),
         place: args.place.into(),
         create_only: false,

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::json;
 
 use super::{FILES, start_with_operator};
@@ -89,4 +90,47 @@ fn an_abandoned_volume_is_reported_until_it_is_used_again_or_deleted() {
     assert!(!bramble.copies("shop")[0].1.join("volumes").join(second).exists());
     assert!(!up("db").contains("no longer uses"));
     assert_eq!(bramble.exec("shop", "cat $PGDATA/table"), "rows");
+}
+
+#[test]
+fn the_project_name_variable_names_new_apps_but_not_those_of_0_7() {
+    let Some((bramble, operator)) = start_with_operator() else {
+        return;
+    };
+    let compose = FILES.replace("infinity", "'${TIME:-1d}'");
+    for name in ["photos", "notes"] {
+        fs::create_dir_all(operator.home.path().join(name).join("docker")).unwrap();
+        operator.file(&format!("{name}/docker/compose.yaml"), &compose);
+        operator.file(
+            &format!("{name}/docker/.env"),
+            &format!("COMPOSE_PROJECT_NAME={name}"),
+        );
+    }
+    let up = |arguments: &str, expected: &str| {
+        let done = operator.does(&format!("app up --no-wait {arguments}"));
+        assert!(done.err.contains(expected), "{arguments}: {done:?}");
+    };
+    // These are the requests of 0.7, with the variable in the shell and in .env.
+    let env_file = json!({".env": {"content": STANDARD.encode("COMPOSE_PROJECT_NAME=photos")}});
+    for (files, option) in [(json!({}), " -e COMPOSE_PROJECT_NAME=photos"), (env_file, "")] {
+        bramble.change(
+            "PUT",
+            "/api/v1/apps/docker",
+            &json!({"compose": compose, "files": files}),
+        );
+        for _ in 0..2 {
+            up(&format!("photos/docker{option}"), "Replacing app docker.");
+        }
+    }
+    up(
+        "photos/docker -e COMPOSE_PROJECT_NAME=trial",
+        "Creating app trial.",
+    );
+    up("notes/docker -e TIME=2d", "Creating app notes.");
+    up("notes/docker", "the variable TIME is no longer set");
+    for name in ["docker", "notes", "trial"] {
+        bramble.wait_for_status(name, "running");
+    }
+    operator.succeeds("app remove docker");
+    up("photos/docker", "add --name docker to use them");
 }
