@@ -70,12 +70,13 @@ sends($("restore"), async ({ file, passphrase }) => {
     tell(error.status === 428);
     throw error;
   }
-  const { bramble, added, kept, images, skipped_apps: skipped = [] } = done;
+  const { bramble, added, kept, images, skipped_apps: skipped = [], warnings = [] } = done;
   say($("restored"), [
     added.length ? t("backup.restored", { name: bramble, things: added.join(", ") }) : t("backup.nothing_new"),
     kept.length && t("backup.kept", { things: kept.join(", ") }),
     images.length && t("backup.images", { images: images.join(", ") }),
     skipped.length && t("backup.skipped", { apps: skipped.join(", ") }),
+    ...warnings.map(({ text }) => text),
   ].filter(Boolean).join(" "));
   $("restore").reset();
   await look();

@@ -176,6 +176,9 @@ pub struct PutApp {
     /// Refuses the request with status 428 if the app would stop using a volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_volumes: bool,
+    /// Keeps the exact images that the app uses, even if their tags now refer to newer ones.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_images: bool,
 }
 
 /// A place for an app, and the body of POST `/api/v1/apps/{name}/move`.

@@ -65,6 +65,9 @@ pub struct Restored {
     /// The apps that were not restored, because their volumes were unavailable when the backup was created.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped_apps: Vec<String>,
+    /// Warnings about the restored apps, as sentences.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<crate::apps::sync::Reason>,
 }
 
 /// Response to GET `/api/v1/backup/settings`.

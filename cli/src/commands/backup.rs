@@ -336,6 +336,12 @@ fn told(restored: &Restored) -> Vec<String> {
             restored.skipped_apps.join(", ")
         ));
     }
+    lines.extend(
+        restored
+            .warnings
+            .iter()
+            .map(|warning| format!("Warning: {}", warning.text)),
+    );
     lines
 }
 
@@ -391,6 +397,7 @@ mod tests {
             kept_i18n: Vec::new(),
             images: list(&["team/till:1"]),
             skipped_apps: list(&["shop"]),
+            warnings: Vec::new(),
         };
         let lines = told(&restored);
         assert_eq!(

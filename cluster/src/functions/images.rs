@@ -245,6 +245,17 @@ pub fn holders(
         .collect()
 }
 
+/// Whether to use exactly the image that a backup records for the name `image`: a node holds it, or it came from a registry
+/// and nobody has supplied a replacement.
+pub fn can_be_restored(state: &State, reports: &Reports, image: &str, saved: &ImageFacts) -> bool {
+    everywhere(state, reports).any(|found| saved.is(found.image))
+        || (saved.source == ImageSource::Registry
+            && !matches!(
+                meaning(state, reports, image, saved.resolved_at),
+                Meaning::Found(_)
+            ))
+}
+
 /// Adds what only the leader knows to the `orders` for `node`: whether it must report its images again, and which nodes
 /// hold the images that it lacks.
 pub fn add_image_holders(orders: &mut Orders, state: &State, reports: &Reports, node: NodeId) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use api::{
+    Message,
     apps::{Definition, sync::COPY_PREFIX},
     ids::DEFAULT_NAMESPACE,
     message, v1,
@@ -10,7 +11,8 @@ use api::{
 use axum::body::Body;
 use cluster::{
     AppAction,
-    apps::{App, AppChange, Content, plan::check_source},
+    apps::{App, AppChange, Content, Images, plan::check_source},
+    functions::images::can_be_restored,
 };
 use http::Request;
 use serde::{Deserialize, Serialize};
@@ -20,7 +22,7 @@ use super::{
     deploy::{Deployment, check_name},
     find,
 };
-use crate::http::ApiError;
+use crate::{functions::refresh_images, http::ApiError};
 
 /// An app in a backup, without its volumes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -33,6 +35,9 @@ pub(crate) struct SavedApp {
     pub(crate) bytes: u64,
     /// Whether they were on a USB disk.
     pub(crate) on_disk: bool,
+    /// The exact images that wrote its data. Backups of 0.7 lack them.
+    #[serde(default, skip_serializing_if = "Images::is_empty")]
+    pub(crate) images: Images,
 }
 
 impl Apps {
@@ -48,6 +53,7 @@ impl Apps {
                 stopped: app.stopped,
                 bytes: bytes.unwrap_or_default(),
                 on_disk: app.home.disk.is_some(),
+                images: app.images.clone(),
             })
         };
         state
@@ -91,6 +97,26 @@ impl Apps {
         formatted.map(|disk| Some(disk.id.clone())).collect()
     }
 
+    /// Removes the saved images that this bramble cannot get, and returns a warning for each.
+    pub(crate) async fn forget_lost_images(&self, app: &mut SavedApp) -> Vec<Message> {
+        if let Some(image) = app.images.keys().next() {
+            refresh_images(&self.bramble, &self.bulk, image).await;
+        }
+        let (state, memory) = (self.bramble.state(), self.bramble.memory());
+        let lost = app.images.extract_if(.., |image, facts| {
+            !can_be_restored(&state, &memory.reports, image, facts)
+        });
+        let warning = |(image, _): (String, _)| {
+            message!(
+                "apps.image-lost",
+                "No Pi has the version of {image} that app {name} was backed up with, so the app will use any image with that name.",
+                image,
+                name = app.name.as_str()
+            )
+        };
+        lost.map(warning).collect()
+    }
+
     /// Places the app and fills its volumes. It starts only if `volumes` ends without an error.
     pub(crate) async fn restore(&self, user: &str, app: SavedApp, volumes: Body) -> Result<(), ApiError> {
         let SavedApp {
@@ -100,6 +126,7 @@ impl Apps {
             stopped,
             bytes,
             on_disk,
+            images,
         } = app;
         check_name(&name)?;
         if !self.wants(&name) {
@@ -116,6 +143,7 @@ impl Apps {
             let deployment = Deployment {
                 name: &name,
                 definition: definition.clone(),
+                images: images.clone(),
                 namespaces: Some(namespaces.clone()),
                 place: v1::AppPlace { node: None, disk },
                 restored_bytes: Some(bytes),

@@ -99,7 +99,13 @@ async fn deploy(
     body: Bytes,
 ) -> Result<(StatusCode, Json<v1::App>), V1Error> {
     let request: v1::PutApp = read_json(&body)?;
-    let exists = apps.bramble.state().apps().get(&name).is_some();
+    let images = apps
+        .bramble
+        .state()
+        .apps()
+        .get(&name)
+        .map(|app| app.images.clone());
+    let exists = images.is_some();
     if exists && request.create_only {
         return Err(ApiError::conflict(message!(
             "apps.already-exists",
@@ -117,6 +123,7 @@ async fn deploy(
     let deployment = Deployment {
         name: &name,
         definition: Definition { project, model },
+        images: images.filter(|_| request.keep_images).unwrap_or_default(),
         namespaces: request.namespaces,
         place: request.place,
         restored_bytes: None,
@@ -148,6 +155,8 @@ pub(super) fn check_name(name: &str) -> Result<(), ApiError> {
 pub(super) struct Deployment<'a> {
     pub(super) name: &'a str,
     pub(super) definition: Definition,
+    /// The images that must not be looked up again.
+    pub(super) images: Images,
     /// `None` keeps the current ones.
     pub(super) namespaces: Option<BTreeSet<String>>,
     pub(super) place: v1::AppPlace,
@@ -171,7 +180,7 @@ impl Apps {
         ports::assign(&bramble.state(), name, &mut outline);
         ports::check(&bramble.state(), name, &outline).map_err(ApiError::conflict)?;
         let images = self
-            .find_images(&outline, deployment.restored_bytes.is_none())
+            .find_images(&outline, deployment.images, deployment.restored_bytes.is_none())
             .await?;
         let definition = self.seal(name, &deployment.definition)?;
         let action = {
@@ -211,13 +220,18 @@ impl Apps {
         bramble.change(user, action).await.map(drop)
     }
 
-    /// Looks up the app's images. One that is not found is left out, unless all are `required`.
-    async fn find_images(&self, outline: &Outline, required: bool) -> Result<Images, ApiError> {
-        let names: BTreeSet<_> = outline.images().collect();
+    /// Looks up the app's images that are not in `images`. One that is not found is left out, unless all are `required`.
+    async fn find_images(
+        &self,
+        outline: &Outline,
+        mut images: Images,
+        required: bool,
+    ) -> Result<Images, ApiError> {
+        let mut names: BTreeSet<_> = outline.images().collect();
+        images.retain(|name, _| names.remove(name.as_str()));
         if let Some(image) = names.first() {
             refresh_images(&self.bramble, &self.bulk, image).await;
         }
-        let mut images = Images::new();
         for image in names {
             match Box::pin(find_image(&self.bramble, image)).await {
                 Ok(facts) => images.extend([(image.to_owned(), facts)]),

@@ -221,7 +221,7 @@ impl Backups {
         let mut problems = Vec::new();
         for name in &wanted {
             match self.restore_app(user, &mut reader, name).await {
-                Ok(Ok(())) => {}
+                Ok(Ok(warnings)) => restored.warnings.extend(warnings.into_iter().map(Into::into)),
                 Ok(Err(error)) => problems.push(problem(name, error)),
                 Err(error) => {
                     return Err(ApiError::bad_request(message!(
@@ -244,14 +244,16 @@ impl Backups {
         Ok(restored)
     }
 
-    /// Streams an app's volumes to its node. The outer error is the file's, and the inner one is the app's.
+    /// Streams an app's volumes to its node, and returns any warnings. The outer error is the file's, and the inner one is
+    /// the app's.
     async fn restore_app(
         &self,
         user: &str,
         reader: &mut Reader<'_>,
         name: &str,
-    ) -> Result<Result<(), ApiError>, BadBackup> {
-        let app = read_app(reader, name).await?;
+    ) -> Result<Result<Vec<Message>, ApiError>, BadBackup> {
+        let mut app = read_app(reader, name).await?;
+        let warnings = self.apps.forget_lost_images(&mut app).await;
         let stream = volumes_path(name);
         reader.start(&stream).await?;
         let (give, take) = mpsc::channel(WAITING);
@@ -267,6 +269,6 @@ impl Backups {
         };
         let restore = self.apps.restore(user, app, Body::from_stream(pieces(take)));
         let (fed, restored) = tokio::join!(feed, restore);
-        fed.map(|()| restored)
+        fed.map(|()| restored.map(|()| warnings))
     }
 }

@@ -392,6 +392,7 @@ impl Backups {
             kept_i18n,
             images: backup.about.images.into_iter().collect(),
             skipped_apps: Vec::new(),
+            warnings: Vec::new(),
         })
     }
 

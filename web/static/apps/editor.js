@@ -95,7 +95,7 @@ function edit({ compose, variables = {}, files = {} }, kept) {
   submits(form, async () => {
     clearTimeout(timer);
     if (!await check()) throw new Refusal(0, byId("verdict").textContent || t("apps.compose_hint"));
-    const settings = { namespaces: chosenNamespaces(byId("namespaces")), ...chosenPlace(byId("place")), create_only: isNew };
+    const settings = { namespaces: chosenNamespaces(byId("namespaces")), ...chosenPlace(byId("place")), create_only: isNew, keep_images: !byId("update-images").checked };
     const deploy = async (/** @type {boolean} */ keepVolumes) => {
       await send("PUT", pathOf(name.value.trim()), { ...project(), ...settings, keep_volumes: keepVolumes });
       location.assign(pageOf(name.value.trim()));

@@ -86,6 +86,7 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         namespaces: (!args.allow.is_empty()).then(|| args.allow.into_iter().collect()),
         place: args.place.into(),
         create_only: false,
+        keep_images: false,
         keep_volumes: !args.yes && io::stdin().is_terminal() && io::stderr().is_terminal(),
     };
     while let Some(question) = api.propose(Method::PUT, &path(&name), &request, LOOKUP).await? {

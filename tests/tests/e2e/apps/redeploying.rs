@@ -134,3 +134,59 @@ fn the_project_name_variable_names_new_apps_but_not_those_of_0_7() {
     operator.succeeds("app remove docker");
     up("photos/docker", "add --name docker to use them");
 }
+
+#[test]
+fn editing_and_restoring_keep_the_exact_image() {
+    let Some((bramble, operator)) = start_with_operator() else {
+        return;
+    };
+    let docker = |line: &str| bramble.engine(0).docker(&Vec::from_iter(line.split(' ')));
+    docker("create --name base debian-tools:test").unwrap();
+    let release = |version: &str| {
+        let change = format!("--change=ENV VERSION={version}");
+        let id = bramble
+            .engine(0)
+            .docker(&["commit", &change, "base", "site:latest"])
+            .unwrap();
+        docker(&format!("tag site:latest site:{version}")).unwrap();
+        bramble.wait("the leader to notice", || {
+            operator
+                .succeeds("image list")
+                .contains(&format!("site:{version}"))
+        });
+        id
+    };
+    let version = || {
+        bramble.wait_for_status("site", "running");
+        bramble.exec("site", "echo $VERSION")
+    };
+    let deploy = |keep_images: bool| {
+        let request =
+            json!({"compose": FILES.replace("debian-tools:test", "site:latest"), "keep_images": keep_images});
+        bramble.change("PUT", "/api/v1/apps/site", &request);
+        version()
+    };
+    let remove = || {
+        operator.succeeds("app remove site --volumes");
+        bramble.wait("the app to be deleted", || bramble.copies("site").is_empty());
+    };
+    let restore = || operator.succeeds("restore site.bramble --yes --passphrase-file passphrase");
+
+    let old = release("1");
+    assert_eq!(deploy(true), "1");
+    operator.file("passphrase", "five random words are good");
+    operator.succeeds("backup site.bramble --passphrase-file passphrase");
+    release("2");
+    assert_eq!([deploy(true), deploy(false)], ["1", "2"]);
+    remove();
+    assert!(!restore().contains("No Pi has"));
+    assert_eq!(version(), "1");
+
+    remove();
+    docker(&format!("rmi --force {old}")).unwrap();
+    bramble.wait("the leader to notice", || {
+        !operator.succeeds("image list").contains("site:1")
+    });
+    assert!(restore().contains("No Pi has the version of site:latest"));
+    assert_eq!(version(), "2");
+}
