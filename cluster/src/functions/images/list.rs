@@ -47,13 +47,21 @@ impl<'a> Entry<'a> {
         self.size_bytes = self.size_bytes.max(image.size_bytes);
     }
 
+    /// Whether this is the image that `facts` describes.
+    fn matches(&self, facts: &ImageFacts, everything: &[Found<'_>]) -> bool {
+        facts.digest == self.digest
+            || everything
+                .iter()
+                .any(|found| facts.is(found.image) && self.is(found))
+    }
+
     fn is(&self, found: &Found<'_>) -> bool {
         let content = (&found.image.platform, found.image.content.as_str());
         self.contents.contains(&content)
     }
 }
 
-/// All images by name: those that a node holds, that were pushed to the bramble, or that a function uses.
+/// All images by name: those that a node holds, that were pushed to the bramble, or that a function or app uses.
 pub fn list(state: &State, reports: &Reports) -> Vec<v1::Image> {
     let everything: Vec<Found<'_>> = everywhere(state, reports).collect();
     let entries = entries(state, &everything);
@@ -98,6 +106,11 @@ fn entries<'a>(state: &'a State, everything: &[Found<'a>]) -> BTreeMap<String, E
                 .or_insert_with(entry);
         }
     }
+    for (name, facts) in state.apps().iter().flat_map(|(_, app)| &app.images) {
+        entries
+            .entry(familiar(name))
+            .or_insert_with(|| Entry::of(facts, everything));
+    }
     // Images that lost their name to a newer one, and copies of them.
     for found in everything.iter().filter(|found| found.image.brought.is_some()) {
         if !entries.values().any(|entry| entry.is(found)) {
@@ -116,12 +129,19 @@ fn view(state: &State, everything: &[Found<'_>], name: &str, entry: &Entry<'_>) 
         .functions()
         .iter()
         .filter(|(_, function)| uses(function, everything, name, entry));
+    let apps = state
+        .apps()
+        .iter()
+        .filter(|(_, app)| app.images.values().any(|facts| entry.matches(facts, everything)));
     v1::Image {
         digest: entry.digest.to_owned(),
         platforms: entry.platforms.iter().map(ToString::to_string).collect(),
         size_bytes: entry.size_bytes,
         nodes: nodes.into_iter().collect(),
-        used_by: users.map(|(name, _)| short(name)).collect(),
+        used_by: users
+            .map(|(name, _)| short(name))
+            .chain(apps.map(|(name, _)| format!("app/{name}")))
+            .collect(),
         built_in: built_in(name).is_some(),
         name: name.to_owned(),
     }
@@ -130,17 +150,13 @@ fn view(state: &State, everything: &[Found<'_>], name: &str, entry: &Entry<'_>) 
 /// Whether a function runs this image. The image pinned at deployment decides, or the name if none is pinned yet.
 fn uses(function: &Function, everything: &[Found<'_>], name: &str, entry: &Entry<'_>) -> bool {
     let is_found = |facts: &&Arc<ImageFacts>| facts.problem.is_none();
-    let is_this = |facts: &Arc<ImageFacts>| {
-        let held = |found: &Found<'_>| facts.is(found.image) && entry.is(found);
-        facts.digest == entry.digest || everything.iter().any(held)
-    };
     let by_name = function.image.iter().find(is_found).is_none() && familiar(&function.spec.image) == name;
     let mut pinned = function
         .image
         .iter()
         .chain(function.older_images.values())
         .filter(is_found);
-    by_name || pinned.any(is_this)
+    by_name || pinned.any(|facts| entry.matches(facts, everything))
 }
 
 /// A function's name as users write it.

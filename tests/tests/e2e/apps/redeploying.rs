@@ -174,6 +174,8 @@ fn editing_and_restoring_keep_the_exact_image() {
 
     let old = release("1");
     assert_eq!(deploy(true), "1");
+    let refused = operator.does("image remove site:latest");
+    assert!(refused.err.contains("is used by app/site"), "{refused:?}");
     operator.file("passphrase", "five random words are good");
     operator.succeeds("backup site.bramble --passphrase-file passphrase");
     release("2");
