@@ -35,7 +35,7 @@ pub const USED_PATH: &str = "/v1/images/used";
 pub const CLEANED_PATH: &str = "/v1/images/cleaned";
 
 /// Path on the node-to-node port where a node that has to fetch an image gets the credentials for its registry:
-/// `?name=FUNCTION&namespace=NAMESPACE`.
+/// `?name=FUNCTION&namespace=NAMESPACE`, or `?app-image=IMAGE`.
 pub const CREDENTIALS_PATH: &str = "/v1/images/credentials";
 
 /// Returns the free disk space needed to load an archive of `bytes`. The engine holds the unpacked archive and the

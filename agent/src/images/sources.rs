@@ -83,13 +83,20 @@ impl Sources {
         }
     }
 
-    /// Returns the leader's credentials for the registry of the function's image, if it has any.
-    pub(crate) async fn credentials(&self, function: &FunctionName) -> Option<RegistryCredentials> {
-        let path = format!(
-            "{CREDENTIALS_PATH}?name={}&namespace={}",
-            function.name(),
-            function.namespace()
-        );
+    /// Returns the leader's credentials for the registry of `image`, which belongs to `function` or else to an app.
+    pub(crate) async fn credentials(
+        &self,
+        image: &str,
+        function: Option<&FunctionName>,
+    ) -> Option<RegistryCredentials> {
+        let path = match function {
+            Some(function) => format!(
+                "{CREDENTIALS_PATH}?name={}&namespace={}",
+                function.name(),
+                function.namespace()
+            ),
+            None => format!("{CREDENTIALS_PATH}?app-image={image}"),
+        };
         let answer: CredentialsAnswer = self.ask_leader(Request::get(path), Body::empty()).await?;
         answer.credentials
     }

@@ -233,7 +233,7 @@ impl Apps {
             refresh_images(&self.bramble, &self.bulk, image).await;
         }
         for image in names {
-            match Box::pin(find_image(&self.bramble, image)).await {
+            match Box::pin(find_image(&self.bramble, &self.vault, image)).await {
                 Ok(facts) => images.extend([(image.to_owned(), facts)]),
                 Err(problem) if required => return Err(ApiError::bad_request(problem)),
                 Err(_) => {}

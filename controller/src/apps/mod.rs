@@ -182,7 +182,7 @@ impl LeaderTask for ImageFinder<'_> {
         };
         let mut pause = None;
         for (name, version, image) in missing {
-            let Ok(facts) = crate::functions::find_image(bramble, &image).await else {
+            let Ok(facts) = crate::functions::find_image(bramble, &self.0.vault, &image).await else {
                 pause = Some(Duration::from_secs(20));
                 continue;
             };

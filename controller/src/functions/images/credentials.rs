@@ -5,6 +5,7 @@
 
 use api::{
     FunctionName,
+    ids::DEFAULT_NAMESPACE,
     images::{Reference, RegistryCredentials},
     text,
 };
@@ -36,6 +37,15 @@ pub(crate) fn of(
     names
         .filter_map(|name| secrets.open(state, function.namespace(), name))
         .find_map(|found| find(&found, image.registry()))
+}
+
+/// The credentials for fetching an app's image. Apps have no namespace, so they use those of the default one.
+pub(crate) fn for_apps(
+    secrets: &dyn OpenSecret,
+    state: &State,
+    image: &Reference,
+) -> Option<RegistryCredentials> {
+    find(&secrets.open(state, DEFAULT_NAMESPACE, SECRET)?, image.registry())
 }
 
 /// Whether `config` is a Docker `config.json` without passwords: Docker Desktop keeps them in the computer's own

@@ -6,7 +6,7 @@ use api::{
     versioned::{decode, encode},
 };
 use axum::response::{IntoResponse, Response};
-use cluster::{Action, FunctionAction, functions::images};
+use cluster::{Action, FunctionAction, apps::orders::orders, functions::images};
 use http::StatusCode;
 
 use super::credentials;
@@ -31,7 +31,7 @@ async fn used(bramble: Bramble, _: NodeRequest) -> Vec<u8> {
     encode(&images::used(&bramble.state()))
 }
 
-/// Sends credentials only to a node that has to run the function, and only for the registry of its image.
+/// Sends credentials only to a node that has to run the function or app, and only for the registry of its image.
 async fn credentials((bramble, vault): (Bramble, Vault), request: NodeRequest) -> Response {
     let (from, query) = (request.from, request.http.uri().query().unwrap_or_default());
     let value = |name: &str| {
@@ -41,6 +41,18 @@ async fn credentials((bramble, vault): (Bramble, Vault), request: NodeRequest) -
             .map(|(_, value)| value)
             .next()
     };
+    if let Some(name) = value("app-image") {
+        let state = bramble.state();
+        let needs_it = orders(&state, from)
+            .copies
+            .values()
+            .any(|order| order.images.contains_key(name));
+        let Some(image) = name.parse().ok().filter(|_| needs_it) else {
+            return StatusCode::FORBIDDEN.into_response();
+        };
+        let credentials = credentials::for_apps(&vault, &state, &image);
+        return encode(&CredentialsAnswer { credentials }).into_response();
+    }
     let name = FunctionName::new(
         value("name").unwrap_or_default(),
         value("namespace").unwrap_or_default(),

@@ -254,8 +254,12 @@ impl Resolver<'_> {
     }
 }
 
-/// Resolves `image` once, without credentials.
-pub(crate) async fn find_image(bramble: &Bramble, image: &str) -> Result<Arc<ImageFacts>, Message> {
+/// Resolves an app's image once.
+pub(crate) async fn find_image(
+    bramble: &Bramble,
+    vault: &Vault,
+    image: &str,
+) -> Result<Arc<ImageFacts>, Message> {
     let (at, state) = (bramble.clock.wall(), bramble.state());
     let found = meaning(&state, &bramble.memory().reports, image, at);
     let known = from_registries(&state);
@@ -265,7 +269,22 @@ pub(crate) async fn find_image(bramble: &Bramble, image: &str) -> Result<Arc<Ima
         Meaning::Nothing(problem) => return Err(problem),
         Meaning::Ask {
             reference, otherwise, ..
-        } => conclude(&reference, look_up(&reference, &known, None, at).await, otherwise)?,
+        } => {
+            let credentials = credentials::for_apps(vault, &bramble.state(), &reference);
+            match look_up(&reference, &known, credentials.as_ref(), at).await {
+                // The usual advice promises a retry, but an app's deployment is refused.
+                Err(error @ RegistryError::TooMany { .. }) if otherwise.is_none() => {
+                    return Err(message!(
+                        "images.rate-limited",
+                        "no node has {reference}, and {error}; try again later, or store credentials in a secret named {secret}",
+                        reference,
+                        error,
+                        secret = credentials::SECRET
+                    ));
+                }
+                result => conclude(&reference, result, otherwise)?,
+            }
+        }
     };
     Ok(Arc::new(facts))
 }

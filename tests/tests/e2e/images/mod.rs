@@ -213,6 +213,17 @@ fn a_registry_is_asked_with_credentials_and_a_tag_that_moves_changes_nothing_unt
         let all: Vec<String> = (0..6).map(|_| world.says("hello")).collect();
         all.iter().all(|says| says == "second").then_some(())
     });
+
+    // Apps use the same secret.
+    publish("third");
+    let app = json!({"compose": format!("services: {{web: {{image: '{name}', network_mode: none}}}}")});
+    let response = world
+        .client(0)
+        .send("PUT", "/api/v1/apps/private", app.to_string());
+    assert_eq!(response.status, 201, "{}", response.text());
+    world.wait("the app to run", |world| {
+        (world.client(0).get("/api/v1/apps/private").json()["status"] == "running").then_some(())
+    });
 }
 
 #[test]

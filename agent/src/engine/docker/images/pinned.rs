@@ -9,7 +9,7 @@ use api::{
     message,
 };
 use bollard::{Docker, auth::DockerCredentials, errors::Error, query_parameters::CreateImageOptionsBuilder};
-use futures_util::{StreamExt, future::OptionFuture};
+use futures_util::StreamExt;
 use tracing::{info, warn};
 
 use super::{
@@ -25,7 +25,7 @@ use crate::{
 /// The image to provide.
 pub(in super::super) struct RequestedImage<'a> {
     pub(in super::super) image: &'a str,
-    /// The function whose credentials to use.
+    /// The function whose credentials to use, or `None` for an app.
     pub(in super::super) function: Option<&'a FunctionName>,
     pub(in super::super) facts: &'a ImageFacts,
     /// The platforms that this node supports, best first.
@@ -247,16 +247,16 @@ impl Images {
         if variant != best {
             options = options.platform(&text);
         }
-        let credentials =
-            OptionFuture::from(wanted.function.map(|function| self.sources.credentials(function)))
-                .await
-                .flatten()
-                .map(|known| DockerCredentials {
-                    username: Some(known.username),
-                    password: Some(known.password),
-                    serveraddress: Some(reference.registry().to_owned()),
-                    ..DockerCredentials::default()
-                });
+        let credentials = self
+            .sources
+            .credentials(image, wanted.function)
+            .await
+            .map(|known| DockerCredentials {
+                username: Some(known.username),
+                password: Some(known.password),
+                serveraddress: Some(reference.registry().to_owned()),
+                ..DockerCredentials::default()
+            });
         let mut pulling = docker.create_image(Some(options.build()), None, credentials);
         let mut meter = Meter::default();
         while let Some(message) = pulling.next().await {
