@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
     Message,
-    apps::{Files, Model, Mount, MountSource, Volume},
+    apps::{Files, Model, Mount, MountSource, Service, Volume},
     message,
 };
 use sha2::{Digest, Sha256};
@@ -215,10 +215,7 @@ impl Volumes {
             ),
         };
         reader.change(at, reason);
-        let user = model
-            .services
-            .get(&request.service)
-            .and_then(|service| owner(service.user.as_deref()?));
+        let user = model.services.get(&request.service).and_then(owner);
         let volume = model.volumes.entry(name.clone()).or_insert(Volume {
             owner: None,
             no_copy: was_sent,
@@ -308,9 +305,13 @@ fn bound_folder(reader: &mut Reader, options: &Node) -> Option<String> {
     Some(paths::normalise(reader.text(device)?))
 }
 
-/// Returns the ids in a numeric `user`. Without a group, Docker uses group 0.
-fn owner(user: &str) -> Option<(u32, u32)> {
-    let (user, group) = user.split_once(':').unwrap_or((user, "0"));
+/// Returns the ids in a numeric `user`, or else in `PUID` and `PGID`, which many images switch to. The default group is 0.
+fn owner(service: &Service) -> Option<(u32, u32)> {
+    let variable = |name| service.environment.get(name).map(String::as_str);
+    let (user, group) = match service.user.as_deref() {
+        Some(user) => user.split_once(':').unwrap_or((user, "0")),
+        None => (variable("PUID")?, variable("PGID").unwrap_or("0")),
+    };
     Some((user.parse().ok()?, group.parse().unwrap_or(0))).filter(|(user, _)| *user != 0)
 }
 

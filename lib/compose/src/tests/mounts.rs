@@ -74,3 +74,16 @@ fn driver_options_and_file_names_cannot_reach_the_host() {
         );
     }
 }
+
+#[test]
+fn puid_and_pgid_own_a_new_folder_unless_the_service_has_a_user() {
+    for (user, owner) in [("", (7, 8)), ("user: 5:6", (5, 6))] {
+        let compose = web(&format!(
+            "volumes: [./data:/data]\n    environment: [PUID=7, PGID=8]\n    {user}"
+        ));
+        assert_eq!(
+            model(&project(&compose, &[])).volumes["data-3a6eb0790f39"].owner,
+            Some(owner)
+        );
+    }
+}
