@@ -36,16 +36,23 @@ pub(super) fn read(reader: &mut Reader, scope: &mut Scope, at: &Node) -> Vec<Por
         } else {
             reader.parsed(item, "8000:80", |text| Some(short(text)))
         };
-        for port in entry
+        for mut port in entry
             .and_then(|entry| expand(reader, item, &entry))
             .unwrap_or_default()
         {
+            if port.is_reserved() {
+                let reason = message!(
+                    "compose.port-reassigned",
+                    "Bramble itself uses port {port}, so it assigns another one, and shows it after you deploy",
+                    port = port.published
+                );
+                reader.change(item, reason);
+                port.published = 0;
+            }
             if scope.port_count > MAX_PORTS || ports.contains(&port) {
                 continue;
             }
-            if port.is_reserved() {
-                reader.refuse(item, port.used_by_bramble());
-            } else if port.published != 0 && !scope.ports.insert((port.published, port.protocol)) {
+            if port.published != 0 && !scope.ports.insert((port.published, port.protocol)) {
                 reader.refuse(
                     item,
                     message!(

@@ -55,7 +55,6 @@ fn each_problem_is_reported_on_its_line() {
                 "ports: ['1-2:1-3']",
                 "ports: ['1-999:1-999']",
                 "ports: ['81:80', '81:81']",
-                "ports: ['8080:80']",
                 "depends_on: [web]",
                 "depends_on: [nobody]",
                 "scale: 2",
@@ -97,6 +96,7 @@ fn each_problem_is_reported_on_its_line() {
             Changed,
             &[
                 "ports: ['127.0.0.1:80:80']",
+                "ports: ['8080:80']",
                 "ports: ['[::1]:80:80']",
                 "volumes: ['/srv/data:/data']",
                 r"volumes: ['C:\Users\me:/data']",

@@ -14,7 +14,7 @@ use super::{deploy, start};
 const SERVER: &str = r#"services:
   server:
     image: bramble/mosquitto:latest
-    ports: ['53:7/udp', '53:7', '7007:7/udp']
+    ports: ['53:7/udp', '53:7', '7007:7/udp', '80:7']
     stop_signal: SIGKILL
     command:
       - /usr/bin/python3
@@ -75,4 +75,10 @@ fn port_53_serves_any_number_of_clients_on_every_address() {
         wait_for_echo(second.into(), port);
     }
     bramble.wait("no warnings", || bramble.app("dns")["warnings"] == json!([]));
+
+    // Bramble needs port 80 itself.
+    deploy(&bramble, "dns", SERVER, 0);
+    assert_eq!(bramble.app("dns")["services"][0]["ports"][3]["published"], 30000);
+    let stream = lan.elsewhere(|| TcpStream::connect((lan.hosts[1].address(), 30000)));
+    assert_eq!(read_to_string(stream.unwrap()).unwrap(), "hello");
 }
