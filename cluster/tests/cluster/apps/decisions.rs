@@ -327,7 +327,7 @@ fn heavy_writes_cause_a_warning_only_on_a_card() {
 }
 
 #[test]
-fn a_deployment_that_stops_using_a_volume_causes_a_warning_until_the_next_one() {
+fn without_a_nodes_report_the_warning_names_the_volumes_that_were_last_dropped() {
     let mut leader = Leader::with_shop();
     let warnings = ["data", "typo", "typo"].map(|name| {
         let volumes = [name.to_owned(), "logs".to_owned()].into();
