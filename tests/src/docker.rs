@@ -124,7 +124,7 @@ impl Drop for DockerEngine {
                 _ = self.docker(&[&["rm", "-f"], ids.as_slice()].concat());
             }
         }
-        if let Ok(ids) = self.docker(&["network", "ls", "-q", "--filter", "label=bramble.node"]) {
+        if let Ok(ids) = self.docker(&["network", "ls", "-q", "--filter", "type=custom"]) {
             for id in ids.split_whitespace() {
                 _ = self.docker(&["network", "rm", id]);
             }
