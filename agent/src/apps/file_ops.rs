@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 
-use api::apps::{File, MAX_PROJECT_BYTES};
+use api::apps::MAX_PROJECT_BYTES;
 
 use super::storage::{Storage, io_failed};
 use crate::engine::EngineError;
@@ -38,7 +38,7 @@ pub(super) enum Entry {
     File {
         hash: String,
         owner: Owner,
-        executable: bool,
+        mode: u32,
     },
     /// A link, a special file, or a file that is too large to have been sent.
     Other,
@@ -54,17 +54,24 @@ impl Entry {
             [user, group, mode, hash, _] => Some(Self::File {
                 hash: hash.to_owned(),
                 owner: (user.parse().ok()?, group.parse().ok()?),
-                executable: u32::from_str_radix(mode, 8).ok()? & 0o111 != 0,
+                mode: u32::from_str_radix(mode, 8).ok()? & 0o777,
             }),
             _ => None,
         }
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone)]
+pub(super) struct NewFile {
+    pub(super) content: Vec<u8>,
+    pub(super) owner: Owner,
+    pub(super) mode: u32,
+}
+
+#[derive(Clone)]
 pub(super) enum Operation {
     CreateFolder(String, Owner),
-    Write(String, File, Owner),
+    Write(String, NewFile),
     Rename {
         from: String,
         to: String,
@@ -83,10 +90,10 @@ fn write_commands(operations: &[Operation], scratch: &Path) -> io::Result<()> {
             Operation::CreateFolder(path, (user, group)) => {
                 format!("install\t-d\t-o{user}\t-g{group}\t{path}\n")
             }
-            Operation::Write(path, file, (user, group)) => {
+            Operation::Write(path, file) => {
                 fs::write(scratch.join(index.to_string()), &file.content)?;
-                let mode = if file.executable { "755" } else { "644" };
-                format!("install\t-m{mode}\t-o{user}\t-g{group}\t/io/{index}\t{path}\n")
+                let ((user, group), mode) = (file.owner, file.mode);
+                format!("install\t-m{mode:o}\t-o{user}\t-g{group}\t/io/{index}\t{path}\n")
             }
             Operation::Rename { from, to } => format!("mv\t-fT\t{from}\t{to}\n"),
             Operation::Remove(path) => format!("rm\t-rf\t{path}\n"),
