@@ -69,6 +69,7 @@ pub(super) async fn run(shared: &Arc<Shared>, addresses: &[Option<IpAddr>]) {
             task.abort();
             _ = task.await;
         }
+        let is_ipv4 = |address: &Option<IpAddr>| matches!(address, Some(IpAddr::V4(_)));
         let (mut blocked, mut pause) = (BTreeSet::new(), Duration::MAX);
         for (port, target) in wanted {
             let mut pending = addresses.to_vec();
@@ -79,8 +80,10 @@ pub(super) async fn run(shared: &Arc<Shared>, addresses: &[Option<IpAddr>]) {
                 match listen(shared, address, port.published, &target).await {
                     Ok(task) => _ = listeners.insert((port, address), (target.clone(), task)),
                     // The port may be taken only on loopback, as port 53 is by systemd-resolved.
-                    Err(_) if address.is_none_or(|address| address.is_unspecified()) => {
-                        let is_ipv4 = |address: &Option<IpAddr>| matches!(address, Some(IpAddr::V4(_)));
+                    Err(_)
+                        if own.iter().any(is_ipv4)
+                            && address.is_none_or(|address| address.is_unspecified()) =>
+                    {
                         pending.extend(own.iter().filter(|own| is_ipv4(own) || !is_ipv4(&address)));
                         pause = pause.min(ADDRESS_CHECK);
                     }
