@@ -15,7 +15,10 @@ use std::{
 
 use api::apps::{File, Files, Model, Mount, MountSource, Volume};
 
-use super::storage::{Storage, io_failed};
+use super::{
+    file_ops::STAGING,
+    storage::{Storage, io_failed},
+};
 use crate::engine::{EngineError, open_folder};
 use marker::Marker;
 use plan::Update;
@@ -64,7 +67,8 @@ impl Storage {
             let marker = read_marker(&folder, name).map_err(io_failed)?;
             updates.extend(Some(Update { name, volume, marker }).filter(is_due));
         }
-        if updates.is_empty() {
+        // The operations also remove what a power cut has left behind.
+        if updates.is_empty() && !folder.join(STAGING).exists() {
             return Ok(());
         }
         let paths = updates.iter().flat_map(Update::paths_to_inspect).collect();
