@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::marker::{Marker, UNKNOWN};
 use crate::apps::{
-    file_ops::{Entries, Entry, Operation, Owner, STAGING},
+    file_ops::{Entries, Entry, NewFile, Operation, Owner, STAGING},
     storage::fingerprint,
 };
 
@@ -168,19 +168,23 @@ impl Update<'_> {
             |path: &str| related(path).all(|path| has_hash_in(&copied, &path) || has_hash_in(&hashes, &path));
         let mut written = BTreeSet::new();
         for (path, &file) in &sent {
-            let (file_owner, has_mode) = match entries.get(&self.in_copy(path)) {
-                Some(Entry::File {
-                    owner, executable, ..
-                }) => (*owner, *executable == file.executable),
-                _ => (owner, false),
+            let (file_owner, old_mode) = match entries.get(&self.in_copy(path)) {
+                Some(Entry::File { owner, mode, .. }) => (*owner, *mode),
+                _ => (owner, 0o644),
             };
+            let has_mode = !file.executable || old_mode & 0o111 != 0;
             let has_content = has_hash_in(&hashes, path);
             if !(has_content && has_mode) && may_replace(path) {
                 let missing = parents(path)
                     .map(|parent| self.in_copy(parent))
                     .filter(|parent| !entries.contains_key(parent));
                 plan.folders.extend(missing.map(|parent| (parent, owner)));
-                plan.files.push((self.in_copy(path), file.clone(), file_owner));
+                let file = NewFile {
+                    content: file.content.clone(),
+                    owner: file_owner,
+                    mode: if has_mode { old_mode } else { old_mode | 0o111 },
+                };
+                plan.files.push((self.in_copy(path), file));
                 written.extend(related(path));
             } else if !has_content && copied.get(path) != hashes.get(path) {
                 marker.skipped.insert(path.clone());
@@ -208,10 +212,10 @@ impl Update<'_> {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Plan {
     folders: BTreeMap<String, Owner>,
-    files: Vec<(String, File, Owner)>,
+    files: Vec<(String, NewFile)>,
     removed: Vec<String>,
 }
 
@@ -221,23 +225,21 @@ pub(super) fn operations(updates: &[Update<'_>], entries: &Entries) -> Vec<Opera
     let (mut plan, mut markers) = (Plan::default(), Vec::new());
     for update in updates {
         let content = update.decide(entries, &mut plan).to_string().into_bytes();
-        markers.push((
-            format!("created/{}", update.name),
-            File {
-                content,
-                executable: false,
-            },
-            ROOT,
-        ));
+        let marker = NewFile {
+            content,
+            owner: ROOT,
+            mode: 0o644,
+        };
+        markers.push((format!("created/{}", update.name), marker));
     }
     let mut operations = vec![
         Operation::Remove(STAGING.to_owned()),
         Operation::CreateFolder(STAGING.to_owned(), ROOT),
     ];
     let [files, markers] = [plan.files, markers].map(|files| {
-        Vec::from_iter(files.into_iter().map(|(to, file, owner)| {
+        Vec::from_iter(files.into_iter().map(|(to, file)| {
             let from = format!("{STAGING}/{}", operations.len());
-            operations.push(Operation::Write(from.clone(), file, owner));
+            operations.push(Operation::Write(from.clone(), file));
             Operation::Rename { from, to }
         }))
     });
