@@ -50,7 +50,7 @@ impl Disk {
                 text => Entry::File {
                     hash: hash(&file(text)),
                     owner: (0, 0),
-                    executable: false,
+                    mode: 0o644,
                 },
             };
             Some((path, entry))
@@ -63,7 +63,7 @@ impl Disk {
         for operation in operations.iter().cloned() {
             match operation {
                 Operation::CreateFolder(..) => {}
-                Operation::Write(path, file, _) => {
+                Operation::Write(path, file) => {
                     _ = self
                         .0
                         .insert(path, (String::from_utf8(file.content).unwrap(), false))
