@@ -9,6 +9,8 @@ use super::{
 };
 use crate::commands::{connect::Api, failure::Failure, out::Out};
 
+const MARK: &str = "BRAMBLE_HONOURS_PROJECT_NAME";
+
 async fn project(api: &Api, apps: &Apps, name: &str) -> Result<Option<Project>, Failure> {
     if apps.apps.iter().all(|app| app.name != name) {
         return Ok(None);
@@ -20,12 +22,9 @@ fn has_kept_volumes(apps: &Apps, name: &str) -> bool {
     apps.kept.iter().any(|kept| kept.reusable && kept.app == name)
 }
 
-/// Stores the name that the project asks for, even if there is none, to distinguish it from a project that 0.7 sent.
-pub(super) fn with_requested_name(loaded: Loaded) -> Project {
-    let mut project = loaded.project;
-    project
-        .variables
-        .insert(NAME_VARIABLE.to_owned(), loaded.check.name.unwrap_or_default());
+/// Marks a project as sent by a command that honours `COMPOSE_PROJECT_NAME`.
+pub(super) fn marked(mut project: Project) -> Project {
+    project.variables.insert(MARK.to_owned(), String::new());
     project
 }
 
@@ -44,21 +43,23 @@ pub(super) async fn earlier_name(api: &Api, apps: &Apps, loaded: &Loaded) -> Res
     if loaded.check.name.is_none() || earlier == *name {
         return Ok(None);
     }
-    if let Some(old) = project(api, apps, &earlier).await? {
+    let is_new = !has_kept_volumes(apps, name) && apps.apps.iter().all(|app| app.name != *name);
+    let is_unclear = if let Some(old) = project(api, apps, &earlier).await? {
         let check = compose::read(None, &old).check;
         // 0.7 stored `.env`, but not a value from the shell or from --env-file.
-        let was_not_stored = is_from_shell
-            && !old.variables.contains_key(NAME_VARIABLE)
-            && check
-                .images
-                .keys()
-                .any(|service| loaded.check.images.contains_key(service));
-        return Ok((check.name.as_ref() == Some(name) || was_not_stored).then_some(earlier));
-    }
-    let is_new = !has_kept_volumes(apps, name) && apps.apps.iter().all(|app| app.name != *name);
-    if is_new && has_kept_volumes(apps, &earlier) {
+        let may_be_same = is_from_shell && !old.variables.contains_key(MARK);
+        let is_same =
+            check.name.as_ref() == Some(name) || (may_be_same && old.compose == loaded.project.compose);
+        if is_same && is_new {
+            return Ok(Some(earlier));
+        }
+        is_same || (may_be_same && is_new)
+    } else {
+        is_new && has_kept_volumes(apps, &earlier)
+    };
+    if is_unclear {
         return Err(Failure::usage(format!(
-            "the volumes that were kept for app {earlier} may belong to this project; add --name {earlier} to use them, or --name {name} to start without them"
+            "the volumes of app {earlier} may belong to this project; add --name {earlier} to use them, or else --name {name}"
         )));
     }
     Ok(None)
