@@ -82,7 +82,7 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
             .await?;
     }
     let mut request = PutApp {
-        project: previous::with_requested_name(loaded),
+        project: previous::marked(loaded.project),
         namespaces: (!args.allow.is_empty()).then(|| args.allow.into_iter().collect()),
         place: args.place.into(),
         create_only: false,
