@@ -109,7 +109,7 @@ impl Apps {
         let warning = |(image, _): (String, _)| {
             message!(
                 "apps.image-lost",
-                "No Pi has the version of {image} that app {name} was backed up with, so the app will use any image with that name.",
+                "No Pi has the version of {image} that app {name} was backed up with, so the app will use whichever image now has that name.",
                 image,
                 name = app.name.as_str()
             )
