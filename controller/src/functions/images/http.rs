@@ -137,7 +137,7 @@ async fn remove(
             StatusCode::CONFLICT,
             message!(
                 "images.used-by-functions",
-                "{name} is used by {users}; remove them first, or deploy them with another image",
+                "{name} is used by {users}; first remove whatever uses it, or deploy that with another image",
                 name,
                 users
             ),
