@@ -215,7 +215,13 @@ impl Volumes {
             ),
         };
         reader.change(at, reason);
-        let user = model.services.get(&request.service).and_then(owner);
+        let writers = self
+            .requests
+            .iter()
+            .filter(|other| other.source == request.source && !other.read_only);
+        let services = writers.filter_map(|writer| model.services.get(&writer.service));
+        let with_user = services.clone().filter(|service| service.user.is_some());
+        let user = with_user.chain(services).find_map(owner);
         let volume = model.volumes.entry(name.clone()).or_insert(Volume {
             owner: None,
             no_copy: was_sent,
