@@ -59,10 +59,9 @@ fn port_53_serves_any_number_of_clients_on_every_address() {
         wait_for_echo(address, 53);
         lan.elsewhere(|| {
             for client in 0..600 {
-                assert!(
-                    echoes(address, 53, Duration::from_mins(1)),
-                    "client {client} of {address}"
-                );
+                // Resolvers retry too. An idle client is forgotten only after two minutes.
+                let has_echo = (0..30).any(|_| echoes(address, 53, Duration::from_secs(2)));
+                assert!(has_echo, "client {client} of {address}");
             }
             assert_eq!(
                 read_to_string(TcpStream::connect((address, 53)).unwrap()).unwrap(),
