@@ -28,7 +28,8 @@ fn sent_files_are_replaced_unless_the_service_has_changed_or_deleted_them() {
     deploy_with("old ");
     bramble.exec(
         "files",
-        "printf 'live ' | tee /data/app.db >/log.txt; rm /data/app.db-wal /data/first-run; chown 5:6 /app.ini",
+        "printf 'live ' | tee /data/app.db >/log.txt; rm /data/app.db-wal /data/first-run
+        chown 5:6 /app.ini; chmod 700 /app.ini",
     );
     fs::remove_file(data.join(".gitkeep")).unwrap();
     deploy_with("new ");
@@ -37,6 +38,7 @@ fn sent_files_are_replaced_unless_the_service_has_changed_or_deleted_them() {
     assert_eq!(content, "live live new new");
     let owners = bramble.exec("files", "stat -c %u:%g /data /data/* /log.txt /app.ini | uniq");
     assert_eq!(owners, "1000:1000\n5:6");
+    assert_eq!(bramble.exec("files", "stat -c %a /app.ini"), "700");
     let warning = bramble.app("files")["warnings"][0]["text"].to_string();
     assert!(warning.contains("them: /data/app.db, /log.txt. "), "{warning}");
 }
