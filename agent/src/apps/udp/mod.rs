@@ -114,7 +114,7 @@ async fn deliver(stream: DuplexStream, socket: UdpSocket, slot: Arc<Slot>) -> io
             let mut datagram = Vec::with_capacity(MAX_DATAGRAM);
             socket.recv_buf(&mut datagram).await?;
             slot.touch();
-            responses.send(datagram.into()).await?;
+            responses.send(Bytes::from(datagram)).await?;
         }
     };
     tokio::select! {
