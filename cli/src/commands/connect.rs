@@ -345,7 +345,7 @@ pub(crate) async fn download(url: &str) -> Result<Bytes, Failure> {
         url = match location {
             Some(next) if answer.status.is_redirection() && next.starts_with("http") => next.to_owned(),
             Some(next) if answer.status.is_redirection() && next.starts_with('/') => format!("{base}{next}"),
-            _ if answer.status == http::StatusCode::NOT_FOUND => {
+            _ if answer.status == StatusCode::NOT_FOUND => {
                 return Err(Failure::not_found(format!("{url} was not found")));
             }
             _ => return Err(Failure::failed(format!("{url} returned {}", answer.status))),
