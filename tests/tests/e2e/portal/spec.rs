@@ -243,7 +243,10 @@ fn every_type_of_response_is_shown(visit: &Visit) {
         .demo
         .deploy(json!({"service": "labelled", "image": "bramble/env:latest", "labels": labels}));
     visit.open("/ui/functions/openfaas-fn/labelled");
-    browser.wait_for_text("#status", "ready");
+    browser.wait(
+        "the function's details",
+        "!!document.querySelector('#placements > *')",
+    );
     visit.invoke();
     browser.wait(
         "the label's file extension",
