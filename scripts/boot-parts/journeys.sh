@@ -2,12 +2,12 @@
 # The journeys of tests/tests/e2e/journeys, on two Pis with a cable between them.
 # shellcheck disable=SC2154 # scripts/boot-test sets these variables.
 
-# journey_power_on NAME: this -m replaces the smaller one of power_on_cabled.
+# journey_power_on NAME: these options replace those of power_on_cabled. With one core each, both Pis fit on a two-core computer.
 journey_power_on() {
   if [ "$1" = near ]; then
-    power_on_cabled near "$cable" $((cable + 1)) -m 1G
+    power_on_cabled near "$cable" $((cable + 1)) -m 1G -smp 1
   else
-    power_on_cabled far $((cable + 1)) "$cable" -m 1G
+    power_on_cabled far $((cable + 1)) "$cable" -m 1G -smp 1
   fi
 }
 
