@@ -12,6 +12,7 @@
 //! | `leader` | syncs with the leader, and tracks the bramble's members |
 //! | [`replicas`] | plans steps without I/O; executes them, probes replicas and reads their logs |
 //! | [`apps`] | runs apps, moves their volumes and forwards their ports |
+//! | [`archive`] | packs and unpacks the tar archives of `bramble app cp` |
 //! | [`engine`] | runs replicas as containers or processes |
 //! | [`images`] | copies images between nodes, and removes unused ones |
 //! | [`files`] | provides replicas with secrets and source code |
@@ -32,6 +33,7 @@
 
 mod agent;
 pub mod apps;
+pub mod archive;
 pub mod backup;
 mod bounded;
 mod config;

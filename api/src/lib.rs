@@ -58,6 +58,7 @@ pub mod source;
 pub mod spec;
 pub mod stack;
 pub mod store;
+pub mod streams;
 pub mod suggest;
 pub mod sync;
 pub mod templates;

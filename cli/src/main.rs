@@ -39,7 +39,11 @@ const SANDBOX: &str = "sandbox";
 
 fn main() -> ExitCode {
     let mut arguments = std::env::args_os().skip(1);
-    if arguments.next().is_some_and(|first| first == SANDBOX) {
+    let first = arguments.next().unwrap_or_default();
+    if first == agent::apps::file_tool::ARGUMENT {
+        return agent::apps::file_tool::main();
+    }
+    if first == SANDBOX {
         say_error(&agent::engine::process::sandbox::exec(arguments).into());
         return ExitCode::FAILURE;
     }

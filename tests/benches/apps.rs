@@ -1,4 +1,4 @@
-//! Compares moving an app with `tar` piped through TLS, and a published port with nginx's stream proxy.
+//! Compares moving an app and `bramble app cp` with `tar` piped through TLS, and a published port with nginx's stream proxy.
 //!
 //! `make bench PART=apps` runs it, as root.
 
@@ -16,7 +16,7 @@ use std::{
 };
 
 use serde_json::json;
-use tests::apps::Bramble;
+use tests::{apps::Bramble, demo::program, hosts::PASSWORD};
 
 const ROUNDS: usize = 5;
 const VOLUME_MIB: u32 = 2048;
@@ -114,6 +114,43 @@ fn moves(bramble: &Bramble, key: &str) {
     );
 }
 
+/// Copies the volume to the host that does not have the app, and back.
+fn copies(bramble: &Bramble, key: &str) {
+    let home = bramble.wait_for_status("web", "running");
+    let (client, url) = (&bramble.lan.hosts[1 - home], bramble.lan.hosts[home].url());
+    let folder = client.folder().display();
+    let command = format!("OPENFAAS_CONFIG={folder}/logins {}", program().display());
+    client.run(&format!(
+        "echo {PASSWORD} | {command} login -g {url} --password-stdin"
+    ));
+    let time = |line: &str| {
+        client.run("sync");
+        let began = Instant::now();
+        client.run(line);
+        began.elapsed().as_secs_f64()
+    };
+    let (mut tar, mut down, mut up) = (Vec::new(), Vec::new(), Vec::new());
+    for _ in 0..ROUNDS {
+        client.run("sync");
+        tar.push(tar_through_tls(bramble, home, key));
+        down.push(time(&format!(
+            "{command} app cp -q web:data {folder}/cp && sync -f {folder}"
+        )));
+        up.push(time(&format!("{command} app cp -q {folder}/cp web:data/again")));
+        client.run(&format!(
+            "rm -r {folder}/cp; {command} app files web:data/again --delete -r"
+        ));
+    }
+    let tar = median(tar);
+    println!("\nCopying {VOLUME_MIB} MiB (median of {ROUNDS} rounds, in turn); tar through TLS: {tar:.2} s");
+    for (way, seconds) in [("out of", median(down)), ("into", median(up))] {
+        println!(
+            "app cp {way} an app: {seconds:.2} s; speed: {:.0} % of tar",
+            100.0 * tar / seconds
+        );
+    }
+}
+
 fn requests_per_second(bramble: &Bramble, url: &str, connections: u32) -> f64 {
     let mut wrk = Command::new("wrk");
     wrk.args(["-t1", "-d2s", &format!("-c{connections}"), url]);
@@ -202,4 +239,5 @@ fn main() {
     bramble.wait_for_status("web", "running");
     ports(&bramble, &key);
     moves(&bramble, &key);
+    copies(&bramble, &key);
 }

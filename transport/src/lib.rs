@@ -15,7 +15,7 @@
 //!
 //! A node without a certificate gets one by the [`join`] protocol, on the same port.
 //!
-//! [`https`] is the TLS with browsers and other clients.
+//! [`https`] is the TLS with browsers and other clients. [`frames`] carries streams to a process on any node.
 //!
 //! Not here: the decision on admission (the `cluster` crate), the content of messages (the `api` crate), HTTP for
 //! users (`gateway`).
@@ -27,6 +27,7 @@ mod authority;
 mod body;
 mod client;
 mod exchange;
+pub mod frames;
 mod guarded;
 pub mod https;
 mod identity;

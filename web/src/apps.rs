@@ -1,4 +1,4 @@
-//! The pages for apps: the list, one app, and the editor for a Compose file.
+//! The pages for apps: the list, one app, its files, and the editor for a Compose file.
 
 use askama::Template;
 use axum::{extract::Path, response::Response};
@@ -14,6 +14,14 @@ struct ListPage {
 #[derive(Template)]
 #[template(path = "apps/app.html")]
 struct AppPage {
+    frame: Frame,
+    name: String,
+}
+
+/// The file browser. `name` may be the id of kept volumes.
+#[derive(Template)]
+#[template(path = "apps/files.html")]
+struct FilesPage {
     frame: Frame,
     name: String,
 }
@@ -43,6 +51,12 @@ pub(crate) async fn list(visit: Visit) -> Response {
 /// An app's services, volumes, logs and settings.
 pub(crate) async fn app(Path(name): Path<String>, visit: Visit) -> Response {
     visit.show("apps", "app", |frame| AppPage { frame, name }).await
+}
+
+/// The files in an app's volumes.
+pub(crate) async fn files(Path(name): Path<String>, visit: Visit) -> Response {
+    let page = |frame| FilesPage { frame, name };
+    visit.show("apps", "app_files", page).await
 }
 
 /// The editor for an existing app.

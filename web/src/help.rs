@@ -50,6 +50,7 @@ pub(crate) fn guide_for(module: &str) -> &'static str {
         "store" => "/ui/help/functions",
         "deploy" => "/ui/help/getting-started/portal#deploy-your-own-function",
         "apps" | "app" | "app_edit" => "/ui/help/apps",
+        "app_files" => "/ui/help/apps/files",
         "images" => "/ui/help/functions/images",
         "secrets" => "/ui/help/getting-started/portal#store-a-secret",
         "activity" => "/ui/help/operating/troubleshooting",

@@ -49,6 +49,7 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/apps", get(apps::list))
         .route("/ui/apps/{name}", get(apps::app))
         .route("/ui/apps/{name}/edit", get(apps::edit))
+        .route("/ui/apps/{name}/files", get(apps::files))
         .route("/ui/new-app", get(apps::new))
         .route("/ui/images", get(pages::images))
         .route("/ui/secrets", get(pages::secrets))

@@ -34,13 +34,16 @@ export const request = (path, options = {}) => fetch(path, { ...options, headers
 /** Opens a stream of events from the management API. An `EventSource` cannot send headers. */
 export const eventStream = (path) => new EventSource(`${path}?session_key=${window.sessionKey()}`);
 
+/** Adds the session key to an address that has a query, for a download that is too large for `request`. */
+export const withKeyInQuery = (address) => `${address}&session_key=${window.sessionKey()}`;
+
 /** Posts a file like `request`, and reports the bytes sent to `onprogress`. */
-export const upload = (path, file, type, onprogress) => new Promise((resolve, reject) => {
+export const upload = (path, file, type, onprogress, method = "POST") => new Promise((resolve, reject) => {
   const transfer = new XMLHttpRequest();
-  transfer.open("POST", path);
+  transfer.open(method, path);
   transfer.upload.onprogress = onprogress;
   transfer.onerror = () => reject(new TypeError("the upload failed"));
-  transfer.onload = () => resolve(new Response(transfer.response, { status: transfer.status, headers: ["content-type", "x-bramble-i18n"].map((name) => [name, transfer.getResponseHeader(name)]) }));
+  transfer.onload = () => resolve(new Response(transfer.response || null, { status: transfer.status, headers: ["content-type", "x-bramble-i18n"].map((name) => [name, transfer.getResponseHeader(name)]) }));
   for (const header of Object.entries(withKey({ accept: "application/json", "content-type": type }))) transfer.setRequestHeader(...header);
   transfer.send(file);
 });

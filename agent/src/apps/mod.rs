@@ -15,8 +15,10 @@
 //! | `unused_volumes` | the volumes that no service mounts any more |
 //! | `disks`, `reserve` | USB disks, and the space on the card that apps must leave free |
 //! | `ports`, `links`, `relay`, `udp` | published ports, functions' connections, and their forwarding |
+//! | `access` | admins' commands in containers, and their access to files |
 //! | `node_port` | requests from other nodes |
 
+mod access;
 mod disks;
 mod file_ops;
 mod links;
@@ -62,6 +64,7 @@ use crate::{
     leader::{channels::LeaderNotice, members::Members},
     replicas::callers::Callers,
 };
+pub use access::file_tool;
 use disks::Disks;
 use reserve::Reserve;
 use storage::Storage;

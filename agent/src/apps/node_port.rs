@@ -1,4 +1,4 @@
-//! Serves other nodes' requests about apps: tunnels, volumes, logs and disks.
+//! Serves other nodes' requests about apps: tunnels, volumes, commands, files, logs and disks.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -6,6 +6,8 @@ use api::{
     Generation, Message, NodeId, ToMessage,
     apps::{
         Protocol,
+        exec::EXEC_PREFIX,
+        files::FILES_PREFIX,
         sync::{
             COPY_PREFIX, CopyPhase, FORMAT_PREFIX, LOGS_PATH, LogLine, LogsRequest, Order, Reason,
             TUNNEL_PREFIX, Task, UNUSED_VOLUME_PREFIX,
@@ -24,7 +26,7 @@ use hyper_util::rt::TokioIo;
 use tokio::time::sleep;
 
 use super::{
-    Apps, forbidden, lock,
+    Apps, access, forbidden, lock,
     relay::{Party, TUNNEL, Target, join},
     storage::Storage,
     transfer, unused_volumes,
@@ -65,6 +67,12 @@ impl Apps {
             (.., Some(disk)) => self.format(disk).await,
             _ if let Some(volume) = path.strip_prefix(UNUSED_VOLUME_PREFIX) => {
                 Box::pin(self.delete_volume(volume)).await
+            }
+            _ if let Some(copy) = path.strip_prefix(EXEC_PREFIX) => {
+                Ok(Box::pin(access::exec(&self.0, copy, request)).await)
+            }
+            _ if let Some(copy) = path.strip_prefix(FILES_PREFIX) => {
+                Ok(Box::pin(access::files(&self.0, copy, request)).await)
             }
             _ if path == LOGS_PATH => self.logs(request.into_body()).await,
             _ => Err(forbidden()),

@@ -3,6 +3,8 @@
 //! A user sends a [`Project`]. The `compose` crate turns it into a [`Model`], which the leader stores encrypted and sends
 //! to the app's node ([`sync`]).
 
+pub mod exec;
+pub mod files;
 mod model;
 pub mod sync;
 mod volumes;

@@ -21,6 +21,8 @@ pub(crate) enum Exit {
     NotFound,
     /// The reader of the output has exited. Shells report this code for programs killed by `SIGPIPE`.
     BrokenPipe,
+    /// A process on a node has exited with this code.
+    Process(u8),
 }
 
 impl Exit {
@@ -33,6 +35,7 @@ impl Exit {
             Self::NotSignedIn => 4,
             Self::NotFound => 5,
             Self::BrokenPipe => 141,
+            Self::Process(code) => code,
         }
     }
 }

@@ -51,6 +51,7 @@ mod sleep;
 mod stack;
 mod store;
 mod table;
+mod terminal;
 mod tokens;
 mod up;
 mod update;

@@ -18,7 +18,7 @@ pub enum Release {
 
 impl Release {
     /// Returns the latest release that a node with this version fully supports.
-    pub(crate) fn of(version: &str) -> Self {
+    pub fn of(version: &str) -> Self {
         let mut numbers = version.split('.').map(|part| part.parse::<u32>().unwrap_or(0));
         match (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0)) {
             (0, ..6) => Self::V0_1,

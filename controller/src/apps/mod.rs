@@ -1,5 +1,6 @@
 //! Apps: the management API, the nodes' orders, and the loop that advances moves. `cluster::apps` makes the decisions.
 
+mod access;
 mod backup;
 mod deploy;
 mod http;
@@ -42,6 +43,7 @@ pub(crate) struct Apps {
     vault: Vault,
     bulk: Client,
     log_streams: Permits,
+    sessions: Permits,
 }
 
 provides!(Apps { bramble: Bramble });
@@ -54,6 +56,7 @@ impl Apps {
             vault: vault.clone(),
             bulk: bulk.clone(),
             log_streams: Permits::new(logs::MAX_STREAMS),
+            sessions: Permits::new(access::MAX_SESSIONS),
         }
     }
 
@@ -62,6 +65,7 @@ impl Apps {
         bind(
             self,
             [
+                access::routes(),
                 http::routes(),
                 deploy::routes(),
                 logs::routes(),

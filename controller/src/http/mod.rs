@@ -4,6 +4,7 @@
 //! - [`guard`]: authenticates requests and checks the route's permission
 //! - [`error`], [`request`]: error responses, and reading requests
 //! - [`openapi`]: generates `/openapi.json` from the routes
+//! - [`streams`]: connects a client to a process on a node
 //! - [`node_port`]: the route table of the node-to-node port
 //!
 //! Invocations are served by the `gateway` crate, and the portal's pages by `web`.
@@ -15,6 +16,7 @@ mod node_port;
 mod openapi;
 mod request;
 mod route;
+mod streams;
 mod text;
 
 use api::message;
@@ -28,6 +30,7 @@ pub(crate) use node_port::{NodeRequest, NodeRoute, dispatch};
 pub(crate) use openapi::Tag;
 pub(crate) use request::{base_url, read_json, read_openfaas_json};
 pub(crate) use route::{Route, bind, delete, get, patch, post, provides, put};
+pub(crate) use streams::StreamClient;
 pub(crate) use text::PlainText;
 
 /// Adds the routes that belong to no feature, including the OpenAPI document that describes them all.

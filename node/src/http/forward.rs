@@ -12,8 +12,9 @@ use cluster::nodes::standstill::UNHEARD;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use gateway::{Body, DrainedBody, RequestBody, RequestSource, message_response};
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, request::Parts, uri::PathAndQuery};
+use hyper::upgrade::OnUpgrade;
 use tokio::{sync::watch, time::sleep};
-use transport::{Client, ClientError, Peer};
+use transport::{Client, ClientError, Peer, frames};
 use web::meanwhile::Meanwhile;
 
 use crate::{
@@ -132,7 +133,12 @@ impl Forwarder {
         let visitor = visitor.to_string();
         let visitor = HeaderValue::try_from(visitor).expect("an address is a valid header value");
         parts.headers.insert(VISITOR, visitor);
+        let upgrade = parts.extensions.remove::<OnUpgrade>();
         parts.extensions.clear();
+        if let Some(upgrade) = upgrade.filter(|_| frames::is_requested(&original.headers)) {
+            parts.headers.extend(frames::upgrade_headers());
+            parts.extensions.insert(upgrade);
+        }
         let source = RequestSource::new(body);
         // Repeating such a request changes nothing.
         let only_asks = parts.method.is_safe() && matches!(source, RequestSource::Empty);
@@ -223,7 +229,16 @@ impl Forwarder {
         *request.method_mut() = parts.method.clone();
         *request.uri_mut() = parts.uri.clone();
         *request.headers_mut() = parts.headers.clone();
-        let answer = self.client.request(peer, request).await?;
+        let answer = match parts.extensions.get::<OnUpgrade>() {
+            Some(visitor) => {
+                let mut answer = Box::pin(self.client.upgrade(peer, request)).await?;
+                if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
+                    tokio::spawn(frames::splice(visitor.clone(), hyper::upgrade::on(&mut answer)));
+                }
+                answer
+            }
+            None => self.client.request(peer, request).await?,
+        };
         if answer.status() == NO_CONTROLLER {
             return Ok(None);
         }

@@ -34,6 +34,7 @@ function keptRow({ id, app: name, node, reusable, bytes: size }) {
   return h("li", null,
     h("span", { class: "who" }, h("b", null, [name, node, size !== null && bytes(size)].filter(Boolean).join(" · ")),
       h("span", { class: "faint" }, reusable ? t("apps.kept_reusable", { name }) : t("apps.kept_left_behind"))),
+    h("a", { class: "button", href: `${pageOf(id)}/files` }, t("app_access.files")),
     h("button", { type: "button", class: "risky", onclick: remove }, t("apps.delete")));
 }
 

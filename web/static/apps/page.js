@@ -6,6 +6,7 @@ import { attempt } from "../form.js";
 import { bytes } from "../format.js";
 import { tabs } from "../tabs.js";
 import { t } from "../texts.js";
+import { commandForm } from "./access/command.js";
 import { brokerForm } from "./broker.js";
 import { chosenNamespaces, offerNamespaces } from "./choices.js";
 import { logView } from "./logs.js";
@@ -72,7 +73,7 @@ export function start() {
   const refresh = poll(look, byId("problem"));
   const logs = logView(path);
   const broker = brokerForm(path);
-  const parts = [show, logs.show, moveForm(path, refresh), standbyForm(path, refresh), broker.show];
+  const parts = [show, logs.show, commandForm(path), moveForm(path, refresh), standbyForm(path, refresh), broker.show];
 
   async function look() {
     /** @type {import("./model.js").Apps} */

@@ -1,5 +1,8 @@
 //! `bramble app`: runs Compose files on the bramble.
 
+mod copy;
+mod exec;
+mod files;
 mod logs;
 mod manage;
 mod previous;
@@ -41,6 +44,27 @@ This command needs no bramble.")]
     /// Show the logs of an app
     #[command(after_help = "Examples:\n  bramble app logs shop\n  bramble app logs shop db --follow")]
     Logs(logs::LogsArgs),
+    /// Run a command in a service's container
+    #[command(after_help = "Examples:
+  bramble app exec shop sh
+  bramble app exec --service db shop psql -U postgres < dump.sql
+
+The exit code is that of the command.")]
+    Exec(exec::ExecArgs),
+    /// Copy files between this computer and an app
+    #[command(after_help = "Examples:
+  bramble app cp music/. jellyfin:media
+  bramble app cp --service web shop:/etc/nginx/nginx.conf .
+
+A path in an app starts with a volume's name, or with / for a container. A source that ends in /. stands
+for the folder's content. For kept volumes, use their id instead of the app's name.")]
+    Cp(copy::CopyArgs),
+    /// List or delete an app's files
+    #[command(after_help = "Examples:
+  bramble app files shop
+  bramble app files shop:data/logs
+  bramble app files shop:data/logs --delete --recursive")]
+    Files(files::FilesArgs),
     /// Stop an app
     #[command(after_help = "Examples:\n  bramble app stop shop")]
     Stop(Named),
@@ -144,6 +168,9 @@ pub(super) async fn run(command: AppCommand, out: &Out) -> Result<(), Failure> {
         AppCommand::List(listing) => show::list(&listing, out).await,
         AppCommand::Store(listing) => show::store(&listing, out).await,
         AppCommand::Logs(args) => logs::logs(args, out).await,
+        AppCommand::Exec(args) => exec::exec(args).await,
+        AppCommand::Cp(args) => copy::copy(args, out).await,
+        AppCommand::Files(args) => files::files(args, out).await,
         AppCommand::Stop(app) => manage::stop(&app, out).await,
         AppCommand::Start(app) => {
             let api = app.send(Method::POST, "/start", &()).await?;

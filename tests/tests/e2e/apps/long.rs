@@ -157,6 +157,18 @@ fn an_app_that_fills_the_card_is_stopped_while_the_controller_keeps_working() {
     });
     assert_eq!(bramble.containers("hog"), []);
     bramble.change("POST", "/system/secrets", &json!({"name": "after", "value": "x"}));
+    let (admin, files) = (bramble.lan.hosts[0].client(), "/api/v1/apps/hog/files?path=data");
+    assert_eq!(admin.get(files).json()["entries"][0]["name"], "1");
+    let file = "/api/v1/apps/hog/file?path=data/new";
+    assert!(
+        admin
+            .send("PUT", file, vec![0; 4 << 20])
+            .text()
+            .contains("do not fit")
+    );
+    assert_eq!(admin.send("PUT", file, "small").status, 204);
+    assert_eq!(admin.get(file).text(), "small");
+    assert_eq!(admin.send("DELETE", &format!("{files}/1"), "").status, 204);
     bramble.change("DELETE", "/api/v1/apps/hog?volumes=true", &Value::Null);
     bramble.wait("the space to be freed", || {
         bramble.copies("hog").is_empty().then_some(())

@@ -1,5 +1,6 @@
 //! Apps with real servers, on separate Docker Engines in network namespaces.
 
+mod access;
 mod backup;
 mod guestbook;
 mod lifecycle;

@@ -2,7 +2,7 @@
 
 use std::{
     io::Write as _,
-    process::{Command, Stdio},
+    process::{Child, Command, Stdio},
     thread,
 };
 
@@ -73,6 +73,23 @@ impl Operator {
         let done = self.does(line);
         assert_eq!(done.code, 0, "bramble {line}: {done:?}");
         done.out
+    }
+
+    /// Runs a line that has to succeed with `input` on its standard input, and returns what it prints.
+    pub(crate) fn succeeds_with(&self, line: &str, input: impl Into<Vec<u8>>) -> String {
+        let done = self.type_in(&split(line), input);
+        assert_eq!(done.code, 0, "bramble {line}: {}", done.err);
+        done.out
+    }
+
+    /// Starts a line with pipes for its standard streams.
+    pub(crate) fn starts(&self, line: &str) -> Child {
+        let mut command = self.command(&split(line));
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        command.spawn().unwrap()
     }
 
     pub(crate) fn file(&self, name: &str, text: &str) {

@@ -128,6 +128,8 @@ fn a_pasted_compose_file_becomes_an_app_that_is_moved_and_cannot_use_the_portals
     browser.click("#tab-logs");
     says(browser, "#lines", "start 2 with blackberry");
 
+    a_command_runs_and_files_are_edited(&visit);
+
     browser.click("#tab-options");
     browser.click("#standby button");
     says(browser, "#standby-state", "was made");
@@ -156,6 +158,50 @@ fn a_pasted_compose_file_becomes_an_app_that_is_moved_and_cannot_use_the_portals
     browser.click("dialog .bad");
     browser.wait("the deletion", "document.querySelector('#kept').hidden");
     a_browser_that_loses_its_key_signs_in_again(&visit);
+}
+
+fn a_command_runs_and_files_are_edited(visit: &Visit) {
+    let browser = &visit.browser;
+    let run = |line: &str, output: &str| {
+        browser.click("#tab-command");
+        browser.fill("#command [name=line]", line);
+        browser.click("#command .primary");
+        says(browser, "#command-output", output);
+    };
+    run("echo '<b>one</b>' | tee /data/note; exit 3", "<b>one</b>");
+    says(browser, "#command-state", "exited with code 3");
+    is_accessible(browser);
+
+    browser.click("#browse");
+    browser.click("[data-name=data] a");
+    browser.click("[data-name=note] [aria-label^=Edit]");
+    says(browser, "#edit-title", "note");
+    assert_eq!(browser.typed("#file-text"), "<b>one</b>\n");
+    browser.fill("#file-text", "two");
+    browser.click("#edit-file .primary");
+    says(browser, "[data-name=note]", "3 B");
+    browser.run(
+        "const [input, chosen] = [document.querySelector('#upload-files'), new DataTransfer()];
+        chosen.items.add(new File([' three'], 'a&b #1'));
+        input.files = chosen.files;
+        input.dispatchEvent(new Event('change'));",
+        vec![],
+    );
+    says(browser, "#entries", "a&b #1");
+    is_accessible(browser);
+    let download = "return new Promise((resolve) => {
+        HTMLAnchorElement.prototype.click = function () { resolve(fetch(this.href).then((file) => file.text())); };
+        document.querySelector('[data-name=note] [aria-label^=Download]').click();
+    })";
+    assert_eq!(browser.run(download, vec![]), "two");
+
+    visit.open("/ui/apps/diary");
+    run("cat /data/note /data/a*", "two three");
+    visit.open("/ui/apps/diary/files#path=data");
+    browser.click("[data-name=note] [aria-label^=Delete]");
+    browser.click("dialog .bad");
+    browser.wait("the deletion", "!document.querySelector('[data-name=note]')");
+    visit.open("/ui/apps/diary");
 }
 
 fn a_renamed_volume_needs_confirmation_and_can_be_deleted(visit: &Visit) {

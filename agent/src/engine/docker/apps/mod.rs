@@ -3,6 +3,7 @@
 //! These containers have the label [`labels::APP_NODE`] instead of [`labels::NODE`], so they are never mistaken for replicas.
 
 mod create;
+mod exec;
 mod tool;
 
 use std::{
@@ -36,6 +37,7 @@ use super::{
 };
 use crate::engine::{EngineError, LogsWanted, Progress, Written};
 pub(crate) use create::{Bind, NewContainer};
+pub(crate) use exec::{Attached, Process};
 pub(crate) use tool::Tool;
 
 /// The time that a service has to stop, unless its Compose file says otherwise.

@@ -101,6 +101,17 @@ impl DockerEngine {
     /// Runs a tool, and returns whether it succeeded. If the future is dropped, the tool keeps running until it is replaced
     /// or [removed](Self::remove_tools).
     pub(crate) async fn run_tool(&self, tool: Tool<'_>) -> Result<bool, EngineError> {
+        self.run_tool_with(tool, &[], None).await
+    }
+
+    /// Runs a tool with further capabilities, and optionally among the processes of another container or the node.
+    pub(crate) async fn run_tool_with(
+        &self,
+        tool: Tool<'_>,
+        capabilities: &[&str],
+        pid_mode: Option<String>,
+    ) -> Result<bool, EngineError> {
+        let capabilities = [CAPABILITIES.as_slice(), capabilities].concat();
         let open = self.opened()?;
         let mut labels = self.copy_labels(tool.copy);
         labels.insert(labels::TOOL.to_owned(), tool.name.to_owned());
@@ -119,7 +130,8 @@ impl DockerEngine {
                 network_mode: Some("none".to_owned()),
                 readonly_rootfs: Some(true),
                 cap_drop: Some(vec!["ALL".to_owned()]),
-                cap_add: Some(CAPABILITIES.map(str::to_owned).into()),
+                cap_add: Some(capabilities.into_iter().map(str::to_owned).collect()),
+                pid_mode,
                 security_opt: Some(vec!["no-new-privileges".to_owned()]),
                 log_config: Some(HostConfigLogConfig {
                     typ: Some("none".to_owned()),

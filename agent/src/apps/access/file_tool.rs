@@ -1,0 +1,312 @@
+//! The file tool: this program, run in a container that has the right to read and write an app's files.
+//!
+//! It talks to the node in [frames](api::streams) over a socket:
+//!
+//! - The first `Input` is its job. For a write, the content follows, and then `InputEnd`.
+//! - It echoes each `Heartbeat` when it has dealt with all earlier input, and then changes nothing until more arrives.
+//! - For a read, the first `Output` is a summary, and the content follows.
+//! - The code in its `Exit` is an HTTP status.
+
+use std::{
+    fs::{self, File, Metadata},
+    io::{self, BufReader, BufWriter, Read, Write},
+    os::unix::{fs::MetadataExt as _, net::UnixStream},
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
+
+use api::{
+    apps::files::{Entry, EntryKind, FileAction, Listing, MAX_ENTRIES},
+    message,
+    streams::{Exit, HEADER_BYTES, Kind, MAX_PAYLOAD},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::archive::{
+    Attributes, Boundary, Destination, Exactly, FileError, Owners, Source, Staging, at, interrupted,
+    is_a_folder, is_mount, names_folder,
+};
+
+/// The argument that makes the `bramble` program call [`main`].
+pub const ARGUMENT: &str = "file-tool";
+
+/// The node's socket, as the tool sees it.
+pub(super) const SOCKET: &str = "/io/socket";
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Job {
+    /// The folder that becomes the root. The other paths are inside it.
+    pub(super) root: PathBuf,
+    /// The folder that links must not lead out of.
+    pub(super) boundary: PathBuf,
+    pub(super) path: PathBuf,
+    pub(super) action: FileAction,
+}
+
+/// Describes the content that follows.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Summary {
+    pub(super) bytes: u64,
+    /// The entity tag of a single file.
+    pub(super) tag: Option<String>,
+}
+
+/// Carries out one job.
+pub fn main() -> ExitCode {
+    let Ok(socket) = UnixStream::connect(SOCKET) else {
+        return ExitCode::FAILURE;
+    };
+    let exit = match serve(&socket) {
+        Ok(()) => Exit {
+            code: 200,
+            error: None,
+        },
+        Err(FileError::Missing(message)) => Exit::failed(404, message),
+        Err(FileError::Failed(message)) => Exit::failed(409, message),
+        Err(FileError::Changed(message)) => Exit::failed(412, message),
+    };
+    send_json(&socket, Kind::Exit, &exit).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+fn serve(socket: &UnixStream) -> Result<(), FileError> {
+    let mut input = Input {
+        source: BufReader::with_capacity(MAX_PAYLOAD, socket),
+        left: 0,
+        has_ended: false,
+    };
+    let job = input.job().map_err(interrupted)?;
+    let entered = std::os::unix::fs::chroot(&job.root).and_then(|()| std::env::set_current_dir("/"));
+    entered.map_err(at(&job.root))?;
+    let (path, boundary) = (job.path.as_path(), &Boundary::at(&job.boundary)?);
+    let mut output = BufWriter::with_capacity(MAX_PAYLOAD, Output(socket));
+    let announce = |bytes, tag| send_json(socket, Kind::Output, &Summary { bytes, tag }).map_err(interrupted);
+    match &job.action {
+        FileAction::List => {
+            let listing = list(path, boundary)?;
+            announce(0, None)?;
+            serde_json::to_writer(&mut output, &listing).map_err(|error| interrupted(error.into()))?;
+        }
+        FileAction::Read => {
+            let (file, found) = Source::open(&boundary.resolve(path, true)?)?;
+            announce(found.len(), Some(tag(&found)))?;
+            io::copy(&mut Exactly(file.take(found.len())), &mut output).map_err(interrupted)?;
+        }
+        FileAction::Pack { follow_link } => {
+            let source = Source::find(path, *follow_link, boundary)?;
+            announce(source.measure()?, None)?;
+            source.pack(&mut output)?;
+        }
+        FileAction::Write { if_match } => write(path, boundary, if_match.as_deref(), &mut input)?,
+        FileAction::Unpack { as_copy, keep_owners } => {
+            let destination = Destination {
+                path,
+                as_copy: *as_copy,
+                owners: if *keep_owners {
+                    Owners::Archived
+                } else {
+                    Owners::Inherited
+                },
+                boundary,
+            };
+            destination.unpack(&mut input)?;
+        }
+        FileAction::Delete { recursive } => {
+            io::copy(&mut input, &mut io::sink()).map_err(interrupted)?;
+            delete(path, boundary, *recursive)?;
+        }
+    }
+    if job.action.writes() {
+        sync(path)?;
+    }
+    output.flush().map_err(interrupted)
+}
+
+/// Makes the changes at `path` durable.
+fn sync(path: &Path) -> Result<(), FileError> {
+    let folder = path
+        .ancestors()
+        .find(|path| path.is_dir())
+        .unwrap_or(Path::new("/"));
+    let synced = File::open(folder).and_then(|folder| Ok(rustix::fs::syncfs(folder)?));
+    synced.map_err(at(path))
+}
+
+fn tag(found: &Metadata) -> String {
+    format!(
+        "\"{:x}-{:x}-{:x}\"",
+        found.len(),
+        found.ctime(),
+        found.ctime_nsec()
+    )
+}
+
+/// Describes the file, link or folder at `path`, unless it has vanished.
+fn describe(path: &Path) -> Option<Entry> {
+    let found = path.symlink_metadata().ok()?;
+    let kinds = [
+        (found.is_file(), EntryKind::File),
+        (found.is_dir(), EntryKind::Folder),
+        (found.is_symlink(), EntryKind::Link),
+    ];
+    let target = fs::read_link(path).ok();
+    Some(Entry {
+        name: path.file_name()?.to_string_lossy().into_owned(),
+        kind: kinds
+            .iter()
+            .find(|(is, _)| *is)
+            .map_or(EntryKind::Other, |(_, kind)| *kind),
+        bytes: found.is_file().then_some(found.len()),
+        mode: found.mode() & 0o7777,
+        user: found.uid(),
+        group: found.gid(),
+        modified: jiff::Timestamp::from_second(found.mtime())
+            .unwrap_or_default()
+            .to_string(),
+        target: target.map(|target| target.to_string_lossy().into_owned()),
+    })
+}
+
+/// Lists a folder, or describes anything else.
+pub(super) fn list(path: &Path, boundary: &Boundary) -> Result<Listing, FileError> {
+    let resolved = boundary.resolve(path, names_folder(path))?;
+    let mut entries = Vec::new();
+    if resolved.symlink_metadata().map_err(at(path))?.is_dir() {
+        for entry in fs::read_dir(&resolved).map_err(at(path))?.take(MAX_ENTRIES + 1) {
+            entries.extend(describe(&entry.map_err(at(path))?.path()));
+        }
+    } else {
+        entries.extend(describe(&resolved));
+    }
+    let truncated = entries.len() > MAX_ENTRIES;
+    entries.truncate(MAX_ENTRIES);
+    entries.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(Listing { entries, truncated })
+}
+
+fn write(
+    path: &Path,
+    boundary: &Boundary,
+    if_match: Option<&str>,
+    content: &mut dyn Read,
+) -> Result<(), FileError> {
+    let (target, found) = boundary.resolve_new(path)?;
+    if names_folder(path) || found.as_ref().is_some_and(Metadata::is_dir) {
+        return Err(is_a_folder(path));
+    }
+    let check = || match if_match {
+        Some(expected) if !target.metadata().is_ok_and(|found| tag(&found) == expected) => {
+            Err(FileError::Changed(message!(
+                "files.changed",
+                "{path} has changed since you opened it; open it again, and repeat your changes",
+                path = path.display()
+            )))
+        }
+        _ => Ok(()),
+    };
+    check()?;
+    let attributes = Attributes {
+        owner: Attributes::inherited_owner(&target),
+        mode: found.map_or(0o644, |found| found.mode() & 0o777),
+        modified: None,
+    };
+    let mut staging = Staging::default();
+    staging.add(&target, content, attributes)?;
+    // A mounted file has been overwritten already.
+    if !is_mount(&target) {
+        check()?;
+    }
+    staging.commit()
+}
+
+fn delete(path: &Path, boundary: &Boundary, recursive: bool) -> Result<(), FileError> {
+    let target = boundary.resolve(path, false)?;
+    if target.parent().is_none() || is_mount(&target) {
+        return Err(FileError::Failed(message!(
+            "files.is-mount",
+            "{path} is a whole volume or mount; delete the files in it instead",
+            path = path.display()
+        )));
+    }
+    let deleted = match target.symlink_metadata().map_err(at(path))?.is_dir() {
+        true if recursive => fs::remove_dir_all(&target),
+        true => fs::remove_dir(&target),
+        false => fs::remove_file(&target),
+    };
+    deleted.map_err(|error| match error.kind() {
+        io::ErrorKind::DirectoryNotEmpty if !recursive => FileError::Failed(message!(
+            "files.not-empty",
+            "the folder {path} is not empty; delete it recursively",
+            path = path.display()
+        )),
+        _ => at(path)(error),
+    })
+}
+
+fn send(mut socket: &UnixStream, kind: Kind, payload: &[u8]) -> io::Result<()> {
+    socket.write_all(&kind.header(payload.len()))?;
+    socket.write_all(payload)
+}
+
+fn send_json(socket: &UnixStream, kind: Kind, value: &impl Serialize) -> io::Result<()> {
+    send(socket, kind, &serde_json::to_vec(value)?)
+}
+
+/// The content from the node. Reading fails if the socket is closed before `InputEnd`.
+struct Input<'a> {
+    source: BufReader<&'a UnixStream>,
+    /// The unread bytes of the current frame.
+    left: usize,
+    has_ended: bool,
+}
+
+impl Input<'_> {
+    fn next_frame(&mut self) -> io::Result<()> {
+        let mut header = [0; HEADER_BYTES];
+        self.source.read_exact(&mut header)?;
+        match Kind::parse(header)? {
+            (Kind::Input, length) => self.left = length,
+            (Kind::InputEnd, _) => self.has_ended = true,
+            _ => send(self.source.get_ref(), Kind::Heartbeat, &[])?,
+        }
+        Ok(())
+    }
+
+    fn job(&mut self) -> io::Result<Job> {
+        self.next_frame()?;
+        let mut json = vec![0; self.left];
+        self.read_exact(&mut json)?;
+        Ok(serde_json::from_slice(&json)?)
+    }
+}
+
+impl Read for Input<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.left == 0 && !self.has_ended {
+            self.next_frame()?;
+        }
+        let wanted = buffer.len().min(self.left);
+        if wanted == 0 {
+            return Ok(0);
+        }
+        let count = self.source.read(&mut buffer[..wanted])?;
+        self.left -= count;
+        match count {
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            _ => Ok(count),
+        }
+    }
+}
+
+/// The content for the node.
+struct Output<'a>(&'a UnixStream);
+
+impl Write for Output<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let piece = &bytes[..bytes.len().min(MAX_PAYLOAD)];
+        send(self.0, Kind::Output, piece).map(|()| piece.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

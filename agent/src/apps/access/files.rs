@@ -1,0 +1,362 @@
+//! Serves requests for an app's files, by running the [file tool](super::file_tool).
+//!
+//! A write holds the copy's gate in short turns, and the tool is idle between them. A backup or a standby copy therefore
+//! pauses an upload as it pauses the app, and a long upload does not keep the worker from its work.
+
+use std::{
+    fs::{self, DirBuilder},
+    io,
+    os::unix::fs::DirBuilderExt as _,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+    time::Duration,
+};
+
+use api::{
+    Message, ToMessage,
+    apps::{
+        files::{FileAction, FileRequest, Listing, TOTAL_BYTES},
+        sync::{Order, Task},
+    },
+    message,
+    streams::{Exit, Kind},
+};
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
+use gateway::Body;
+use http::{HeaderValue, Request, Response, StatusCode, header};
+use http_body::Frame;
+use http_body_util::{BodyExt as _, StreamBody};
+use hyper::body::Incoming;
+use tokio::{
+    io::AsyncWriteExt as _,
+    net::{
+        UnixListener,
+        unix::{OwnedReadHalf, OwnedWriteHalf},
+    },
+    sync::Semaphore,
+    time::{Instant, timeout, timeout_at},
+};
+use transport::frames::{self, Frames};
+
+use super::{
+    Refusal, container,
+    file_tool::{self, Job, Summary},
+    find,
+    view::{self, View},
+};
+use crate::{
+    apps::{Shared, forbidden, storage::Storage},
+    archive::Boundary,
+    engine::docker::apps::{Bind, Tool},
+    files::in_memory,
+};
+
+/// The most file tools that run on this node at once.
+const MAX_TOOLS: usize = 8;
+static TOOLS: Semaphore = Semaphore::const_new(MAX_TOOLS);
+static NEXT_TOOL: AtomicU32 = AtomicU32::new(0);
+
+/// How long a request waits for another tool to exit.
+const TOOL_WAIT: Duration = Duration::from_secs(10);
+
+/// How long a write holds the gate at a time.
+const TURN: Duration = Duration::from_secs(1);
+
+/// The time that an interrupted tool has to delete its temporary files.
+const CLEAN_UP: Duration = Duration::from_secs(10);
+
+/// The size of an upload that is accepted even on a full card, so that a configuration file can be fixed.
+const SMALL_UPLOAD: usize = 1 << 20;
+
+fn interrupted() -> Refusal {
+    Refusal::from(message!(
+        "files.interrupted",
+        "the operation was interrupted, for example because the app was stopped, updated or moved; try again"
+    ))
+}
+
+fn failed(error: io::Error) -> Refusal {
+    Refusal::from(message!(
+        "files.tool-failed",
+        "failed to start the file tool: {error}",
+        error
+    ))
+}
+
+/// Responds to a request for files.
+pub(in crate::apps) async fn files(
+    shared: &Arc<Shared>,
+    copy: &str,
+    request: Request<Incoming>,
+) -> Response<Body> {
+    // A write must finish its turn and clean up even if the client disconnects.
+    let served = tokio::spawn(serve(shared.clone(), copy.to_owned(), request)).await;
+    served
+        .unwrap_or_else(|_| Err(interrupted()))
+        .unwrap_or_else(Refusal::into_response)
+}
+
+async fn serve(
+    shared: Arc<Shared>,
+    copy: String,
+    request: Request<Incoming>,
+) -> Result<Response<Body>, Refusal> {
+    let wanted = request.uri().query().and_then(FileRequest::from_query);
+    let wanted = wanted.ok_or_else(forbidden)?;
+    let (storage, order) = find(&shared, &copy)?;
+    let volumes = storage.folder()?.join("volumes");
+    if wanted.path.is_empty() && wanted.action == FileAction::List {
+        let json = serde_json::to_vec(&list_volumes(&volumes)?).expect("our own types have string keys");
+        return Ok(Response::new(Body::from(Bytes::from(json))));
+    }
+    let view = choose_view(&storage, &volumes, &wanted).await?;
+    let mut session = Box::pin(Session::start(&shared, &storage, view, &wanted)).await?;
+    if !wanted.action.writes() {
+        return session.read().await;
+    }
+    let is_unchanged =
+        |now: &Order| now.version == order.version && runs(now) == runs(&order) && is_complete(now);
+    let (mut orders, mut lease) = (shared.orders.subscribe(), shared.has_lease.subscribe());
+    let order_changes = async {
+        let changed = orders.wait_for(|orders| {
+            let now = orders
+                .as_ref()
+                .and_then(|orders| orders.copies.get(&storage.copy));
+            !now.is_some_and(is_unchanged)
+        });
+        changed.await.is_ok()
+    };
+    let lease_ends = async { lease.wait_for(|has_lease| !has_lease).await.is_ok() };
+    let written = tokio::select! {
+        biased;
+        _ = order_changes => Err(interrupted()),
+        _ = lease_ends, if order.task == (Task::Run { leased: true }) => Err(interrupted()),
+        written = session.write(&shared, &storage, request.into_body()) => written,
+    };
+    if written.is_err() {
+        session.abort(&storage).await;
+    }
+    storage.measure.notify_one();
+    written.map(|()| Response::new(Body::empty()))
+}
+
+fn runs(order: &Order) -> bool {
+    matches!(order.task, Task::Run { .. })
+}
+
+fn is_complete(order: &Order) -> bool {
+    runs(order) || order.task == Task::Keep
+}
+
+/// Lists the volumes. A link among them could make Docker mount any folder of the node.
+fn list_volumes(volumes: &Path) -> Result<Listing, Message> {
+    let mut listing = file_tool::list(volumes, &Boundary::none()).map_err(|error| error.to_string())?;
+    listing.entries.retain(|entry| entry.target.is_none());
+    Ok(listing)
+}
+
+async fn choose_view(storage: &Storage, volumes: &Path, wanted: &FileRequest) -> Result<View, Refusal> {
+    let path = wanted.path.as_str();
+    view::check(path).map_err(|message| Refusal(StatusCode::BAD_REQUEST, message))?;
+    if !path.starts_with('/') {
+        let names = Vec::from_iter(list_volumes(volumes)?.entries.into_iter().map(|entry| entry.name));
+        return view::of_volume(path, volumes, &names)
+            .map_err(|message| Refusal(StatusCode::NOT_FOUND, message));
+    }
+    let (binds, running) = match container(storage, wanted.service.as_deref()).await? {
+        Some(found) => (
+            storage.engine.binds_of(&found.id).await?,
+            found.state.is_live().then_some(found.id),
+        ),
+        None => (Vec::new(), None),
+    };
+    Ok(view::of_container(path, volumes, &binds, running)?)
+}
+
+/// The connection to a running file tool. The tool exits when it is dropped.
+struct Session {
+    name: String,
+    frames: Frames<OwnedReadHalf>,
+    writer: OwnedWriteHalf,
+}
+
+impl Session {
+    async fn start(
+        shared: &Shared,
+        storage: &Storage,
+        view: View,
+        wanted: &FileRequest,
+    ) -> Result<Self, Refusal> {
+        let permit = timeout(TOOL_WAIT, TOOLS.acquire()).await;
+        let permit = permit.map_err(|_| Refusal::busy(MAX_TOOLS))?;
+        let name = format!("files-{}", NEXT_TOOL.fetch_add(1, Ordering::Relaxed));
+        let scratch = in_memory(shared.config.node).join("apps").join(&name);
+        _ = fs::remove_dir_all(&scratch);
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(&scratch);
+        let listener = created.and_then(|()| UnixListener::bind(scratch.join("socket")));
+        let listener = listener.map_err(failed)?;
+        let program = std::env::current_exe().map_err(failed)?;
+        let mut binds = vec![
+            Bind::new(program, "/bramble", true),
+            Bind::new(&scratch, "/io", false),
+        ];
+        let (root, boundary, capabilities, pid_mode) = match view {
+            // A container's root is reachable only through one of its processes.
+            View::Container { id, boundary } => {
+                let capabilities = vec!["SYS_CHROOT", "SYS_PTRACE"];
+                (
+                    "/proc/1/root",
+                    boundary,
+                    capabilities,
+                    Some(format!("container:{id}")),
+                )
+            }
+            View::Volume(bind) => {
+                let read_only = bind.read_only || !wanted.action.writes();
+                binds.push(Bind::new(
+                    bind.source,
+                    &format!("/view{}", bind.target),
+                    read_only,
+                ));
+                ("/view", bind.target, vec!["SYS_CHROOT"], None)
+            }
+        };
+        let job = Job {
+            root: root.into(),
+            boundary: boundary.into(),
+            path: wanted.path.clone().into(),
+            action: wanted.action.clone(),
+        };
+        let (engine, copy, tool_name) = (storage.engine.clone(), storage.copy, name.clone());
+        let tool = tokio::spawn(async move {
+            let script = format!("exec /bramble {}", file_tool::ARGUMENT);
+            let tool = Tool {
+                copy,
+                name: &tool_name,
+                script: &script,
+                binds,
+            };
+            let ran = engine.run_tool_with(tool, &capabilities, pid_mode).await;
+            if ran.is_err() {
+                _ = engine.remove_tool(copy, &tool_name).await;
+            }
+            _ = fs::remove_dir_all(scratch);
+            drop(permit);
+            ran
+        });
+        let socket = tokio::select! {
+            accepted = listener.accept() => accepted.map_err(failed)?.0,
+            ran = tool => return Err(match ran {
+                Ok(Err(error)) => error.into(),
+                _ => failed(io::ErrorKind::NotConnected.into()),
+            }),
+        };
+        let (reader, writer) = socket.into_split();
+        let mut session = Self {
+            name,
+            frames: frames::read(reader),
+            writer,
+        };
+        let json = serde_json::to_vec(&job).expect("the paths came from strings");
+        session.send(Kind::Input, &json).await?;
+        Ok(session)
+    }
+
+    /// Returns the tool's next payload, or `None` if it has finished its job.
+    async fn receive(&mut self) -> Result<Option<Bytes>, Refusal> {
+        let frame = self.frames.next().await.and_then(Result::ok);
+        let (kind, payload) = frame.ok_or_else(interrupted)?;
+        if kind != Kind::Exit {
+            return Ok(Some(payload));
+        }
+        let Exit { code, error } = serde_json::from_slice(&payload).map_err(|_| interrupted())?;
+        let status = StatusCode::from_u16(code).unwrap_or(StatusCode::CONFLICT);
+        error.map_or(Ok(None), |error| Err(Refusal(status, error.message())))
+    }
+
+    /// Sends a frame. If the tool has given up, returns its reason.
+    async fn send(&mut self, kind: Kind, payload: &[u8]) -> Result<(), Refusal> {
+        match frames::write(&mut self.writer, kind, payload).await {
+            Ok(()) => Ok(()),
+            Err(_) => Err(self.receive().await.err().unwrap_or_else(interrupted)),
+        }
+    }
+
+    /// Streams the tool's output. The body ends with an error unless it is complete.
+    async fn read(mut self) -> Result<Response<Body>, Refusal> {
+        let summary = self.receive().await?.ok_or_else(interrupted)?;
+        let Summary { bytes, tag } = serde_json::from_slice(&summary).map_err(|_| interrupted())?;
+        let pieces = stream::try_unfold(self, |mut session| async move {
+            match session.receive().await {
+                Ok(piece) => Ok(piece.map(|piece| (Frame::data(piece), session))),
+                Err(Refusal(_, error)) => {
+                    tracing::warn!(%error, "failed to send an app's files");
+                    Err(io::Error::other(error))
+                }
+            }
+        });
+        let mut response = Response::new(Body::other(StreamBody::new(pieces)));
+        let headers = response.headers_mut();
+        headers.insert(TOTAL_BYTES, bytes.into());
+        if let Some(tag) = tag.and_then(|tag| HeaderValue::try_from(tag).ok()) {
+            headers.insert(header::ETAG, tag);
+        }
+        Ok(response)
+    }
+
+    /// Passes `body` to the tool, and waits until the change is durable.
+    async fn write(&mut self, shared: &Shared, storage: &Storage, mut body: Incoming) -> Result<(), Refusal> {
+        let (mut orders, mut received) = (shared.orders.subscribe(), 0_usize);
+        loop {
+            // After a move has read the copy, nothing may be written to it. If the move is cancelled, the write continues.
+            let is_being_read = || {
+                let orders = shared.orders();
+                orders
+                    .copies
+                    .get(&storage.copy)
+                    .is_none_or(|order| order.reader.is_some())
+            };
+            let gate = storage.gate.lock().await;
+            if is_being_read() {
+                drop(gate);
+                _ = orders.changed().await;
+                continue;
+            }
+            let deadline = Instant::now() + TURN;
+            while Instant::now() < deadline
+                && let Ok(frame) = timeout_at(deadline, body.frame()).await
+            {
+                let Some(frame) = frame else {
+                    self.send(Kind::InputEnd, &[]).await?;
+                    return self.receive().await.map(drop);
+                };
+                let piece = frame.map_err(|_| interrupted())?.into_data().unwrap_or_default();
+                let before = received;
+                received = received.wrapping_add(piece.len());
+                if before / SMALL_UPLOAD != received / SMALL_UPLOAD && storage.is_full() {
+                    let message = message!(
+                        "files.card-full",
+                        "the files do not fit on the Pi's card; delete some files, or move the app to a USB disk"
+                    );
+                    return Err(message.into());
+                }
+                self.send(Kind::Input, &piece).await?;
+            }
+            self.send(Kind::Heartbeat, &[]).await?;
+            self.receive().await?;
+        }
+    }
+
+    /// Ends an unfinished write. The tool keeps the old files, and deletes its temporary ones.
+    async fn abort(mut self, storage: &Storage) {
+        _ = self.writer.shutdown().await;
+        let exited = async { while let Some(Ok(_)) = self.frames.next().await {} };
+        if timeout(CLEAN_UP, exited).await.is_err() {
+            _ = storage.engine.remove_tool(storage.copy, &self.name).await;
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Decides which files the file tool may see for a request. Pure.
+
+use std::path::{Component, Path};
+
+use api::{Message, message};
+
+use crate::engine::docker::apps::Bind;
+
+/// The files that the tool sees. It changes its root to them, so no link can lead to the node's own files.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum View {
+    /// Everything that a running container sees.
+    Container {
+        id: String,
+        /// The mount point of the volume that the path is in, or else `/`.
+        boundary: String,
+    },
+    /// One volume, at its mount point in an otherwise empty root.
+    Volume(Bind),
+}
+
+/// Refuses paths whose place cannot be told from their text.
+pub(super) fn check(path: &str) -> Result<(), Message> {
+    let goes_up = Path::new(path)
+        .components()
+        .any(|part| part == Component::ParentDir);
+    match goes_up || path.contains('\0') {
+        true => Err(message!(
+            "files.invalid-path",
+            "invalid path {path}: write it without \"..\"",
+            path
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Returns the view for a path that starts with the name of one of the volumes in the folder `volumes`.
+pub(super) fn of_volume(path: &str, volumes: &Path, names: &[String]) -> Result<View, Message> {
+    let name = path.split('/').next().unwrap_or_default();
+    if !names.iter().any(|known| known == name) {
+        return Err(message!(
+            "files.no-such-volume",
+            "there is no volume named {name}; start the path with a volume's name ({names}), or with / for a container",
+            name,
+            names = names.join(", ")
+        ));
+    }
+    Ok(View::Volume(Bind::new(
+        volumes.join(name),
+        &format!("/{name}"),
+        false,
+    )))
+}
+
+/// Returns the view for an absolute path in a container with these mounts. `running` is its id while it has processes.
+pub(super) fn of_container(
+    path: &str,
+    volumes: &Path,
+    binds: &[Bind],
+    running: Option<String>,
+) -> Result<View, Message> {
+    let around = binds
+        .iter()
+        .filter(|bind| Path::new(path).starts_with(&bind.target));
+    let innermost = around.max_by_key(|bind| bind.target.len());
+    let volume = innermost.filter(|bind| bind.source.parent() == Some(volumes));
+    if let Some(id) = running {
+        let boundary = volume.map_or("/", |bind| &bind.target).to_owned();
+        return Ok(View::Container { id, boundary });
+    }
+    // A mount below the path would look empty.
+    let is_below = |bind: &Bind| Some(bind) != volume && Path::new(&bind.target).starts_with(path);
+    match volume {
+        Some(volume) if !binds.iter().any(is_below) => Ok(View::Volume(volume.clone())),
+        _ => Err(message!(
+            "files.service-stopped",
+            "{path} is available only while its service is running; start the app, or start the path with a volume's name",
+            path
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stopped_container_offers_only_paths_that_lie_entirely_in_one_volume() {
+        let binds = [
+            Bind::new("/copy/volumes/data", "/data", false),
+            Bind::new("/copy/volumes/media", "/data/sub/media", true),
+            Bind::new("/run/files/0", "/etc/app.conf", true),
+        ];
+        let view = |path, running: Option<&str>| {
+            of_container(
+                path,
+                Path::new("/copy/volumes"),
+                &binds,
+                running.map(str::to_owned),
+            )
+            .ok()
+        };
+        for (path, bind, boundary) in [
+            ("/data/db", Some(0), "/data"),
+            ("/data/sub/media", Some(1), "/data/sub/media"),
+            ("/data/sub", None, "/data"),
+            ("/database", None, "/"),
+            ("/etc/app.conf", None, "/"),
+        ] {
+            let expected = bind.map(|index: usize| View::Volume(binds[index].clone()));
+            assert_eq!(view(path, None), expected, "{path}");
+            let (id, boundary) = ("id".to_owned(), boundary.to_owned());
+            assert_eq!(view(path, Some("id")), Some(View::Container { id, boundary }));
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Copies files through a tar stream, by the rules of `docker cp` and in constant memory.
+//!
+//! Both ends of `bramble app cp` run this code: the command on the user's computer, and the file tool on the node.
+
+mod pack;
+mod staging;
+#[cfg(test)]
+mod tests;
+mod unpack;
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use api::{Message, message};
+
+pub(crate) use pack::Exactly;
+pub use pack::Source;
+pub(crate) use staging::{Attributes, Staging, is_mount};
+pub use unpack::{Destination, Owners};
+
+/// The size of the buffers for a file's content.
+const BUFFER: usize = 256 << 10;
+
+/// The reason why a file operation failed.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    /// The path does not exist.
+    #[error("{0}")]
+    Missing(Message),
+    /// The file has changed since the client read it.
+    #[error("{0}")]
+    Changed(Message),
+    /// Any other reason.
+    #[error("{0}")]
+    Failed(Message),
+}
+
+/// Returns a function that describes an error at `path`.
+pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> FileError {
+    move |error| match error.kind() {
+        io::ErrorKind::NotFound => FileError::Missing(message!(
+            "files.missing",
+            "{path} does not exist",
+            path = path.display()
+        )),
+        _ => FileError::Failed(message!(
+            "files.access-failed",
+            "failed to access {path}: {error}",
+            path = path.display(),
+            error
+        )),
+    }
+}
+
+/// Returns the error for a stream that ended early or is not a valid archive.
+pub(crate) fn interrupted(error: io::Error) -> FileError {
+    FileError::Failed(message!(
+        "files.incomplete",
+        "the copy is incomplete: {error}",
+        error
+    ))
+}
+
+pub(crate) fn is_a_folder(path: &Path) -> FileError {
+    FileError::Failed(message!(
+        "files.is-a-folder",
+        "{path} is a folder, so a file cannot replace it; delete it, or choose another destination",
+        path = path.display()
+    ))
+}
+
+/// The folder that links must not lead out of.
+#[derive(Clone, Debug)]
+pub struct Boundary(PathBuf);
+
+impl Boundary {
+    /// Allows every path.
+    pub fn none() -> Self {
+        Self("/".into())
+    }
+
+    pub(crate) fn at(volume: &Path) -> Result<Self, FileError> {
+        fs::canonicalize(volume).map(Self).map_err(at(volume))
+    }
+
+    /// Resolves the links in `path`. Its last part need not exist, unless it is followed too.
+    pub(crate) fn resolve(&self, path: &Path, follow_last: bool) -> Result<PathBuf, FileError> {
+        let resolved = match path.parent().zip(path.file_name()).filter(|_| !follow_last) {
+            Some((parent, name)) => fs::canonicalize(Path::new(".").join(parent))
+                .map_err(at(parent))?
+                .join(name),
+            None => fs::canonicalize(path).map_err(at(path))?,
+        };
+        match resolved.starts_with(&self.0) {
+            true => Ok(resolved),
+            false => Err(FileError::Failed(message!(
+                "files.leaves-volume",
+                "{path} leads out of its volume through a link, which is not followed",
+                path = path.display()
+            ))),
+        }
+    }
+
+    /// Resolves a path that is about to be written, and returns what is there. A link stands for its target.
+    pub(crate) fn resolve_new(&self, path: &Path) -> Result<(PathBuf, Option<fs::Metadata>), FileError> {
+        let unfollowed = self.resolve(path, false)?;
+        if unfollowed.symlink_metadata().is_err() {
+            return Ok((unfollowed, None));
+        }
+        let resolved = self.resolve(path, true)?;
+        let found = resolved.symlink_metadata().map_err(at(path))?;
+        Ok((resolved, Some(found)))
+    }
+}
+
+/// Whether the spelling of a path demands a folder.
+pub(crate) fn names_folder(path: &Path) -> bool {
+    let text = path.as_os_str().as_encoded_bytes();
+    text.ends_with(b"/") || text.ends_with(b"/.")
+}

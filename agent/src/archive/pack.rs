@@ -1,0 +1,143 @@
+//! Writes a file or a folder as a tar archive.
+
+use std::{
+    fs::{self, File, Metadata},
+    io::{self, BufReader, Read, Write},
+    mem::ManuallyDrop,
+    path::{Path, PathBuf},
+};
+
+use api::message;
+use rustix::fs::{Mode, OFlags};
+use tar::{Builder, Header};
+
+use super::{BUFFER, Boundary, FileError, at, interrupted, names_folder};
+
+/// A file, link or folder to copy.
+#[derive(Debug)]
+pub struct Source {
+    path: PathBuf,
+    /// Its name in the archive. `.` stands for a folder's content without the folder.
+    name: PathBuf,
+}
+
+impl Source {
+    /// Finds `path`. If it ends in `/.`, only the folder's content is copied.
+    ///
+    /// # Errors
+    /// It does not exist, cannot be copied, or is outside `boundary`.
+    pub fn find(path: &Path, follow_link: bool, boundary: &Boundary) -> Result<Self, FileError> {
+        let resolved = boundary.resolve(path, follow_link || names_folder(path))?;
+        let found = resolved.symlink_metadata().map_err(at(path))?;
+        if !(found.is_file() || found.is_dir() || found.is_symlink()) {
+            return Err(not_a_file(path));
+        }
+        let is_content = path.as_os_str().as_encoded_bytes().ends_with(b"/.");
+        let name = path.file_name().filter(|_| !is_content);
+        Ok(Self {
+            path: resolved,
+            name: name.map_or_else(|| ".".into(), PathBuf::from),
+        })
+    }
+
+    /// Opens a regular file without waiting, in case it has been replaced by a pipe.
+    pub(crate) fn open(path: &Path) -> Result<(File, Metadata), FileError> {
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let file = rustix::fs::open(path, flags, Mode::empty()).map_err(|error| at(path)(error.into()))?;
+        let file = File::from(file);
+        let found = file.metadata().map_err(at(path))?;
+        match found.is_file() {
+            true => Ok((file, found)),
+            false => Err(not_a_file(path)),
+        }
+    }
+
+    /// Returns the approximate size of the archive.
+    ///
+    /// # Errors
+    /// A folder cannot be read.
+    pub fn measure(&self) -> Result<u64, FileError> {
+        let mut total = 1024;
+        walk(&self.path, &self.name, &mut |_, _, found| {
+            total += 512
+                + if found.is_file() {
+                    found.len().next_multiple_of(512)
+                } else {
+                    0
+                };
+            Ok(())
+        })?;
+        Ok(total)
+    }
+
+    /// Writes the archive, without sockets, pipes and devices.
+    ///
+    /// # Errors
+    /// A file cannot be read, or `sink` fails. The archive then lacks its end marker, so that no reader accepts it.
+    pub fn pack(&self, sink: &mut dyn Write) -> Result<(), FileError> {
+        // Dropping the builder would write the end marker.
+        let mut archive = ManuallyDrop::new(Builder::new(sink));
+        walk(&self.path, &self.name, &mut |path, name, found| {
+            let mut header = Header::new_gnu();
+            header.set_metadata(found);
+            let appended = if found.is_dir() {
+                archive.append_data(&mut header, name, io::empty())
+            } else if found.is_symlink() {
+                archive.append_link(&mut header, name, fs::read_link(path).map_err(at(path))?)
+            } else if found.is_file() {
+                let (file, found) = Self::open(path)?;
+                header.set_metadata(&found);
+                let capacity = usize::try_from(found.len()).map_or(BUFFER, |size| size.min(BUFFER));
+                let content = Exactly(BufReader::with_capacity(capacity, file).take(found.len()));
+                archive.append_data(&mut header, name, content)
+            } else {
+                Ok(())
+            };
+            appended.map_err(|error| interrupted(io::Error::other(format!("{}: {error}", path.display()))))
+        })?;
+        archive
+            .finish()
+            .and_then(|()| archive.get_mut().flush())
+            .map_err(interrupted)
+    }
+}
+
+fn not_a_file(path: &Path) -> FileError {
+    FileError::Failed(message!(
+        "files.not-a-file",
+        "{path} is not a regular file",
+        path = path.display()
+    ))
+}
+
+type Visit<'a> = dyn FnMut(&Path, &Path, &Metadata) -> Result<(), FileError> + 'a;
+
+/// Visits `path` and everything below it, without following links. Entries that vanish meanwhile are left out.
+fn walk(path: &Path, name: &Path, visit: &mut Visit<'_>) -> Result<(), FileError> {
+    let found = path.symlink_metadata().map_err(at(path))?;
+    visit(path, name, &found)?;
+    if !found.is_dir() {
+        return Ok(());
+    }
+    for entry in fs::read_dir(path).map_err(at(path))? {
+        let entry = entry.map_err(at(path))?;
+        match walk(&entry.path(), &name.join(entry.file_name()), visit) {
+            Ok(()) | Err(FileError::Missing(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+/// Fails if its source ends before the limit.
+#[derive(Debug)]
+pub(crate) struct Exactly<R>(pub(crate) io::Take<R>);
+
+impl<R: Read> Read for Exactly<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self.0.read(buffer)? {
+            0 if self.0.limit() > 0 && !buffer.is_empty() => Err(io::ErrorKind::UnexpectedEof.into()),
+            count => Ok(count),
+        }
+    }
+}

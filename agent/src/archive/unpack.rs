@@ -1,0 +1,264 @@
+//! Extracts a tar archive. Nothing is written outside the destination, and a file is replaced only by a complete one.
+
+use std::{
+    fs::{self, File, Metadata},
+    io::{self, Read},
+    os::unix::fs::{lchown, symlink},
+    path::{Component, Path, PathBuf},
+    time::{Duration, SystemTime},
+};
+
+use api::message;
+use tar::{Archive, Entry, EntryType, Header};
+
+use super::{
+    Attributes, Boundary, Exactly, FileError, Staging, at, interrupted, is_a_folder, staging::temporary,
+};
+
+/// The number of new folders at which those that are complete are finished and forgotten.
+const MAX_OPEN_FOLDERS: usize = 5000;
+
+/// The owner of extracted files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owners {
+    /// The user who runs this program.
+    Caller,
+    /// The owner of the file that is replaced, or else of the folder that a new file is in.
+    Inherited,
+    /// The owners in the archive. Only then are set-user-id and similar bits kept.
+    Archived,
+}
+
+/// Where and how to extract an archive.
+#[derive(Debug)]
+pub struct Destination<'a> {
+    /// The path as the user wrote it.
+    pub path: &'a Path,
+    /// Whether the archive holds one file or folder, which is placed by the rules of `docker cp`. Otherwise, `path` must be
+    /// a folder.
+    pub as_copy: bool,
+    /// The owner of the files.
+    pub owners: Owners,
+    /// The limit for links in `path`. Links below it are never followed.
+    pub boundary: &'a Boundary,
+}
+
+/// Maps the paths of an archive to the file system.
+#[derive(Debug)]
+struct Placement {
+    /// The start of every path in the archive.
+    prefix: PathBuf,
+    /// Its replacement.
+    base: PathBuf,
+}
+
+impl Destination<'_> {
+    /// Extracts `archive`, and reads it to its end.
+    ///
+    /// # Errors
+    /// The archive is invalid or incomplete, or a file cannot be written. Some files may have been extracted.
+    pub fn unpack(&self, archive: &mut dyn Read) -> Result<(), FileError> {
+        // The reader would mistake a stream that ends between two entries for a complete archive.
+        let mut entries = Archive::new(Exactly(Read::take(&mut *archive, u64::MAX)));
+        let mut extraction = Extraction {
+            owners: self.owners,
+            staging: Staging::default(),
+            folders: Vec::new(),
+        };
+        let mut placement = None;
+        for entry in entries.entries().map_err(interrupted)? {
+            let mut entry = entry.map_err(interrupted)?;
+            let kind = entry.header().entry_type();
+            if kind.is_pax_global_extensions() {
+                continue;
+            }
+            let name = plain(&entry.path().map_err(interrupted)?)?;
+            let placement = match &mut placement {
+                Some(placement) => placement,
+                unknown => unknown.insert(self.place(&name, kind.is_dir())?),
+            };
+            extraction.extract(&mut entry, &name, placement)?;
+        }
+        io::copy(archive, &mut io::sink()).map_err(interrupted)?;
+        extraction.commit(Path::new(""))
+    }
+
+    /// Applies Docker's rules to the archive's first entry.
+    fn place(&self, first: &Path, is_folder: bool) -> Result<Placement, FileError> {
+        let (base, found) = self.boundary.resolve_new(self.path)?;
+        let wants_folder = !self.as_copy || (!is_folder && super::names_folder(self.path));
+        let prefix = match found {
+            Some(found) if found.is_dir() => PathBuf::new(),
+            Some(_) if is_folder || wants_folder => return Err(not_a_folder(self.path)),
+            None if wants_folder => return Err(at(self.path)(io::ErrorKind::NotFound.into())),
+            _ => first.to_owned(),
+        };
+        Ok(Placement { prefix, base })
+    }
+}
+
+/// Removes `.` and a leading slash from a path in an archive.
+fn plain(path: &Path) -> Result<PathBuf, FileError> {
+    match path.components().any(|part| part == Component::ParentDir) {
+        true => Err(outside(path)),
+        false => Ok(path
+            .components()
+            .filter(|part| matches!(part, Component::Normal(_)))
+            .collect()),
+    }
+}
+
+fn outside(path: &Path) -> FileError {
+    FileError::Failed(message!(
+        "files.entry-outside",
+        "the archive's entry {path} would be outside the destination",
+        path = path.display()
+    ))
+}
+
+fn not_a_folder(path: &Path) -> FileError {
+    FileError::Failed(message!(
+        "files.not-a-folder",
+        "{path} exists, but is not a folder; delete it, or choose another destination",
+        path = path.display()
+    ))
+}
+
+#[derive(Debug)]
+struct Extraction {
+    owners: Owners,
+    staging: Staging,
+    /// The new folders whose mode and time must wait until their content is complete.
+    folders: Vec<(PathBuf, Attributes)>,
+}
+
+impl Extraction {
+    fn extract<R: Read>(
+        &mut self,
+        entry: &mut Entry<'_, R>,
+        name: &Path,
+        placement: &Placement,
+    ) -> Result<(), FileError> {
+        let target = self.reach(name, placement)?;
+        let (kind, existing) = (entry.header().entry_type(), target.symlink_metadata().ok());
+        let attributes = self.attributes(entry.header(), &target).map_err(interrupted)?;
+        match (kind.is_dir(), existing.as_ref().map(Metadata::is_dir)) {
+            // An existing folder keeps its owner and mode, which a database may insist on.
+            (true, Some(true)) => return Ok(()),
+            (true, Some(false)) => return Err(not_a_folder(&target)),
+            (false, Some(true)) => return Err(is_a_folder(&target)),
+            _ => {}
+        }
+        let is_due = match kind {
+            EntryType::Directory => {
+                self.create_folder(&target, attributes)?;
+                self.folders.len() >= MAX_OPEN_FOLDERS
+            }
+            EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse if !is_pax_sparse(entry) => {
+                self.staging.add(&target, entry, attributes)?
+            }
+            EntryType::Symlink | EntryType::Link => {
+                let original = entry.link_name().map_err(interrupted)?.unwrap_or_default();
+                let link = temporary(&target);
+                self.staging.settle(&target)?;
+                _ = fs::remove_file(&link);
+                if kind.is_symlink() {
+                    let (user, group) = attributes.owner.unzip();
+                    let created = symlink(&original, &link).and_then(|()| lchown(&link, user, group));
+                    created.map_err(at(&target))?;
+                } else {
+                    let original = self.reach(&plain(&original)?, placement)?;
+                    self.staging.settle(&original)?;
+                    fs::hard_link(&original, &link).map_err(at(&original))?;
+                }
+                let renamed = fs::rename(&link, &target);
+                _ = fs::remove_file(&link);
+                renamed.map_err(at(&target))?;
+                false
+            }
+            _ => {
+                return Err(FileError::Failed(message!(
+                    "files.entry-unsupported",
+                    "the archive's entry {path} is a device, a pipe or a sparse file in an unsupported format; leave it out",
+                    path = name.display()
+                )));
+            }
+        };
+        match is_due {
+            true => self.commit(&target),
+            false => Ok(()),
+        }
+    }
+
+    /// Returns the place for an entry. Its parents are created if necessary, and must not be links.
+    fn reach(&mut self, name: &Path, placement: &Placement) -> Result<PathBuf, FileError> {
+        let below = name.strip_prefix(&placement.prefix).map_err(|_| outside(name))?;
+        let mut path = placement.base.clone();
+        for part in below {
+            match path.symlink_metadata() {
+                Ok(found) if found.is_dir() => {}
+                Ok(_) => return Err(not_a_folder(&path)),
+                Err(_) => {
+                    let attributes = Attributes {
+                        owner: self.inherited_owner(&path),
+                        mode: 0o755,
+                        modified: None,
+                    };
+                    self.create_folder(&path, attributes)?;
+                }
+            }
+            path.push(part);
+        }
+        Ok(path)
+    }
+
+    fn create_folder(&mut self, path: &Path, attributes: Attributes) -> Result<(), FileError> {
+        let writable = Attributes {
+            mode: attributes.mode | 0o700,
+            ..attributes
+        };
+        let created = fs::create_dir(path).and_then(|()| writable.apply(&File::open(path)?));
+        created.map_err(at(path))?;
+        self.folders.push((path.to_owned(), attributes));
+        Ok(())
+    }
+
+    fn inherited_owner(&self, path: &Path) -> Option<(u32, u32)> {
+        (self.owners != Owners::Caller).then(|| Attributes::inherited_owner(path))?
+    }
+
+    fn attributes(&self, header: &Header, target: &Path) -> io::Result<Attributes> {
+        let id = |id: u64| u32::try_from(id).map_err(io::Error::other);
+        let (owner, mask) = match self.owners {
+            Owners::Archived => (Some((id(header.uid()?)?, id(header.gid()?)?)), 0o7777),
+            _ => (self.inherited_owner(target), 0o777),
+        };
+        Ok(Attributes {
+            owner,
+            mode: header.mode()? & mask,
+            modified: SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(header.mtime()?)),
+        })
+    }
+
+    /// Commits the staged files, and finishes the folders that do not contain `current`.
+    fn commit(&mut self, current: &Path) -> Result<(), FileError> {
+        self.staging.commit()?;
+        let (open, finished): (Vec<_>, Vec<_>) = std::mem::take(&mut self.folders)
+            .into_iter()
+            .partition(|(path, _)| current.starts_with(path));
+        self.folders = open;
+        for (path, attributes) in finished.into_iter().rev() {
+            let applied = File::open(&path).and_then(|folder| attributes.apply(&folder));
+            applied.map_err(at(&path))?;
+        }
+        Ok(())
+    }
+}
+
+/// The reader would return such an entry's map of holes as part of its content.
+fn is_pax_sparse<R: Read>(entry: &mut Entry<'_, R>) -> bool {
+    let extensions = entry.pax_extensions().ok().flatten().into_iter().flatten();
+    extensions
+        .flatten()
+        .any(|extension| extension.key_bytes().starts_with(b"GNU.sparse."))
+}

@@ -1,0 +1,98 @@
+//! The two-way stream between a client and a process on any node.
+//!
+//! A request that asks to upgrade to [`PROTOCOL`] becomes a sequence of frames in each direction. A frame is one byte for
+//! its [`Kind`], four bytes for the big-endian length of its payload, and the payload. The last frame from the process is
+//! [`Kind::Exit`], so a stream that ends without one was interrupted. A client hangs up by closing the connection.
+
+use std::io;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{Message, apps::sync::Reason};
+
+/// The value of the `Upgrade` header.
+pub const PROTOCOL: &str = "bramble-stream";
+
+/// The content type of a response that holds the process's frames, for a client that did not ask for an upgrade.
+pub const CONTENT_TYPE: &str = "application/vnd.bramble.stream";
+
+/// The size of a frame without its payload.
+pub const HEADER_BYTES: usize = 5;
+
+/// The size limit for a payload.
+pub const MAX_PAYLOAD: usize = 256 << 10;
+
+/// The meaning of a frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// Bytes for standard input.
+    Input = 0,
+    /// Bytes from standard output, or from the terminal.
+    Output = 1,
+    /// Bytes from standard error.
+    Errors = 2,
+    /// The end of standard input.
+    InputEnd = 3,
+    /// The terminal's new [`TerminalSize`], as JSON.
+    Resize = 4,
+    /// An [`Exit`], as JSON.
+    Exit = 5,
+    /// Keeps an idle connection open. Kinds from later versions are read as this one.
+    Heartbeat = 6,
+}
+
+impl Kind {
+    /// Returns the header for a payload of at most [`MAX_PAYLOAD`] bytes.
+    pub fn header(self, length: usize) -> [u8; HEADER_BYTES] {
+        let [a, b, c, d] = u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes();
+        [self as u8, a, b, c, d]
+    }
+
+    /// Returns the kind and the length of the payload.
+    ///
+    /// # Errors
+    /// The payload is larger than [`MAX_PAYLOAD`].
+    pub fn parse([kind, length @ ..]: [u8; HEADER_BYTES]) -> io::Result<(Self, usize)> {
+        let kind = match kind {
+            0 => Self::Input,
+            1 => Self::Output,
+            2 => Self::Errors,
+            3 => Self::InputEnd,
+            4 => Self::Resize,
+            5 => Self::Exit,
+            _ => Self::Heartbeat,
+        };
+        match usize::try_from(u32::from_be_bytes(length)) {
+            Ok(length) if length <= MAX_PAYLOAD => Ok((kind, length)),
+            _ => Err(io::ErrorKind::InvalidData.into()),
+        }
+    }
+}
+
+/// The size of a terminal, in characters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TerminalSize {
+    /// Its height.
+    pub rows: u16,
+    /// Its width.
+    pub columns: u16,
+}
+
+/// The result of a process.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Exit {
+    /// Its exit code.
+    pub code: u16,
+    /// The reason why it could not be run to its end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<Reason>,
+}
+
+impl Exit {
+    /// Returns the result of a process that failed for a known reason.
+    pub fn failed(code: u16, error: Message) -> Self {
+        let error = Some(error.into());
+        Self { code, error }
+    }
+}

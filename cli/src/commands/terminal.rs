@@ -1,0 +1,162 @@
+//! Connects this program's standard streams and terminal to a [process on a node](api::streams).
+
+use std::{future::pending, io};
+
+use api::streams::{self, Kind, TerminalSize};
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use http::{HeaderValue, Method, StatusCode, header};
+use http_body_util::BodyExt as _;
+use hyper_util::rt::TokioIo;
+use rustix::termios::{self, OptionalActions, Termios};
+use serde::Serialize;
+use tokio::{
+    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
+    signal::unix::{SignalKind, signal},
+};
+use tokio_util::io::StreamReader;
+use transport::frames;
+
+use super::{
+    connect::Api,
+    failure::{Exit, Failure},
+};
+use crate::client::whole;
+
+/// The most bytes that are read from standard input at once.
+const PIECE: usize = 64 << 10;
+
+/// The local streams that the process gets, besides the output.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Attachment {
+    pub(super) stdin: bool,
+    pub(super) terminal: bool,
+}
+
+/// Returns the size of the user's terminal, or the traditional one.
+pub(super) fn size() -> TerminalSize {
+    let found = termios::tcgetwinsize(io::stdout()).or_else(|_| termios::tcgetwinsize(io::stdin()));
+    let found = found.ok().filter(|size| size.ws_row > 0 && size.ws_col > 0);
+    let (rows, columns) = found.map_or((24, 80), |size| (size.ws_row, size.ws_col));
+    TerminalSize { rows, columns }
+}
+
+/// Posts `request` to a route that starts a process, and stays connected until it exits. Its exit code becomes ours.
+pub(super) async fn attach(
+    api: &Api,
+    path: &str,
+    request: &impl Serialize,
+    attachment: Attachment,
+) -> Result<(), Failure> {
+    let json = serde_json::to_vec(request).map_err(|error| Failure::failed(error.to_string()))?;
+    let mut headers = frames::upgrade_headers();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    let response = api.open(Method::POST, path, headers, whole(json)).await?;
+    let exit = match response.status() {
+        StatusCode::SWITCHING_PROTOCOLS => {
+            let connection = hyper::upgrade::on(response).await.map_err(|_| lost())?;
+            let (reader, writer) = tokio::io::split(TokioIo::new(connection));
+            let _raw = (attachment.terminal && attachment.stdin).then(RawMode::enter);
+            tokio::select! {
+                exit = receive(reader) => exit?,
+                failure = send(writer, attachment) => return Err(failure),
+                // The terminal must be restored.
+                () = terminated() => return Err(Failure::new(Exit::Process(143), "")),
+            }
+        }
+        // A proxy has dropped the upgrade, which a process without input does not need.
+        StatusCode::OK => {
+            let body = response.into_body().into_data_stream();
+            receive(StreamReader::new(body.map_err(io::Error::other))).await?
+        }
+        _ => return Err(api.refusal(response).await),
+    };
+    let words = exit.error.map(|error| error.text).unwrap_or_default();
+    match u8::try_from(exit.code).unwrap_or(u8::MAX) {
+        0 => Ok(()),
+        code => Err(Failure::new(Exit::Process(code), words)),
+    }
+}
+
+fn lost() -> Failure {
+    Failure::new(
+        Exit::Unreachable,
+        "the connection was lost before the command had finished; check what it had done by then",
+    )
+}
+
+async fn terminated() {
+    match signal(SignalKind::terminate()) {
+        Ok(mut signals) => _ = signals.recv().await,
+        Err(_) => pending().await,
+    }
+}
+
+/// Prints the process's output, and returns its result.
+async fn receive(reader: impl AsyncRead + Unpin) -> Result<streams::Exit, Failure> {
+    let (mut frames, mut stdout, mut stderr) =
+        (frames::read(reader), tokio::io::stdout(), tokio::io::stderr());
+    while let Some(Ok((kind, payload))) = frames.next().await {
+        let sink: &mut (dyn AsyncWrite + Unpin) = match kind {
+            Kind::Output => &mut stdout,
+            Kind::Errors => &mut stderr,
+            Kind::Exit => return serde_json::from_slice(&payload).map_err(|_| lost()),
+            _ => continue,
+        };
+        sink.write_all(&payload).await?;
+        sink.flush().await?;
+    }
+    Err(lost())
+}
+
+/// Sends input and new sizes of the terminal. Returns only if standard input cannot be read.
+async fn send(mut writer: impl AsyncWrite + Unpin, attachment: Attachment) -> Failure {
+    let (mut stdin, mut is_open, mut buffer) = (tokio::io::stdin(), attachment.stdin, vec![0; PIECE]);
+    let mut resizes = signal(SignalKind::window_change())
+        .ok()
+        .filter(|_| attachment.terminal);
+    loop {
+        let resized = async {
+            match &mut resizes {
+                Some(resizes) => resizes.recv().await,
+                None => pending().await,
+            }
+        };
+        let sent = tokio::select! {
+            read = stdin.read(&mut buffer), if is_open => match read {
+                Ok(0) => {
+                    is_open = false;
+                    frames::write(&mut writer, Kind::InputEnd, &[]).await
+                }
+                Ok(count) => frames::write(&mut writer, Kind::Input, &buffer[..count]).await,
+                Err(error) => return Failure::failed(format!("cannot read standard input: {error}")),
+            },
+            _ = resized => {
+                let json = serde_json::to_vec(&size()).expect("a size is two numbers");
+                frames::write(&mut writer, Kind::Resize, &json).await
+            }
+        };
+        if sent.is_err() {
+            // The process's last output and its result may still arrive.
+            return pending().await;
+        }
+    }
+}
+
+/// Passes every key to the process, until it is dropped.
+struct RawMode(Termios);
+
+impl RawMode {
+    fn enter() -> Option<Self> {
+        let before = termios::tcgetattr(io::stdin()).ok()?;
+        let mut raw = before.clone();
+        raw.make_raw();
+        termios::tcsetattr(io::stdin(), OptionalActions::Now, &raw).ok()?;
+        Some(Self(before))
+    }
+}
+
+impl Drop for RawMode {
+    fn drop(&mut self) {
+        _ = termios::tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
+    }
+}

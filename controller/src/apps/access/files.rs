@@ -1,0 +1,348 @@
+//! The routes that list, download, upload and delete the files of an app or of kept volumes.
+
+use std::io;
+
+use api::{
+    apps::files::{FILES_PREFIX, FileAction, FileRequest, Listing, TOTAL_BYTES},
+    message,
+};
+use axum::{
+    Extension,
+    body::Body,
+    extract::{Path, Query, State},
+    response::{IntoResponse, Response},
+};
+use cluster::{
+    access::permissions::Permission::ChangeNodes,
+    apps::{Fate, Location},
+};
+use futures_util::{StreamExt as _, stream};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, header};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::{choose_service, shown};
+use crate::{
+    apps::{Apps, find},
+    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, put},
+};
+
+const BYTES: &str = "application/octet-stream";
+const TAR: &str = "application/x-tar";
+
+/// The length limit for a path, as in Linux.
+const MAX_PATH_BYTES: usize = 4096;
+
+type User = Extension<SignedIn>;
+
+pub(super) fn routes() -> Vec<Route<Apps>> {
+    vec![
+        get("/api/v1/apps/{name}/files", ChangeNodes, list)
+            .doc(
+                Tag::Apps,
+                "List a folder of an app, or of the kept volumes with this id",
+            )
+            .describe(|op| op.returns::<Listing>()),
+        delete("/api/v1/apps/{name}/files", ChangeNodes, remove)
+            .doc(Tag::Apps, "Delete an app's file or folder"),
+        get("/api/v1/apps/{name}/file", ChangeNodes, read)
+            .doc(Tag::Apps, "Download an app's file")
+            .describe(|op| op.returns_file(BYTES)),
+        put("/api/v1/apps/{name}/file", ChangeNodes, write)
+            .doc(Tag::Apps, "Create or replace an app's file")
+            .describe(|op| op.file_body(BYTES)),
+        get("/api/v1/apps/{name}/archive", ChangeNodes, pack)
+            .doc(Tag::Apps, "Download an app's file or folder as a tar archive")
+            .describe(|op| op.returns_file(TAR)),
+        put("/api/v1/apps/{name}/archive", ChangeNodes, unpack)
+            .doc(Tag::Apps, "Extract a tar archive in an app")
+            .describe(|op| op.file_body(TAR)),
+    ]
+}
+
+/// Selects a file or folder.
+#[derive(Debug, Deserialize, JsonSchema)]
+struct Place {
+    /// `VOLUME/PATH`, or an absolute path in a container. Listing an empty path shows the volumes.
+    #[serde(default)]
+    path: String,
+    /// The service whose container has an absolute path. It is optional if the app has only one.
+    service: Option<String>,
+}
+
+/// The options for deleting.
+#[derive(Debug, Deserialize, JsonSchema)]
+struct Deleting {
+    /// Also deletes a folder that is not empty.
+    #[serde(default)]
+    recursive: bool,
+}
+
+/// The options for creating an archive.
+#[derive(Debug, Deserialize, JsonSchema)]
+struct Packing {
+    /// If the path is a link, copies its target instead.
+    #[serde(default)]
+    follow_link: bool,
+}
+
+/// The options for extracting an archive.
+#[derive(Debug, Deserialize, JsonSchema)]
+struct Unpacking {
+    /// The archive holds one file or folder, which takes the path as its name unless that is an existing folder.
+    #[serde(default)]
+    as_copy: bool,
+    /// Uses the owners in the archive, instead of those of the destination.
+    #[serde(default)]
+    keep_owners: bool,
+}
+
+/// A request, and the copy that it is about.
+#[derive(Debug)]
+struct Job {
+    user: String,
+    /// The app that the copy belongs or belonged to.
+    app: String,
+    copy: Location,
+    is_kept: bool,
+    request: FileRequest,
+}
+
+impl Job {
+    fn new(apps: &Apps, user: User, name: &str, place: Place, action: FileAction) -> Result<Self, ApiError> {
+        let (state, Place { path, service }) = (apps.bramble.state(), place);
+        if path.len() > MAX_PATH_BYTES {
+            return Err(ApiError::bad_request(message!(
+                "files.path-too-long",
+                "the path is too long"
+            )));
+        }
+        let is_in_container = path.starts_with('/');
+        // An app's name has no dot, so it cannot be mistaken for an id.
+        let mut unused = state.apps().unused().filter(|copy| copy.fate != Fate::Discarded);
+        let kept = unused.find(|copy| copy.location.generation.to_string() == name);
+        let (app, copy, service) = match kept {
+            Some(_) if is_in_container => {
+                return Err(ApiError::bad_request(message!(
+                    "files.kept-has-no-container",
+                    "kept volumes have no container; start the path with a volume's name"
+                )));
+            }
+            Some(kept) => (kept.app.clone(), kept.location.clone(), None),
+            None => {
+                let app = find(&state, name)?;
+                if action.writes() && app.moving().is_some() {
+                    return Err(moving(name));
+                }
+                let service =
+                    (is_in_container || service.is_some()).then(|| choose_service(name, app, service));
+                (name.to_owned(), app.home.clone(), service.transpose()?)
+            }
+        };
+        Ok(Self {
+            user: user.0.user,
+            app,
+            copy,
+            is_kept: kept.is_some(),
+            request: FileRequest {
+                service,
+                path,
+                action,
+            },
+        })
+    }
+
+    fn url(&self) -> String {
+        format!(
+            "{FILES_PREFIX}{}?{}",
+            self.copy.generation,
+            self.request.to_query()
+        )
+    }
+
+    /// Returns the path for an event, with the service or the id of the kept volumes.
+    fn path(&self) -> String {
+        let path = shown(&self.request.path);
+        match &self.request.service {
+            _ if self.is_kept => format!("{}:{path}", self.copy.generation),
+            Some(service) if path.starts_with('/') => format!("{service}:{path}"),
+            _ => path,
+        }
+    }
+
+    /// Streams the node's response. A download is an attachment that no browser interprets, whatever its name.
+    async fn read(self, apps: Apps, headers: HeaderMap) -> Result<Response, V1Error> {
+        let permit = apps.admit(&self.user, self.copy.node)?;
+        let response = apps.relay(self.copy.node, Request::post(self.url()), Body::empty());
+        let (parts, body) = response.await?.into_parts();
+        let (kind, extension) = match self.request.action {
+            FileAction::List => ("application/json", None),
+            FileAction::Read => (BYTES, Some("")),
+            _ => (TAR, Some(".tar")),
+        };
+        let mut sent = HeaderMap::from_iter([
+            (header::CONTENT_TYPE, HeaderValue::from_static(kind)),
+            (header::CACHE_CONTROL, HeaderValue::from_static("no-store")),
+        ]);
+        if let Some(extension) = extension {
+            let event = message!(
+                "files.downloaded",
+                "{path} was downloaded from app {name}.",
+                path = self.path(),
+                name = self.app
+            );
+            apps.record(&self.user, self.copy.node, event).await?;
+            let name = std::path::Path::new(&self.request.path).file_name();
+            let name = name.and_then(|name| name.to_str()).unwrap_or(&self.app);
+            let name = utf8_percent_encode(name, NON_ALPHANUMERIC);
+            let attachment = HeaderValue::try_from(format!("attachment; filename*=UTF-8''{name}{extension}"));
+            sent.insert(
+                header::CONTENT_DISPOSITION,
+                attachment.expect("it is percent-encoded"),
+            );
+            for name in [header::ETAG, HeaderName::from_static(TOTAL_BYTES)] {
+                if let Some(value) = parts.headers.get(&name) {
+                    sent.insert(name, value.clone());
+                }
+            }
+        }
+        // A download that is cut off must not look complete.
+        let cut = Box::pin(apps.until_cut_off(headers, permit));
+        let pieces = stream::unfold(Some((Body::new(body).into_data_stream(), cut)), |state| async {
+            let (mut body, mut cut) = state?;
+            tokio::select! {
+                piece = body.next() => Some((piece?.map_err(io::Error::other), Some((body, cut)))),
+                () = &mut cut => Some((Err(io::ErrorKind::ConnectionAborted.into()), None)),
+            }
+        });
+        Ok((sent, Body::from_stream(pieces)).into_response())
+    }
+
+    /// Passes a change to the node, and records it. A failed one is recorded too, because it may have changed some files.
+    async fn write(self, apps: Apps, headers: HeaderMap, body: Body) -> Result<StatusCode, V1Error> {
+        let permit = apps.admit(&self.user, self.copy.node)?;
+        let stopping = || {
+            ApiError::unavailable(message!(
+                "files.cut-off",
+                "the operation was interrupted, because you were signed out or the controller stopped; try again"
+            ))
+        };
+        // The event is recorded even if the client disconnects.
+        let task = tokio::spawn(async move {
+            let result = tokio::select! {
+                response = apps.relay(self.copy.node, Request::post(self.url()), body) => response.map(drop),
+                () = apps.clone().until_cut_off(headers, permit) => Err(stopping()),
+                () = apps.until_moving(&self.app), if !self.is_kept => Err(moving(&self.app)),
+            };
+            let (path, name) = (self.path(), &self.app);
+            let event = match (&result, &self.request.action) {
+                (Err(_), _) => message!(
+                    "files.change-failed",
+                    "A change to {path} in app {name} failed.",
+                    path,
+                    name
+                ),
+                (_, FileAction::Delete { .. }) => {
+                    message!("files.deleted", "{path} was deleted from app {name}.", path, name)
+                }
+                _ => message!(
+                    "files.uploaded",
+                    "An upload to {path} in app {name} was saved.",
+                    path,
+                    name
+                ),
+            };
+            result.and(apps.record(&self.user, self.copy.node, event).await)
+        });
+        task.await.map_err(|_| stopping())??;
+        Ok(StatusCode::NO_CONTENT)
+    }
+}
+
+fn moving(name: &str) -> ApiError {
+    ApiError::conflict(message!(
+        "files.app-moving",
+        "the files of app {name} cannot be changed while it moves; try again afterwards",
+        name
+    ))
+}
+
+async fn list(
+    State(apps): State<Apps>,
+    user: User,
+    Path(name): Path<String>,
+    Query(place): Query<Place>,
+    headers: HeaderMap,
+) -> Result<Response, V1Error> {
+    let job = Job::new(&apps, user, &name, place, FileAction::List)?;
+    job.read(apps, headers).await
+}
+
+async fn read(
+    State(apps): State<Apps>,
+    user: User,
+    Path(name): Path<String>,
+    Query(place): Query<Place>,
+    headers: HeaderMap,
+) -> Result<Response, V1Error> {
+    let job = Job::new(&apps, user, &name, place, FileAction::Read)?;
+    job.read(apps, headers).await
+}
+
+async fn pack(
+    State(apps): State<Apps>,
+    user: User,
+    Path(name): Path<String>,
+    Query(place): Query<Place>,
+    Query(Packing { follow_link }): Query<Packing>,
+    headers: HeaderMap,
+) -> Result<Response, V1Error> {
+    let job = Job::new(&apps, user, &name, place, FileAction::Pack { follow_link })?;
+    job.read(apps, headers).await
+}
+
+async fn write(
+    State(apps): State<Apps>,
+    user: User,
+    Path(name): Path<String>,
+    Query(place): Query<Place>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<StatusCode, V1Error> {
+    let tag = headers.get(header::IF_MATCH);
+    let if_match = tag.map(|tag| shown(&String::from_utf8_lossy(tag.as_bytes())));
+    let job = Job::new(&apps, user, &name, place, FileAction::Write { if_match })?;
+    job.write(apps, headers, body).await
+}
+
+async fn unpack(
+    State(apps): State<Apps>,
+    user: User,
+    Path(name): Path<String>,
+    Query(place): Query<Place>,
+    Query(Unpacking { as_copy, keep_owners }): Query<Unpacking>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<StatusCode, V1Error> {
+    let job = Job::new(
+        &apps,
+        user,
+        &name,
+        place,
+        FileAction::Unpack { as_copy, keep_owners },
+    )?;
+    job.write(apps, headers, body).await
+}
+
+async fn remove(
+    State(apps): State<Apps>,
+    user: User,
+    Path(name): Path<String>,
+    Query(place): Query<Place>,
+    Query(Deleting { recursive }): Query<Deleting>,
+    headers: HeaderMap,
+) -> Result<StatusCode, V1Error> {
+    let job = Job::new(&apps, user, &name, place, FileAction::Delete { recursive })?;
+    job.write(apps, headers, Body::empty()).await
+}

@@ -1,0 +1,275 @@
+//! `bramble app exec`, `cp` and `files`, through a node that is not the leader.
+
+use std::{
+    fs,
+    io::{BufRead as _, BufReader, Read as _, Write as _},
+    os::unix::fs::symlink,
+    process::{Child, Command},
+};
+
+use serde_json::{Value, json};
+use tests::{apps::Bramble, demo::program};
+
+use super::{Operator, deploy, sign_in, start};
+
+const COMPOSE: &str = "services:
+  keeper:
+    image: debian-tools:test
+    command: [sleep, infinity]
+    stop_signal: SIGKILL
+    volumes: ['data:/data', 'media:/media:ro']
+volumes:
+  data:
+  media:
+";
+
+/// Runs a shell on a terminal, resizes it, interrupts a command, and prints the exit code.
+const TERMINAL: &str = r#"
+import os, pty, signal, sys, termios
+signal.alarm(120)
+pid, terminal = pty.fork()
+if pid == 0:
+    os.execv(sys.argv[1], [sys.argv[1], "app", "exec", "shop", "sh"])
+def expect(text):
+    seen = b""
+    while text not in seen:
+        seen += os.read(terminal, 4096)
+expect(b" # ")
+termios.tcsetwinsize(terminal, (41, 133))
+os.write(terminal, b"(until stty size | grep '^41 133'; do sleep 0.1; done; echo resized$((1+1)); sleep 1000)\n")
+expect(b"resized2")
+os.write(terminal, b"\x03")
+expect(b" # ")
+os.write(terminal, b"exit 9\n")
+print(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+"#;
+
+/// Returns bytes that include every value, and do not repeat at the size of any buffer.
+fn content(length: usize) -> Vec<u8> {
+    (0..=255).chain([1, 2, 0]).cycle().take(length).collect()
+}
+
+fn refused(operator: &Operator, line: &str, reason: &str) {
+    let done = operator.does(line);
+    assert!(
+        done.code != 0 && done.err.contains(reason),
+        "bramble {line}: {done:?}"
+    );
+}
+
+/// Kills a client before its input is closed.
+fn end(mut child: Child) {
+    let _input = child.stdin.take();
+    child.kill().unwrap();
+    child.wait().unwrap();
+}
+
+#[test]
+fn an_admin_runs_commands_and_copies_files_through_any_node_and_links_stay_inside_their_volume() {
+    let Some(bramble) = start(2) else { return };
+    bramble.push("tools");
+    deploy(&bramble, "shop", COMPOSE, 1);
+    let operator = Operator::new();
+    sign_in(&operator, &bramble, 1);
+
+    commands(&bramble, &operator);
+    copies(&bramble, &operator);
+    links_and_downloads(&bramble, &operator);
+    unfinished_uploads(&bramble, &operator);
+
+    operator.succeeds("app stop shop");
+    refused(&operator, "app exec shop true", "is not running");
+    refused(
+        &operator,
+        "app cp shop:/etc/passwd .",
+        "only while its service is running",
+    );
+    operator.succeeds("app cp shop:/data/note stopped");
+    assert_eq!(fs::read(operator.home.path().join("stopped")).unwrap(), b"new");
+
+    operator.succeeds("app remove shop");
+    let apps = bramble.send("GET", "/api/v1/apps", &Value::Null).json();
+    let id = apps["kept"][0]["id"].as_str().unwrap();
+    refused(
+        &operator,
+        &format!("app files {id}:data --delete -r"),
+        "whole volume",
+    );
+    refused(
+        &operator,
+        &format!("app files {id}:data/site --delete"),
+        "not empty",
+    );
+    operator.succeeds(&format!("app files {id}:data/site --delete -r"));
+    let listed = operator.succeeds(&format!("app files {id}:data"));
+    assert!(listed.contains("note") && !listed.contains("site"), "{listed}");
+
+    let events = bramble
+        .send("GET", "/api/v1/activity?limit=200", &Value::Null)
+        .text();
+    for event in [
+        "The command cat was sent to service keeper",
+        "data/site was downloaded",
+        "An upload to keeper:/tmp",
+        "data/site was deleted",
+    ] {
+        assert!(events.contains(event), "{event}: {events}");
+    }
+    assert!(!events.contains("hunter2"));
+}
+
+fn commands(bramble: &Bramble, operator: &Operator) {
+    let done = operator.does("app exec -u 12:34 -w /data -e WORD=hunter2 shop sh -c 'echo $(id -u):$(id -g) $PWD $WORD; echo oops >&2; exit 7'");
+    assert_eq!(
+        (done.code, &*done.out, &*done.err),
+        (7, "12:34 /data hunter2\n", "oops\n")
+    );
+    assert!([126, 127].contains(&operator.does("app exec shop nonsense").code));
+    refused(operator, "app exec -s web shop true", "no service named web");
+
+    let input = content(3 << 20);
+    assert!(
+        operator
+            .type_in(&["app", "exec", "shop", "cat"], input.clone())
+            .raw
+            == input
+    );
+    assert_eq!(operator.succeeds_with("app exec shop head -c 1", input), "\0");
+
+    let mut python = Command::new("python3");
+    python.args(["-c", TERMINAL]).arg(program());
+    let output = python
+        .env("OPENFAAS_CONFIG", operator.home.path().join("logins"))
+        .output()
+        .unwrap();
+    assert_eq!(output.stdout, b"9\n", "{output:?}");
+
+    // A command whose client vanishes is ended, and does not mistake that for the end of its input.
+    let mut client = operator.starts("app exec -u 12 shop sh -c 'echo $$; cat; touch /tmp/committed'");
+    let pid = BufReader::new(client.stdout.as_mut().unwrap())
+        .lines()
+        .next()
+        .unwrap()
+        .unwrap();
+    end(client);
+    bramble.wait("the command to end", || {
+        (!bramble.exec("shop", "ls /proc").lines().any(|entry| entry == pid)).then_some(())
+    });
+    assert_eq!(bramble.exec("shop", "ls /tmp"), "");
+}
+
+fn copies(bramble: &Bramble, operator: &Operator) {
+    let (home, large) = (operator.home.path(), content(3 << 20));
+    fs::create_dir_all(home.join("site/empty")).unwrap();
+    fs::write(home.join("site/large ü"), &large).unwrap();
+    symlink("large ü", home.join("site/link")).unwrap();
+    bramble.exec("shop", "chown 472:473 /data");
+    operator.succeeds("app cp site shop:data");
+    assert_eq!(
+        bramble.exec("shop", "stat -c %u:%g /data/site/* | uniq"),
+        "472:473"
+    );
+    operator.succeeds("app cp shop:data/site back");
+    assert!(fs::read(home.join("back/link")).unwrap() == large && home.join("back/empty").is_dir());
+
+    let archive = operator.does("app cp shop:/data/site/. -").raw;
+    operator.succeeds_with("app cp - shop:/tmp", archive);
+    assert_eq!(
+        bramble.exec("shop", "cmp /tmp/link /data/site/link; cd /tmp; echo *"),
+        "empty large ü link"
+    );
+    refused(operator, "app cp site shop:/media", "Read-only");
+    refused(operator, "app cp site shop:data/no/such", "does not exist");
+    assert_eq!(operator.does("app cp shop:data/nothing .").code, 5);
+
+    // Docker mounts this file on its own.
+    operator.file("hostname", "renamed");
+    operator.succeeds("app cp hostname shop:/etc");
+    assert_eq!(bramble.exec("shop", "cat /etc/hostname"), "renamed");
+}
+
+fn links_and_downloads(bramble: &Bramble, operator: &Operator) {
+    let secret = operator.home.path().join("secret");
+    fs::write(&secret, "private").unwrap();
+    let links = format!(
+        "cd /data; ln -s {} node; ln -s /etc etc; ln -s .. up; echo '<script>' >a.html",
+        secret.display()
+    );
+    bramble.exec("shop", &links);
+    for (line, reason) in [
+        ("app cp -L shop:data/node got", "does not exist"),
+        ("app cp hostname shop:data/node", "does not exist"),
+        ("app cp shop:/data/etc/passwd got", "leads out of its volume"),
+        ("app files shop:data/up/", "leads out of its volume"),
+        ("app files shop:data/../..", "invalid path"),
+    ] {
+        refused(operator, line, reason);
+    }
+    assert_eq!(fs::read(secret).unwrap(), b"private");
+
+    let (admin, file) = (
+        bramble.lan.hosts[1].client(),
+        "/api/v1/apps/shop/file?path=data/a.html",
+    );
+    let download = admin.get(file);
+    assert_eq!(download.text(), "<script>\n");
+    assert_eq!(download.header("content-type"), "application/octet-stream");
+    assert!(download.header("content-disposition").starts_with("attachment;"));
+    let editor = admin.with("if-match", download.header("etag"));
+    assert_eq!(editor.send("PUT", file, "first").status, 204);
+    assert_eq!(editor.send("PUT", file, "second").status, 412);
+    let input = json!({"command": ["cat"], "stdin": true});
+    assert_eq!(editor.post_json("/api/v1/apps/shop/exec", &input).status, 426);
+}
+
+/// Starts to replace `/data/note`, and returns the client with the rest of its archive.
+fn begin_upload(bramble: &Bramble, operator: &Operator) -> (Child, Vec<u8>) {
+    fs::write(operator.home.path().join("note"), content(2 << 20)).unwrap();
+    let mut tar = Command::new("tar");
+    let mut archive = tar
+        .args(["-c", "note"])
+        .current_dir(operator.home.path())
+        .output()
+        .unwrap()
+        .stdout;
+    let (mut client, rest) = (operator.starts("app cp - shop:data"), archive.split_off(1 << 20));
+    client.stdin.as_mut().unwrap().write_all(&archive).unwrap();
+    bramble.wait("the upload to begin", || {
+        has_temporary_file(bramble).then_some(())
+    });
+    (client, rest)
+}
+
+fn has_temporary_file(bramble: &Bramble) -> bool {
+    bramble.exec("shop", "ls -a /data").contains(".bramble-part")
+}
+
+fn unfinished_uploads(bramble: &Bramble, operator: &Operator) {
+    operator.succeeds_with("app exec shop sh -c 'cat >/data/note'", "old");
+    end(begin_upload(bramble, operator).0);
+    bramble.wait("the clean-up", || (!has_temporary_file(bramble)).then_some(()));
+    assert_eq!(bramble.exec("shop", "cat /data/note"), "old");
+
+    // A backup pauses an upload.
+    let (mut client, rest) = begin_upload(bramble, operator);
+    operator.file("passphrase", "otter paper violet engine");
+    operator.succeeds("backup during.bramble --passphrase-file passphrase");
+    client.stdin.take().unwrap().write_all(&rest).unwrap();
+    assert!(client.wait().unwrap().success());
+    assert_eq!(
+        operator.succeeds("app exec shop sh -c 'wc -c </data/note; printf new >/data/note'"),
+        "2097152\n"
+    );
+
+    // A move interrupts it, because the rest would be written to the copy that is left behind.
+    let (mut client, rest) = begin_upload(bramble, operator);
+    bramble.move_to("shop", 0);
+    _ = client.stdin.take().unwrap().write_all(&rest);
+    let mut error = String::new();
+    client.stderr.take().unwrap().read_to_string(&mut error).unwrap();
+    assert!(
+        !client.wait().unwrap().success() && error.contains("move"),
+        "{error}"
+    );
+    assert_eq!(operator.succeeds("app exec shop cat /data/note"), "new");
+}
