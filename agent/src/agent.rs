@@ -355,6 +355,7 @@ impl Agent {
                     sources_dir: sources::home(config.node),
                     sandboxes_dir: sandboxes_beside(&sources::home(config.node)),
                     packages_dir: packages::home(&config.state_dir),
+                    app_logs_dir: config.state_dir.join("app-logs"),
                     root: config.root.clone(),
                     mock_pins: config.virtual_board.is_some(),
                     image_store: self

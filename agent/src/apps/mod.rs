@@ -245,6 +245,9 @@ impl Shared {
                 _ = timeout(RETRY, updates.changed()).await;
                 continue;
             }
+            if updates.borrow().is_some() {
+                engine.prune_saved_logs(&self.orders());
+            }
             if orders.copies.is_empty() {
                 self.reserve.release();
             }

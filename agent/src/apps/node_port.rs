@@ -198,7 +198,7 @@ impl Apps {
             since: None,
             follow: request.follow,
         };
-        let mut streams = Vec::new();
+        let (mut streams, mut current) = (Vec::new(), Vec::new());
         for container in engine
             .app_containers(None)
             .await
@@ -214,6 +214,7 @@ impl Apps {
                 let lines = engine
                     .service_logs(&container.id, wanted)
                     .map_err(|error| error.message())?;
+                current.push(container.clone());
                 streams.push(lines.map(move |line| LogLine {
                     service: container.service.clone(),
                     timestamp: line.time,
@@ -221,7 +222,8 @@ impl Apps {
                 }));
             }
         }
-        Ok(streamed(stream::select_all(streams).map(|line| {
+        let saved = stream::iter(engine.saved_logs(&request, &current).await);
+        Ok(streamed(saved.chain(stream::select_all(streams)).map(|line| {
             Ok(Bytes::from(serde_json::to_string(&line)? + "\n"))
         })))
     }

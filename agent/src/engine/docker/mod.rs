@@ -107,6 +107,8 @@ pub struct DockerConfig {
     pub sandboxes_dir: PathBuf,
     /// The directory of unpacked Python wheels.
     pub packages_dir: PathBuf,
+    /// The directory for the output of apps' earlier containers.
+    pub app_logs_dir: PathBuf,
     /// The root of the file system in which devices for containers are found, normally `/`.
     pub root: PathBuf,
     /// Whether gpiozero simulates its pins, as on a virtual Pi.

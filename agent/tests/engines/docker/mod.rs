@@ -495,6 +495,7 @@ fn an_unresponsive_docker_is_reported_with_its_address() {
         secrets_dir: std::env::temp_dir().join("bramble-test-secrets"),
         sources_dir: std::env::temp_dir().join("bramble-test-sources"),
         packages_dir: std::env::temp_dir().join("bramble-test-packages"),
+        app_logs_dir: std::env::temp_dir().join("bramble-test-app-logs"),
         mock_pins: false,
         root: "/".into(),
         image_store: agent::engine::docker::DockerImageStore::new(Some(

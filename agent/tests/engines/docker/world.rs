@@ -107,6 +107,7 @@ impl World {
             secrets_dir: std::env::temp_dir().join("bramble-test-secrets"),
             sources_dir: std::env::temp_dir().join("bramble-test-sources"),
             packages_dir: std::env::temp_dir().join("bramble-test-packages"),
+            app_logs_dir: std::env::temp_dir().join("bramble-test-app-logs"),
             sandboxes_dir: std::env::temp_dir().join("bramble-test-sandboxes"),
             mock_pins: false,
             root: "/".into(),

@@ -76,6 +76,7 @@ fn on_a_host(networks: u8, test: impl AsyncFnOnce(&mut World) + Send) {
         secrets_dir: host.folder().join("secrets"),
         sources_dir: host.folder().join("sources"),
         packages_dir: host.folder().join("packages"),
+        app_logs_dir: host.folder().join("app-logs"),
         sandboxes_dir: host.folder().join("sandboxes"),
         mock_pins: false,
         root: "/".into(),

@@ -4,6 +4,7 @@
 
 mod create;
 mod exec;
+mod saved_logs;
 mod tool;
 
 use std::{
@@ -232,9 +233,9 @@ impl DockerEngine {
         for options in mounts.filter_map(|mount| mount.volume_options.as_mut()) {
             options.labels = Some(self.copy_labels(new.copy));
         }
-        let created = self
-            .create_named(&open, &format!("{prefix}-{}", new.name), body)
-            .await;
+        let name = format!("{prefix}-{}", new.name);
+        self.save_logs(&name).await;
+        let created = self.create_named(&open, &name, body).await;
         created.map_err(|error| start_failed(&new.service.image, &open.platform, error))
     }
 
@@ -286,8 +287,9 @@ impl DockerEngine {
         ignore_statuses(stopped, &[304, 404]).map_err(|error| self.app_failed(error))
     }
 
-    /// Removes a container. Its volumes' data stays.
+    /// Removes a container. Its volumes' data stays, and so does the end of its output.
     pub(crate) async fn remove_service(&self, id: &str) -> Result<(), EngineError> {
+        self.save_logs(id).await;
         let removed = tool::remove(&self.opened()?.docker, id).await;
         removed.map_err(|error| self.app_failed(error))
     }
