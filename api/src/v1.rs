@@ -1,5 +1,6 @@
 //! The request and response types of Bramble's own API under `/api/v1/`, with one module per feature.
 
+mod app_updates;
 mod apps;
 mod backup;
 mod clocks;
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Message, MessageId};
 
+pub use app_updates::{AppRollback, AppUpdateCheck, AppUpdateProgress, AppUpdates, ImageChange, UpdateApp};
 pub use apps::{
     App, AppAccess, AppCheck, AppPhase, AppPlace, AppService, AppStandby, AppTransfer, AppVariable,
     AppVolume, Apps, Finding, FormatDisk, KeptVolumes, NewStandby, PutApp, StoreApp, Verdict,

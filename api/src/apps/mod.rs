@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Memory, versioned::Versioned};
 pub use model::{
-    Build, Condition, File, Files, HealthCheck, Model, Mount, MountSource, Port, Protocol, Restart, Service,
-    Volume,
+    Build, Condition, File, Files, HealthCheck, Model, Mount, MountSource, Port, Protocol, PullPolicy,
+    Restart, Service, Volume,
 };
 pub use volumes::image_volume_stem;
 

@@ -37,6 +37,8 @@ pub struct Service {
     /// The image. For a service with `build`, this is the name to give the result.
     pub image: String,
     pub build: Option<Build>,
+    #[serde(skip_serializing_if = "PullPolicy::is_default")]
+    pub pull_policy: PullPolicy,
     pub platform: Option<Platform>,
     pub command: Option<Vec<String>>,
     pub entrypoint: Option<Vec<String>>,
@@ -97,6 +99,25 @@ impl Service {
         let default = self.memory_limit.unwrap_or(DEFAULT_SERVICE_MEMORY);
         self.memory_reservation
             .unwrap_or(default.min(DEFAULT_SERVICE_MEMORY))
+    }
+}
+
+/// When a deployment looks up a service's image, from the most to the least permissive.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PullPolicy {
+    /// Every time.
+    #[default]
+    Always,
+    /// Only if the app does not have it yet.
+    Missing,
+    /// Like [`Self::Missing`], but never in a registry.
+    Never,
+}
+
+impl PullPolicy {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
     }
 }
 

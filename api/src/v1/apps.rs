@@ -51,6 +51,12 @@ pub struct App {
     pub transfer: Option<AppTransfer>,
     /// Why the last standby copy failed, or a move in the last ten minutes.
     pub transfer_error: Option<Reason>,
+    /// Its update in progress, and the version that a rollback returns to.
+    #[serde(default)]
+    pub updates: super::AppUpdates,
+    /// Remarks on a deployment, such as the images that it changes. Only the response to that request has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<Reason>,
     /// Its standby copy, if it should have one.
     pub standby: Option<AppStandby>,
     /// Every other node, with the reason why the app cannot move there, if any.
@@ -61,7 +67,7 @@ pub struct App {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum AppPhase {
-    /// Some services are not ready yet.
+    /// Some services are not ready yet, or it is being updated or rolled back.
     #[default]
     Starting,
     /// At least one service is running, and any others have completed.
@@ -152,8 +158,11 @@ pub struct KeptVolumes {
     pub app: String,
     /// Their node.
     pub node: String,
-    /// Whether a new app with that name uses them. If not, the app continued from its standby copy, and left them behind.
+    /// Whether a new app with that name uses them. If not, a recovery, an update or a rollback left them behind.
     pub reusable: bool,
+    /// Whether a rollback of the app returns to them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub for_rollback: bool,
     /// Their size, once it has been measured.
     pub bytes: Option<u64>,
 }

@@ -198,13 +198,13 @@ impl Api {
         path: &str,
         value: &impl Serialize,
         extra: Duration,
-    ) -> Result<Option<String>, Failure> {
+    ) -> Result<Result<Answer, String>, Failure> {
         match self.client.send_json_slowly(method, path, value, extra).await {
-            Ok(_) => Ok(None),
+            Ok(answer) => Ok(Ok(answer)),
             Err(ClientError::Refused {
                 status: StatusCode::PRECONDITION_REQUIRED,
                 words,
-            }) => Ok(Some(words)),
+            }) => Ok(Err(words)),
             Err(error) => Err(self.failure(error)),
         }
     }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt};
 use api::{Generation, apps::sync::Reason};
 use serde::{Deserialize, Serialize};
 
-use super::{Images, Outline, Place, Step};
+use super::{Images, Outline, Place, Step, update::Update};
 use crate::{
     roles::{Permission, Requirement},
     sealed::Sealed,
@@ -98,6 +98,8 @@ pub enum AppChange {
         /// The cause, unless an admin cancelled it.
         failure: Option<Reason>,
     },
+    /// Update it, or roll it back.
+    Update(Update),
     /// Keep a standby copy.
     Standby {
         /// Where.
@@ -137,11 +139,24 @@ impl FeatureAction for AppAction {
     }
 
     fn first_release(&self) -> Release {
-        Release::V0_7
+        match self {
+            Self::ChangeApp {
+                change: AppChange::Update(_),
+                ..
+            } => Release::V0_8,
+            _ => Release::V0_7,
+        }
     }
 
     fn takes_space(&self) -> bool {
-        matches!(self, Self::PutApp { .. })
+        matches!(
+            self,
+            Self::PutApp { .. }
+                | Self::ChangeApp {
+                    change: AppChange::Update(Update::Begin { .. }),
+                    ..
+                }
+        )
     }
 }
 
@@ -153,6 +168,10 @@ impl fmt::Display for AppAction {
                 name,
                 change: AppChange::PinImages { .. },
             } => write!(f, "pin the images of app {name}"),
+            Self::ChangeApp {
+                name,
+                change: AppChange::Update(Update::Begin { .. }),
+            } => write!(f, "update app {name}"),
             Self::ChangeApp { name, change } => write!(f, "change app {name}: {change:?}"),
             Self::DeleteVolumes { generation } => write!(f, "delete the volumes {generation}"),
             Self::ForgetCopies { generations } => write!(f, "forget {} deleted copies", generations.len()),

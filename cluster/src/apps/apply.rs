@@ -15,14 +15,15 @@ use api::{
 use super::{
     App, AppAction, AppChange, Content, Failure, Fate, Location, Place, Standby, Step, Transfer, UnusedCopy,
     plan, ports,
+    update::{Update, Updates, plan::check_idle},
 };
 use crate::state::{apply::Change, outcome::Refusal};
 
-fn refused(message: Message) -> Refusal {
+pub(super) fn refused(message: Message) -> Refusal {
     Refusal::App(message.into())
 }
 
-fn changed_meanwhile(name: &str) -> Refusal {
+pub(super) fn changed_meanwhile(name: &str) -> Refusal {
     refused(message!(
         "apps.changed-meanwhile",
         "app {name} was changed in the meantime; try again",
@@ -32,18 +33,18 @@ fn changed_meanwhile(name: &str) -> Refusal {
 
 /// The side effects of a change to one app. They are collected first, because a refusal must leave the state untouched.
 #[derive(Default)]
-struct Effects {
-    event: Option<Message>,
-    unused: Vec<(Location, Fate)>,
+pub(super) struct Effects {
+    pub(super) event: Option<Message>,
+    pub(super) unused: Vec<(Location, Fate)>,
 }
 
 impl Effects {
-    fn discard(&mut self, location: Option<Location>) {
+    pub(super) fn discard(&mut self, location: Option<Location>) {
         self.unused
             .extend(location.map(|location| (location, Fate::Discarded)));
     }
 
-    fn cancel_transfer(&mut self, app: &mut App) {
+    pub(super) fn cancel_transfer(&mut self, app: &mut App) {
         self.discard(app.transfer.take().map(|transfer| transfer.to));
     }
 
@@ -93,6 +94,7 @@ impl Change<'_> {
                         None => Content::New,
                     },
                     transfer: None,
+                    updates: Updates::default(),
                     failure: None,
                     standby: None,
                 };
@@ -100,6 +102,10 @@ impl Change<'_> {
             }
             AppAction::ChangeApp { name, change } => self.change_app(&name, change),
             AppAction::DeleteVolumes { generation } => {
+                // The earlier images must not run on newer data by surprise.
+                if let Some(name) = self.state.apps.rolls_back_to(generation).map(str::to_owned) {
+                    return self.change_app(&name, AppChange::Update(Update::Forget));
+                }
                 let copy = self.state.apps.unused.get_mut(&generation);
                 let Some(copy) = copy.filter(|copy| copy.fate != Fate::Discarded) else {
                     return Err(refused(message!(
@@ -124,7 +130,7 @@ impl Change<'_> {
         }
     }
 
-    fn new_copy(&self, Place { node, disk }: Place) -> Location {
+    pub(super) fn new_copy(&self, Place { node, disk }: Place) -> Location {
         let generation = Generation {
             epoch: self.state.epoch,
             number: self.revision,
@@ -141,8 +147,10 @@ impl Change<'_> {
         new.namespaces
             .iter()
             .try_for_each(|namespace| self.check_namespace(namespace))?;
+        if let Some(old) = self.state.apps.get(name) {
+            check_idle(name, old).map_err(refused)?;
+        }
         let app = match self.state.apps.get(name) {
-            Some(old) if old.moving().is_some() => return Err(is_moving(name)),
             Some(old) => App {
                 version: new.version,
                 definition: new.definition,
@@ -151,6 +159,10 @@ impl Change<'_> {
                 images: new.images,
                 namespaces: new.namespaces,
                 stopped: new.stopped,
+                updates: Updates {
+                    failure: None,
+                    ..old.updates.clone()
+                },
                 ..old.clone()
             },
             None if self.state.apps.apps.len() >= MAX_APPS => {
@@ -165,7 +177,6 @@ impl Change<'_> {
         let node = self.state.node(app.home.node);
         let node = node.ok_or(Refusal::NoSuchNode(app.home.node))?.facts.name.clone();
         let apps = &mut self.state.apps;
-        apps.unused.remove(&app.home.generation);
         if app.content == Content::Restoring {
             let kept = apps
                 .unused
@@ -221,7 +232,12 @@ impl Change<'_> {
             AppChange::PinImages { version, images } if version == app.version => app.images.extend(images),
             AppChange::Ready(generation) if is_home(generation) => app.content = Content::Ready,
             AppChange::Move(place) => self.begin_move(name, &mut app, place, &mut effects)?,
-            AppChange::Copy if app.transfer.is_none() && app.content == Content::Ready => {
+            AppChange::Update(update) => self.update_app(name, &mut app, update, &mut effects)?,
+            AppChange::Copy
+                if app.transfer.is_none()
+                    && app.updates.pending.is_none()
+                    && app.content == Content::Ready =>
+            {
                 let standby = app.standby.as_ref().ok_or_else(|| changed_meanwhile(name))?;
                 app.transfer = Some(self.new_transfer(standby.place.clone(), false));
             }
@@ -274,6 +290,10 @@ impl Change<'_> {
     fn remove_app(&mut self, name: &str, mut app: App, volumes: bool) {
         let mut effects = Effects::default();
         effects.cancel_transfer(&mut app);
+        effects.cancel_update(&mut app);
+        if volumes {
+            self.forget_earlier(&mut app, &mut effects);
+        }
         let is_kept = !volumes && app.content == Content::Ready;
         // The standby copy may be the only one left, even if the app's node is up.
         if is_kept {
@@ -322,9 +342,7 @@ impl Change<'_> {
         place: Place,
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
-        if app.moving().is_some() {
-            return Err(is_moving(name));
-        }
+        check_idle(name, app).map_err(refused)?;
         if app.content != Content::Ready || app.home.place() == place {
             return Err(changed_meanwhile(name));
         }
@@ -448,6 +466,7 @@ impl Change<'_> {
             .filter(|_| is_still_lost)
             .ok_or_else(|| changed_meanwhile(name))?;
         effects.cancel_transfer(app);
+        effects.cancel_update(app);
         effects
             .unused
             .push((std::mem::replace(&mut app.home, copy), Fate::Superseded));
@@ -471,6 +490,9 @@ impl Change<'_> {
             .collect();
         let node = app.as_ref().map(|app| app.home.node);
         let apps = &mut self.state.apps;
+        if let Some(app) = &app {
+            apps.unused.remove(&app.home.generation);
+        }
         match app {
             Some(app) => apps.apps.insert(name.to_owned(), Arc::new(app)),
             None => apps.apps.remove(name),
@@ -513,6 +535,14 @@ impl Change<'_> {
         let apps = &mut self.state.apps;
         for app in apps.apps.values_mut().map(Arc::make_mut) {
             hand_over(&mut app.home.node, &app.home.disk);
+            if let Some(incoming) = app
+                .updates
+                .pending
+                .as_mut()
+                .and_then(|pending| pending.update.as_mut())
+            {
+                hand_over(&mut incoming.copy.node, &incoming.copy.disk);
+            }
             if let Some(Standby { place, copy, .. }) = &mut app.standby {
                 hand_over(&mut place.node, &place.disk);
                 if let Some((copy, _)) = copy {
@@ -557,12 +587,4 @@ impl Change<'_> {
             Arc::make_mut(app).namespaces.remove(namespace);
         }
     }
-}
-
-fn is_moving(name: &str) -> Refusal {
-    refused(message!(
-        "apps.is-moving",
-        "app {name} is moving; wait until it has finished, or cancel the move",
-        name
-    ))
 }

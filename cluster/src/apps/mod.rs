@@ -10,6 +10,7 @@
 //! | [`ports`] | port conflicts, and the names that functions use |
 //! | [`orders`] | each node's orders |
 //! | [`plan`] | the leader's next steps |
+//! | [`update`] | updates and rollbacks |
 //! | [`volumes`] | the volumes that an app no longer uses |
 //! | [`view`] | API responses |
 
@@ -19,6 +20,7 @@ pub mod orders;
 pub mod place;
 pub mod plan;
 pub mod ports;
+pub mod update;
 pub mod view;
 pub mod volumes;
 
@@ -77,6 +79,23 @@ impl Apps {
         self.unused.values()
     }
 
+    /// The copy with this generation, if no app uses it and it is not being deleted.
+    fn unused_copy(&self, generation: Generation) -> Option<&Location> {
+        let copy = self.unused.get(&generation)?;
+        (copy.fate != Fate::Discarded).then_some(&copy.location)
+    }
+
+    /// The app whose rollback returns to this copy.
+    fn rolls_back_to(&self, generation: Generation) -> Option<&str> {
+        let is_its = |app: &App| app.updates.earlier_copy() == Some(generation);
+        self.iter().find(|(_, app)| is_its(app)).map(|(name, _)| name)
+    }
+
+    /// Whether any app has data about updates, which 0.7 would lose.
+    pub(crate) fn have_updates(&self) -> bool {
+        self.apps.values().any(|app| !app.updates.is_unused())
+    }
+
     /// The volumes that a removed app with this name left for its successor.
     pub fn kept_for(&self, name: &str) -> Option<&Location> {
         let mut kept = self.unused().filter(|copy| copy.fate == Fate::Kept);
@@ -105,7 +124,7 @@ impl Apps {
             .apps
             .values()
             .filter(move |app| app.home.node == node || is_target(app));
-        apps.flat_map(|app| app.images.values())
+        apps.flat_map(|app| app.images.values().chain(app.latest_images().values()))
     }
 }
 
@@ -142,6 +161,9 @@ pub struct App {
     pub content: Content,
     /// The move or standby copy in progress.
     pub transfer: Option<Transfer>,
+    /// Its update in progress, and the version that a rollback returns to.
+    #[serde(default, skip_serializing_if = "update::Updates::is_unused")]
+    pub updates: update::Updates,
     /// The last failed transfer, unless one has succeeded since.
     pub failure: Option<Failure>,
     /// Its standby copy, if it should have one.
@@ -276,13 +298,13 @@ pub struct Transfer {
     pub since: Timestamp,
 }
 
-/// The steps of a [`Transfer`], in order.
+/// The steps of a [`Transfer`] or an update, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
     /// The target fetches the images, while the app keeps running.
     Preparing,
-    /// The app is being stopped. Only moves have this step.
+    /// The app is being stopped. A standby copy skips this step.
     Stopping,
     /// The target receives the volumes.
     Copying,
@@ -328,8 +350,8 @@ pub struct UnusedCopy {
 pub enum Fate {
     /// It is kept for the next app with that name.
     Kept,
-    /// Another copy took its place, or it was a removed app's standby copy. It may hold data that exists nowhere else, so it
-    /// is kept until an admin deletes it.
+    /// Another copy took its place, it was made for an update, or it was a removed app's standby copy. It may hold data that
+    /// exists nowhere else, so it is kept until an admin deletes it. Only the copy for a rollback is replaced by the next one.
     Superseded,
     /// Its node must delete it.
     Discarded,

@@ -27,7 +27,10 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
                 ..Order::default()
             };
             if task.needs_model() {
-                order.images = app.images.clone();
+                order.images = match task {
+                    Task::Prepare => app.latest_images().clone(),
+                    _ => app.images.clone(),
+                };
                 order.devices = state
                     .node(node)
                     .map(|node| node.devices_allowed.both(&app.outline.devices))
@@ -35,11 +38,17 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
             }
             order
         };
-        let copying = app
+        let of_transfer = app
             .transfer
             .as_ref()
-            .filter(|transfer| transfer.step == Step::Copying);
-        let reader = copying.map(|transfer| (transfer.to.node, transfer.to.generation));
+            .map(|transfer| (&transfer.to, transfer.step));
+        let of_update = app
+            .updates
+            .incoming()
+            .map(|(incoming, step)| (&incoming.copy, step));
+        let filling = of_transfer.or(of_update);
+        let copying = filling.filter(|(_, step)| *step == Step::Copying);
+        let reader = copying.map(|(to, _)| (to.node, to.generation));
         add(
             &app.home,
             Order {
@@ -48,15 +57,15 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
                 ..order(home_task(state, app))
             },
         );
-        if let Some(transfer) = &app.transfer {
-            let task = match transfer.step {
+        if let Some((to, step)) = filling {
+            let task = match step {
                 Step::Preparing | Step::Stopping => Task::Prepare,
                 Step::Copying => Task::Receive {
                     from: app.home.node,
                     source: app.home.generation,
                 },
             };
-            add(&transfer.to, order(task));
+            add(to, order(task));
         }
         if let Some((copy, _)) = app.standby.as_ref().and_then(|standby| standby.copy.as_ref()) {
             add(copy, order(Task::Keep));
@@ -95,7 +104,11 @@ pub(super) fn home_task(state: &State, app: &App) -> Task {
         Content::New => Task::Create,
         Content::Restoring => Task::Await,
         Content::Ready
-            if app.stopped || is_moving || is_powering_off || app.missing_images().next().is_some() =>
+            if app.stopped
+                || is_moving
+                || app.updates.needs_stop()
+                || is_powering_off
+                || app.missing_images().next().is_some() =>
         {
             Task::Keep
         }

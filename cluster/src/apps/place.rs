@@ -91,6 +91,11 @@ impl<'a> Nodes<'a> {
         })
     }
 
+    /// Checks that `place` has room for the app's images and volumes.
+    pub(super) fn check_space(self, needs: Needs<'_>, place: &Place) -> Result<(), Message> {
+        self.named(place.node, |node| self.has_space(needs, place, node))
+    }
+
     /// Checks that the app can run on the node where its volumes already are.
     ///
     /// # Errors

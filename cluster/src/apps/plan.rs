@@ -8,7 +8,9 @@ use api::{
     message,
 };
 
-use super::{App, AppAction, AppChange, Content, Fate, Place, Step, Transfer, orders::orders, place::Nodes};
+use super::{
+    App, AppAction, AppChange, Content, Fate, Place, Step, Transfer, orders::orders, place::Nodes, update,
+};
 use crate::{nodes::NodePhase, state::State, time::Moment, updates};
 
 /// The pause before a failed transfer is retried automatically.
@@ -23,7 +25,7 @@ pub fn plan(nodes: Nodes<'_>, now: Timestamp) -> Vec<AppAction> {
     let apps = &nodes.state.apps;
     let changes = apps
         .iter()
-        .filter_map(|(name, app)| Some((name, next(nodes, app, now)?)));
+        .filter_map(|(name, app)| Some((name, next(nodes, name, app, now)?)));
     // A new transfer affects the room that is left for the next.
     let mut has_begun = false;
     let changes = changes.filter(|(_, change)| {
@@ -48,13 +50,16 @@ pub fn plan(nodes: Nodes<'_>, now: Timestamp) -> Vec<AppAction> {
     actions
 }
 
-fn next(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Option<AppChange> {
+fn next(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> Option<AppChange> {
     let is_present = nodes
         .apps
         .copy(&app.home)
         .is_some_and(|copy| copy.phase == CopyPhase::Present);
     if app.content != Content::Ready {
         return is_present.then_some(AppChange::Ready(app.home.generation));
+    }
+    if let Some(pending) = &app.updates.pending {
+        return update::plan::next(nodes, name, app, pending).map(AppChange::Update);
     }
     if let Some(transfer) = &app.transfer {
         let to = transfer.to.generation;
@@ -101,7 +106,7 @@ pub(super) fn is_up(state: &State, id: NodeId) -> bool {
 }
 
 /// Whether the node is up and is not about to restart.
-fn is_available(state: &State, id: NodeId) -> bool {
+pub(super) fn is_available(state: &State, id: NodeId) -> bool {
     let is_updating = updates::order(state, id).is_some();
     !is_updating
         && state
@@ -264,7 +269,7 @@ pub fn start(nodes: Nodes<'_>, name: &str, app: &App) -> Result<AppAction, Messa
         .flat_map(|copy| copy.services.values());
     let has_exited =
         services.any(|service| matches!(service.phase, ServicePhase::Completed | ServicePhase::Failing));
-    if app.stopped || app.moving().is_some() || !has_exited {
+    if app.stopped || update::plan::check_idle(name, app).is_err() || !has_exited {
         return Ok(AppAction::change(name, AppChange::Start));
     }
     // A new version with the same content leaves the running services alone.

@@ -10,7 +10,8 @@ use api::{
 };
 
 use super::{
-    App, Content, Fate, Place, Step, Transfer, orders::home_task, place::Nodes, plan, ports, volumes::unused,
+    App, Content, Fate, Place, Step, Transfer, orders::home_task, place::Nodes, plan, ports, update,
+    volumes::unused,
 };
 use crate::{nodes::NodePhase, state::versions::Release};
 
@@ -26,6 +27,7 @@ pub fn list(nodes: Nodes<'_>, now: Timestamp) -> v1::Apps {
         app: copy.app.clone(),
         node: state.node_name(copy.location.node),
         reusable: copy.fate == Fate::Kept,
+        for_rollback: state.apps.rolls_back_to(copy.location.generation).is_some(),
         bytes: nodes.apps.bytes(&copy.location),
     });
     let up = state
@@ -85,6 +87,8 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         .failure
         .as_ref()
         .filter(|failure| !failure.is_move || !plan::has_passed(failure.at, plan::RETRY_AFTER, now));
+    let mut warnings = warnings(nodes, name, app, &volumes);
+    warnings.extend(update::view::warnings(app, status).into_iter().map(Reason::from));
     v1::App {
         name: name.to_owned(),
         status,
@@ -94,10 +98,12 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         memory_bytes: app.outline.memory,
         namespaces: app.namespaces.clone(),
         services,
-        warnings: warnings(nodes, name, app, &volumes),
+        warnings,
         volumes,
         transfer: app.transfer.as_ref().map(|its| transfer(nodes, app, its)),
         transfer_error: failure.map(|failure| failure.reason.clone()),
+        updates: update::view::updates(nodes, app, now),
+        notes: Vec::new(),
         standby,
         targets: targets(nodes, app),
     }
@@ -173,6 +179,10 @@ fn status(
             AppPhase::Moving,
             message!("apps.status-moving", "Moving from {node} to {to}.", node, to),
         );
+    }
+    // Clients of 0.7 know no other phase to wait in.
+    if let Some(pending) = &app.updates.pending {
+        return (AppPhase::Starting, update::view::sentence(pending));
     }
     if app.content == Content::Restoring {
         return (

@@ -320,7 +320,7 @@ fn pinned(state: &State) -> impl Iterator<Item = &Arc<ImageFacts>> {
     let functions = state.functions().values();
     let of_functions =
         functions.flat_map(|function| function.image.iter().chain(function.older_images.values()));
-    of_functions.chain(state.apps().iter().flat_map(|(_, app)| app.images.values()))
+    of_functions.chain(state.apps().iter().flat_map(|(_, app)| app.all_images()))
 }
 
 /// Returns the functions' images that were resolved in a registry.

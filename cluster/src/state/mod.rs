@@ -118,7 +118,7 @@ impl Versioned for State {
     /// namespaces and users' rights in them. For 0.4 and earlier, it is power orders, drains, updates and backups to
     /// USB sticks. For 0.5 and earlier, it is the portal's name, the time zone, the projector's link and HTTPS. For 0.6
     /// and earlier, it is shares, schedules without the cron topic, the MQTT session, topic prefixes, system
-    /// updates, Python packages, the limits for jobs and apps. For 0.7, it is the `.local` name.
+    /// updates, Python packages, the limits for jobs and apps. For 0.7, it is the `.local` name and apps' updates.
     fn version(&self) -> u32 {
         let has_source = |function: &Arc<Function>| function.sources().next().is_some();
         let has_people = !self.tokens.is_empty()
@@ -128,7 +128,9 @@ impl Versioned for State {
             || self.users.values().any(|user| user.namespaces.is_some());
         let has_orders = self.nodes.values().any(|node| node.is_emptied());
         let mut namespaces = self.namespaces.values();
-        let version = if namespaces.any(|namespace| namespace.needs_0_7())
+        let version = if self.apps.have_updates() {
+            7
+        } else if namespaces.any(|namespace| namespace.needs_0_7())
             || self.has_new_triggers()
             || self.updates.has_system()
             || !self.packages.is_unused()

@@ -90,7 +90,7 @@ fn an_unknown_value_asks_for_an_update() {
 
 /// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
 /// only when every controller knows it: see docs/internals/decisions/0023-versions-side-by-side.md before you add one.
-const NEW: [&str; 97] = [
+const NEW: [&str; 106] = [
     // `versions::controllers_before`
     "command-admit-node-python",
     "command-admitted",
@@ -111,6 +111,14 @@ const NEW: [&str; 97] = [
     "command-app-standby",
     "command-app-start",
     "command-app-stop",
+    "command-app-update-advance",
+    "command-app-update-begin",
+    "command-app-update-begin-without-copy",
+    "command-app-update-cancel",
+    "command-app-update-forget",
+    "command-app-update-healthy",
+    "command-app-update-roll-back",
+    "command-app-update-skip-copy",
     "command-change-namespace",
     "command-change-source",
     "command-delete-keys",
@@ -167,6 +175,7 @@ const NEW: [&str; 97] = [
     "command-update-turn",
     "command-write-keys",
     "outcome-app-refused",
+    "state-app-updates",
     "state-apps",
     "state-apps-removed",
     "state-card-password",

@@ -157,7 +157,7 @@ impl Apps {
         let mut errors = Vec::new();
         for disk in &places {
             match deploy(disk.clone()).await {
-                Ok(()) => break,
+                Ok(_) => break,
                 Err(error) => errors.push(error),
             }
         }

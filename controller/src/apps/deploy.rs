@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::{
     Message, ToMessage,
-    apps::{Definition, MAX_PROJECT_BYTES, Project},
+    apps::{Definition, MAX_PROJECT_BYTES, Model, Project, PullPolicy},
     ids::{IdError, is_dns_label},
     message,
     v1::{self, Verdict},
@@ -28,9 +28,9 @@ use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::Apps;
+use super::{Apps, update::pull_policy};
 use crate::{
-    functions::{find_image, refresh_images},
+    functions::refresh_images,
     http::{ApiError, Route, SignedIn, Tag, V1Error, post, put, read_json},
 };
 
@@ -104,7 +104,7 @@ async fn deploy(
         .state()
         .apps()
         .get(&name)
-        .map(|app| app.images.clone());
+        .map(|app| app.latest_images().clone());
     let exists = images.is_some();
     if exists && request.create_only {
         return Err(ApiError::conflict(message!(
@@ -120,22 +120,31 @@ async fn deploy(
     if request.keep_volumes {
         apps.check_volumes_stay(&name, &model)?;
     }
+    let mut images = images.unwrap_or_default();
+    images.retain(|image, _| request.keep_images || pull_policy(&model, image) != PullPolicy::Always);
     let deployment = Deployment {
         name: &name,
         definition: Definition { project, model },
-        images: images.filter(|_| request.keep_images).unwrap_or_default(),
+        images,
         namespaces: request.namespaces,
         place: request.place,
         restored_bytes: None,
         stopped: false,
     };
-    apps.deploy(&user, deployment).await?;
+    let notes = Box::pin(apps.deploy(&user, deployment)).await?;
     let status = if exists {
         StatusCode::OK
     } else {
         StatusCode::CREATED
     };
-    Ok((status, Json(apps.view(&name)?)))
+    let notes = notes.into_iter().map(Into::into).collect();
+    Ok((
+        status,
+        Json(v1::App {
+            notes,
+            ..apps.view(&name)?
+        }),
+    ))
 }
 
 pub(super) fn check_name(name: &str) -> Result<(), ApiError> {
@@ -166,8 +175,12 @@ pub(super) struct Deployment<'a> {
 }
 
 impl Apps {
-    /// Looks up the app's images, chooses its node and commits it.
-    pub(super) async fn deploy(&self, user: &str, deployment: Deployment<'_>) -> Result<(), ApiError> {
+    /// Looks up the app's images, chooses its node and commits it. Returns remarks for the user.
+    pub(super) async fn deploy(
+        &self,
+        user: &str,
+        deployment: Deployment<'_>,
+    ) -> Result<Vec<Message>, ApiError> {
         let (bramble, name) = (&self.bramble, deployment.name);
         // A controller on trial may still roll back to a version that cannot read apps.
         if !bramble.state().apps().have_existed() && !bramble.all_controllers_have(Release::V0_7) {
@@ -180,7 +193,12 @@ impl Apps {
         ports::assign(&bramble.state(), name, &mut outline);
         ports::check(&bramble.state(), name, &outline).map_err(ApiError::conflict)?;
         let images = self
-            .find_images(&outline, deployment.images, deployment.restored_bytes.is_none())
+            .find_images(
+                &outline,
+                &deployment.definition.model,
+                deployment.images,
+                deployment.restored_bytes.is_none(),
+            )
             .await?;
         let definition = self.seal(name, &deployment.definition)?;
         let action = {
@@ -217,13 +235,17 @@ impl Apps {
                 place,
             }
         };
-        bramble.change(user, action).await.map(drop)
+        let mut notes = Vec::new();
+        let update = self.as_update(&action, &mut notes);
+        bramble.change(user, update.unwrap_or(action)).await?;
+        Ok(notes)
     }
 
     /// Looks up the app's images that are not in `images`. One that is not found is left out, unless all are `required`.
     async fn find_images(
         &self,
         outline: &Outline,
+        model: &Model,
         mut images: Images,
         required: bool,
     ) -> Result<Images, ApiError> {
@@ -233,7 +255,7 @@ impl Apps {
             refresh_images(&self.bramble, &self.bulk, image).await;
         }
         for image in names {
-            match Box::pin(find_image(&self.bramble, &self.vault, image)).await {
+            match self.find_image(image, pull_policy(model, image)).await {
                 Ok(facts) => images.extend([(image.to_owned(), facts)]),
                 Err(problem) if required => return Err(ApiError::bad_request(problem)),
                 Err(_) => {}

@@ -7,6 +7,7 @@ mod http;
 mod logs;
 mod orders;
 mod store;
+mod update;
 mod volumes;
 
 use std::time::Duration;
@@ -19,7 +20,7 @@ use api::{
 use axum::body::{Body, to_bytes};
 use cluster::{
     AppAction, Refusal, State,
-    apps::{App, AppChange, plan::plan},
+    apps::{App, AppChange, plan::plan, update::plan::Trials},
     sealed::Sealed,
 };
 use tokio_util::sync::CancellationToken;
@@ -68,6 +69,7 @@ impl Apps {
                 access::routes(),
                 http::routes(),
                 deploy::routes(),
+                update::routes(),
                 logs::routes(),
                 store::routes(),
                 volumes::routes(),
@@ -82,7 +84,7 @@ impl Apps {
 
     /// Advances the apps, and looks for their missing images, until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
-        let planner = run_while_leading(&self.bramble, stop, Planner(self));
+        let planner = run_while_leading(&self.bramble, stop, Planner(self, Trials::default()));
         let finder = run_while_leading(&self.bramble, stop, ImageFinder(self));
         stop.run_until_cancelled(async { tokio::join!(planner, Box::pin(finder)) })
             .await;
@@ -94,7 +96,11 @@ impl Apps {
     }
 
     fn open(&self, state: &State, name: &str, app: &App) -> Result<Definition, VaultError> {
-        decode(&self.vault.open_for(state, &purpose(name), &app.definition)?).map_err(|_| VaultError::Sealed)
+        self.unseal(state, name, &app.definition)
+    }
+
+    fn unseal(&self, state: &State, name: &str, definition: &Sealed) -> Result<Definition, VaultError> {
+        decode(&self.vault.open_for(state, &purpose(name), definition)?).map_err(|_| VaultError::Sealed)
     }
 
     /// Sends a request to a node, and returns the body of a successful response.
@@ -143,7 +149,7 @@ fn find<'a>(state: &'a State, name: &str) -> Result<&'a App, ApiError> {
         .ok_or_else(|| Refusal::NoSuchApp(name.to_owned()).into())
 }
 
-struct Planner<'a>(&'a Apps);
+struct Planner<'a>(&'a Apps, Trials);
 
 impl LeaderTask for Planner<'_> {
     const INTERVAL: Duration = Duration::from_secs(1);
@@ -152,17 +158,23 @@ impl LeaderTask for Planner<'_> {
         let bramble = &self.0.bramble;
         let (actions, is_busy) = {
             let state = bramble.state();
-            let actions = plan(bramble.memory().nodes(&state), bramble.clock.wall());
-            (
-                actions,
-                state.apps().iter().any(|(_, app)| app.transfer.is_some()),
-            )
+            let mut actions = plan(bramble.memory().nodes(&state), bramble.clock.wall());
+            actions.extend(
+                self.1
+                    .observe(bramble.memory().nodes(&state), bramble.clock.now()),
+            );
+            let is_busy = |app: &App| app.transfer.is_some() || app.updates.pending.is_some();
+            (actions, state.apps().iter().any(|(_, app)| is_busy(app)))
         };
         for action in actions {
             bramble.propose_and_log(action.into()).await;
         }
-        // An app is unavailable during its move.
+        // An app is unavailable during its move or update.
         is_busy.then_some(Duration::from_millis(100))
+    }
+
+    fn reset(&mut self) {
+        self.1 = Trials::default();
     }
 }
 
@@ -177,16 +189,17 @@ impl LeaderTask for ImageFinder<'_> {
         let missing: Vec<_> = {
             let state = bramble.state();
             let of = |(name, app): (&str, &App)| {
-                let images = app
-                    .missing_images()
-                    .map(|image| (name.to_owned(), app.version, image.to_owned()));
+                let images = app.missing_images().filter_map(|image| {
+                    let policy = update::pull_policy(&self.0.open(&state, name, app).ok()?.model, image);
+                    Some((name.to_owned(), app.version, image.to_owned(), policy))
+                });
                 images.collect::<Vec<_>>()
             };
             state.apps().iter().flat_map(of).collect()
         };
         let mut pause = None;
-        for (name, version, image) in missing {
-            let Ok(facts) = crate::functions::find_image(bramble, &self.0.vault, &image).await else {
+        for (name, version, image, policy) in missing {
+            let Ok(facts) = self.0.find_image(&image, policy).await else {
                 pause = Some(Duration::from_secs(20));
                 continue;
             };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::{
     NodeId,
-    apps::sync::{Answer, MAX_WAIT, Report},
+    apps::sync::{Answer, MAX_WAIT, Report, Task},
     sync::MAX_REQUEST_BYTES,
     versioned::{decode, encode},
 };
@@ -69,7 +69,11 @@ impl Apps {
             .filter(|order| order.task.needs_model())
         {
             if let Some(app) = state.apps().get(&order.app) {
-                order.model = Some(Arc::new(self.open(state, &order.app, app)?.model));
+                let definition = match app.updates.incoming() {
+                    Some((incoming, _)) if order.task == Task::Prepare => &incoming.edition.definition,
+                    _ => &app.definition,
+                };
+                order.model = Some(Arc::new(self.unseal(state, &order.app, definition)?.model));
             }
         }
         Ok(Answer {

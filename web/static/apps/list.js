@@ -25,7 +25,8 @@ function appRow({ name }) {
 }
 
 /** @param {import("./model.js").Kept} kept */
-function keptRow({ id, app: name, node, reusable, bytes: size }) {
+function keptRow({ id, app: name, node, reusable, for_rollback: isForRollback, bytes: size }) {
+  const leftBehind = isForRollback ? t("app_updates.kept") : t("apps.kept_left_behind");
   const question = { title: t("apps.delete_named", { name }), text: t("apps.delete_warning", { node }), action: t("apps.delete") };
   const remove = () => confirmFirst(question, async () => {
     await send("DELETE", `/api/v1/app-volumes/${id}`);
@@ -33,7 +34,7 @@ function keptRow({ id, app: name, node, reusable, bytes: size }) {
   });
   return h("li", null,
     h("span", { class: "who" }, h("b", null, [name, node, size !== null && bytes(size)].filter(Boolean).join(" · ")),
-      h("span", { class: "faint" }, reusable ? t("apps.kept_reusable", { name }) : t("apps.kept_left_behind"))),
+      h("span", { class: "faint" }, reusable ? t("apps.kept_reusable", { name }) : leftBehind)),
     h("a", { class: "button", href: `${pageOf(id)}/files` }, t("app_access.files")),
     h("button", { type: "button", class: "risky", onclick: remove }, t("apps.delete")));
 }

@@ -8,13 +8,18 @@ import { t } from "../texts.js";
 /** @typedef {{ name: string, image: string, host: string, ports: Port[], status: string, reason?: Reason, restarts: number }} Service */
 /** @typedef {{ name: string, bytes: number | null, daily_write_bytes: number | null, unused?: boolean }} Volume */
 /** @typedef {{ to: string, is_move: boolean, sentence: Reason, done_bytes: number, total_bytes: number }} Transfer */
+/** @typedef {{ service: string, from: string, to: string }} ImageChange */
+/**
+ * @typedef {{ progress?: { is_rollback: boolean, done_bytes: number, total_bytes: number }, on_trial: boolean,
+ *   rollback?: { age_seconds: number, volumes: string | null, images: ImageChange[] } }} Updates
+ */
 /** @typedef {{ node: string, disk: string | null, every_minutes: number, age_seconds: number | null }} Standby */
 /**
  * @typedef {{ name: string, status: string, sentence: Reason, node: string, disk: string | null, namespaces: string[], services: Service[],
  *   volumes: Volume[], warnings: Reason[], transfer?: Transfer, transfer_error?: Reason, standby?: Standby,
- *   targets: Record<string, Reason | null> }} App
+ *   updates: Updates, targets: Record<string, Reason | null> }} App
  */
-/** @typedef {{ id: string, app: string, node: string, reusable: boolean, bytes: number | null }} Kept */
+/** @typedef {{ id: string, app: string, node: string, reusable: boolean, for_rollback?: boolean, bytes: number | null }} Kept */
 /** @typedef {{ id: string, model: string, bytes: number, free_bytes: number | null }} Disk */
 /** @typedef {Record<string, Disk[]>} Disks */
 /** @typedef {{ apps: App[], kept: Kept[], disks: Disks }} Apps */

@@ -13,6 +13,7 @@ import { logView } from "./logs.js";
 import { badge, pathOf } from "./model.js";
 import { moveForm } from "./move.js";
 import { standbyForm } from "./standby.js";
+import { updatesForm } from "./updates.js";
 import { byId, confirmFirst, draw, load, poll, submits } from "./view.js";
 
 /** The container ports of common servers that a browser cannot talk to. */
@@ -73,7 +74,7 @@ export function start() {
   const refresh = poll(look, byId("problem"));
   const logs = logView(path);
   const broker = brokerForm(path);
-  const parts = [show, logs.show, commandForm(path), moveForm(path, refresh), standbyForm(path, refresh), broker.show];
+  const parts = [show, logs.show, commandForm(path), moveForm(path, refresh), updatesForm(path, refresh), standbyForm(path, refresh), broker.show];
 
   async function look() {
     /** @type {import("./model.js").Apps} */

@@ -11,7 +11,7 @@ import { byId, confirmFirst, submits } from "./view.js";
 const relative = new Intl.RelativeTimeFormat(LANGUAGE);
 
 /** Describes an age that the bramble measured, because its clock may differ from the browser's. @param {number} seconds */
-function ago(seconds) {
+export function ago(seconds) {
   if (seconds < 120) return relative.format(-seconds, "second");
   if (seconds < 7200) return relative.format(-Math.round(seconds / 60), "minute");
   return seconds < 172_800 ? relative.format(-Math.round(seconds / 3600), "hour") : relative.format(-Math.round(seconds / 86_400), "day");

@@ -138,7 +138,15 @@ pub(super) async fn watch(
                             human::bytes(step.done_bytes),
                             human::bytes(step.total_bytes)
                         ),
-                        None => app.sentence.text,
+                        None => match app.updates.progress.filter(|step| step.done_bytes > 0) {
+                            Some(step) => format!(
+                                "{} {} of {}",
+                                app.sentence.text,
+                                human::bytes(step.done_bytes),
+                                human::bytes(step.total_bytes)
+                            ),
+                            None => app.sentence.text,
+                        },
                     },
                 ));
             }

@@ -9,6 +9,7 @@ mod previous;
 mod project;
 mod show;
 mod up;
+mod update;
 
 use api::v1::{AppAccess, AppPlace};
 use clap::{Args, Subcommand};
@@ -35,6 +36,12 @@ This command needs no bramble.")]
   bramble app up compose.yaml --allow openfaas-fn
   bramble app up --store postgres --name db --env-file passwords.env")]
     Up(up::UpArgs),
+    /// Copy an app's volumes, and update it to newer images
+    #[command(after_help = "Examples:\n  bramble app update shop --check\n  bramble app update shop")]
+    Update(update::UpdateArgs),
+    /// Return an app to its images, definition and data from before an update
+    #[command(after_help = "Examples:\n  bramble app rollback shop\n  bramble app rollback shop --discard")]
+    Rollback(update::RollbackArgs),
     /// List the apps
     #[command(alias = "ls", after_help = "Examples:\n  bramble app list")]
     List(Listing),
@@ -165,6 +172,8 @@ pub(super) async fn run(command: AppCommand, out: &Out) -> Result<(), Failure> {
     match command {
         AppCommand::Check(args) => project::check(&args, out),
         AppCommand::Up(args) => up::up(args, out).await,
+        AppCommand::Update(args) => update::update(args, out).await,
+        AppCommand::Rollback(args) => update::roll_back(args, out).await,
         AppCommand::List(listing) => show::list(&listing, out).await,
         AppCommand::Store(listing) => show::store(&listing, out).await,
         AppCommand::Logs(args) => logs::logs(args, out).await,

@@ -34,7 +34,10 @@ pub(crate) struct VolumesArgs {
     listing: Listing,
 }
 
-fn tabulate<const N: usize>(titles: [&'static str; N], rows: impl IntoIterator<Item = [String; N]>) -> Table {
+pub(super) fn tabulate<const N: usize>(
+    titles: [&'static str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> Table {
     let mut table = Table::new(titles.map(Column::new));
     for row in rows {
         table.row(
@@ -164,7 +167,11 @@ pub(super) async fn volumes(VolumesArgs { delete, listing }: VolumesArgs, out: &
     let kept = kept.into_iter().map(|kept| {
         [
             kept.app,
-            format!("kept, id {}", kept.id),
+            format!(
+                "{}, id {}",
+                if kept.for_rollback { "for rollback" } else { "kept" },
+                kept.id
+            ),
             kept.node,
             String::new(),
             size(kept.bytes),

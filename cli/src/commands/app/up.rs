@@ -14,7 +14,7 @@ use api::{
 use clap::Args;
 use http::Method;
 
-use super::{Place, manage, path, previous, project::Source, show};
+use super::{Place, manage, path, previous, project::Source, show, update};
 use crate::commands::{
     backup::confirm,
     connect::{Api, Target},
@@ -25,7 +25,7 @@ use crate::commands::{
 };
 
 /// Extra time for the bramble to look up the images.
-const LOOKUP: Duration = Duration::from_secs(120);
+pub(super) const LOOKUP: Duration = Duration::from_secs(120);
 
 /// How many consecutive polls must find an app failing, since the first ones can still describe its previous version.
 const FAILING_POLLS: u32 = 20;
@@ -89,13 +89,22 @@ pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
         keep_images: false,
         keep_volumes: !args.yes && io::stdin().is_terminal() && io::stderr().is_terminal(),
     };
-    while let Some(question) = api.propose(Method::PUT, &path(&name), &request, LOOKUP).await? {
-        out.note(table::plain(&question));
+    let deployed: App = loop {
+        match api.propose(Method::PUT, &path(&name), &request, LOOKUP).await? {
+            Ok(answer) => break answer.json(&path(&name)).map_err(|error| api.failure(error))?,
+            Err(question) => out.note(table::plain(&question)),
+        }
         confirm(out)?;
         request.keep_volumes = false;
+    };
+    for note in &deployed.notes {
+        out.note(table::plain(&note.text));
     }
     if args.no_wait {
         return out.line(format!("Deployed app {name}."));
+    }
+    if deployed.updates.progress.is_some() || deployed.updates.on_trial {
+        return update::wait(&api, &name, out).await;
     }
     wait(&api, &name, out).await
 }
@@ -107,7 +116,7 @@ pub(super) async fn wait(api: &Api, name: &str, out: &Out) -> Result<(), Failure
         (last, polls) = (app.status, if app.status == last { polls + 1 } else { 1 });
         match app.status {
             AppPhase::Failing => polls == FAILING_POLLS,
-            AppPhase::Running => polls == RUNNING_POLLS,
+            AppPhase::Running => polls >= RUNNING_POLLS && !app.updates.on_trial,
             status => matches!(status, AppPhase::Stopped | AppPhase::Offline),
         }
     };

@@ -132,7 +132,7 @@ fn view(state: &State, everything: &[Found<'_>], name: &str, entry: &Entry<'_>) 
     let apps = state
         .apps()
         .iter()
-        .filter(|(_, app)| app.images.values().any(|facts| entry.matches(facts, everything)));
+        .filter(|(_, app)| app.all_images().any(|facts| entry.matches(facts, everything)));
     v1::Image {
         digest: entry.digest.to_owned(),
         platforms: entry.platforms.iter().map(ToString::to_string).collect(),

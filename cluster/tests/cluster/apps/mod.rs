@@ -3,6 +3,7 @@
 mod decisions;
 mod obedient;
 mod simulation;
+mod updates;
 
 use std::time::Duration;
 

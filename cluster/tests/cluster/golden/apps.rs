@@ -13,7 +13,7 @@ use cluster::{
 
 use super::{facts, found_image, matches_golden, sealed};
 
-const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
+pub(super) const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
 
 fn place(number: u128, disk: Option<&str>) -> Place {
     Place {
@@ -22,11 +22,11 @@ fn place(number: u128, disk: Option<&str>) -> Place {
     }
 }
 
-fn images() -> Images {
+pub(super) fn images() -> Images {
     [("mariadb:11".to_owned(), found_image())].into()
 }
 
-fn put(name: &str, published: u16, restoring: bool) -> AppAction {
+pub(super) fn put(name: &str, published: u16, restoring: bool) -> AppAction {
     let service = ServiceOutline {
         image: "mariadb:11".to_owned(),
         platform: Some("linux/arm64".parse().unwrap()),
@@ -55,7 +55,7 @@ fn put(name: &str, published: u16, restoring: bool) -> AppAction {
 }
 
 /// The copy that was ordered at this revision.
-fn copy(number: u64) -> Generation {
+pub(super) fn copy(number: u64) -> Generation {
     Generation { epoch: 1, number }
 }
 

@@ -3,6 +3,7 @@
 //! A golden file changes only together with the version in its envelope, or by gaining a field that has a default.
 //! `UPDATE_GOLDEN=1 cargo test -p cluster` rewrites them.
 
+mod app_updates;
 mod apps;
 mod backups;
 mod helpers;

@@ -1,7 +1,7 @@
-//! `image` and `build`.
+//! `image`, `build` and `pull_policy`.
 
 use api::{
-    apps::{Build, Service},
+    apps::{Build, PullPolicy, Service},
     message,
 };
 
@@ -39,6 +39,21 @@ pub(super) fn read(reader: &mut Reader, app: &str, name: &str, at: &Node, servic
         .builds
         .extend(service.build.clone().map(|build| (image.clone(), build)));
     service.image = image;
+}
+
+pub(super) fn pull_policy(reader: &mut Reader, at: &Node) -> PullPolicy {
+    let is_period = |text: &str| matches!(text, "daily" | "weekly" | "refresh") || text.starts_with("every_");
+    if at.as_str().is_some_and(is_period) {
+        reader.no_effect(at);
+        return PullPolicy::Always;
+    }
+    let policy = reader.parsed(at, "missing", |text| match text {
+        "always" | "build" | "" => Some(PullPolicy::Always),
+        "missing" | "if_not_present" => Some(PullPolicy::Missing),
+        "never" => Some(PullPolicy::Never),
+        _ => None,
+    });
+    policy.unwrap_or_default()
 }
 
 fn build(reader: &mut Reader, at: &Node) -> Build {

@@ -44,6 +44,7 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
         match key {
             _ if is_set_in_deploy(at, key) => overridden(reader, node),
             "image" | "build" | "extends" | "profiles" => {}
+            "pull_policy" => s.pull_policy = image::pull_policy(reader, node),
             "platform" => s.platform = reader.parsed(node, "linux/arm64", |text| text.parse().ok()),
             "command" => s.command = command(reader, node),
             "entrypoint" => s.entrypoint = command(reader, node),
@@ -127,8 +128,8 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
             "annotations" | "attach" | "blkio_config" | "cpu_count" | "cpu_percent" | "cpu_period"
             | "cpu_quota" | "cpu_rt_period" | "cpu_rt_runtime" | "cpu_shares" | "cpuset" | "develop"
             | "dns_opt" | "isolation" | "label_file" | "labels" | "mac_address" | "mem_swappiness"
-            | "memswap_limit" | "oom_kill_disable" | "oom_score_adj" | "pull_policy"
-            | "pull_refresh_after" | "storage_opt" => reader.no_effect(node),
+            | "memswap_limit" | "oom_kill_disable" | "oom_score_adj" | "pull_refresh_after"
+            | "storage_opt" => reader.no_effect(node),
             "credential_spec" | "external_links" | "gpus" | "models" | "post_start" | "pre_stop"
             | "provider" | "runtime" | "volumes_from" => reader.unsupported(node),
             _ => reader.unknown(node),

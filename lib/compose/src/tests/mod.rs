@@ -3,6 +3,7 @@
 mod differential;
 mod hostile;
 mod mounts;
+mod pull_policy;
 mod syntax;
 
 use api::{

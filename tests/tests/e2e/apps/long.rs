@@ -8,11 +8,12 @@ use tests::apps::Bramble;
 use super::{FILES, deploy, has_docker, post, start, wait_for_one_copy};
 
 /// Fills the volume with everything that a naive copy would lose.
-const FILL: &str =
+pub(super) const FILL: &str =
     "cd /data; head -c 200000000 /dev/urandom >noise; mkdir -m 700 private; echo x >'private/ä b'
 chown -R 999:998 private; ln noise hard; ln -s /etc/passwd link; mkfifo pipe; chmod 4755 noise; sync";
 
-const DESCRIBE: &str = "cd /data; find . -exec stat -c '%n %u %g %a %h %F' {} + | sort; md5sum noise";
+pub(super) const DESCRIBE: &str =
+    "cd /data; find . -exec stat -c '%n %u %g %a %h %F' {} + | sort; md5sum noise";
 
 #[test]
 fn one_complete_copy_remains_after_a_power_cut_at_each_step_of_a_move() {

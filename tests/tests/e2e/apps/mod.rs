@@ -9,6 +9,7 @@ mod ports;
 mod redeploying;
 mod servers;
 mod surroundings;
+mod updates;
 
 use serde_json::{Value, json};
 use tests::{apps::Bramble, hosts::PASSWORD};

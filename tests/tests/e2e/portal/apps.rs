@@ -110,6 +110,8 @@ fn a_pasted_compose_file_becomes_an_app_that_is_moved_and_cannot_use_the_portals
     says(browser, "#services", "writer.diary");
     says(browser, "#allowed", "openfaas-fn");
     is_accessible(browser);
+    browser.click("#check-updates");
+    says(browser, "#update-state", "up to date");
     let admin = visit.demo.client();
     let home = || admin.get("/api/v1/apps/diary").json()["node"].clone();
     let first = home();

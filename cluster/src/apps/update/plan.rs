@@ -1,0 +1,263 @@
+//! Decides whether an update or a rollback can begin, its next step, and when an updated app is healthy.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{
+    Message, Timestamp, ToMessage,
+    apps::sync::{CopyPhase, ServicePhase},
+    message,
+};
+
+use super::{Earlier, Edition, Pending, Update};
+use crate::{
+    apps::{
+        App, AppAction, AppChange, Fate, Location, Step,
+        place::{Needs, Nodes},
+        plan::{has_passed, is_available, is_up},
+        ports,
+    },
+    state::{State, versions::Release},
+    time::Moment,
+};
+
+/// How long an updated app must be healthy without a restart. A broken server often exits just after it has started.
+pub const TRIAL: Duration = Duration::from_secs(10);
+
+/// For this long after an update, a restart is taken as a sign that the update has failed.
+const SUSPICION: Duration = Duration::from_secs(86_400);
+
+/// The number of an app's unused copies, besides that for a rollback, at which failed updates stop adding more.
+const MAX_SPARE_COPIES: usize = 3;
+
+/// Checks that the app is not being moved, updated or rolled back.
+///
+/// # Errors
+/// Names what is in progress.
+pub fn check_idle(name: &str, app: &App) -> Result<(), Message> {
+    if app.moving().is_some() {
+        return Err(message!(
+            "apps.is-moving",
+            "app {name} is moving; wait until it has finished, or cancel the move",
+            name
+        ));
+    }
+    match app.updates.pending {
+        Some(_) => Err(message!(
+            "apps.is-updating",
+            "app {name} is being updated or rolled back; wait until that has finished, or cancel it",
+            name
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Checks that the app's node has a version that supports updates with a rollback.
+///
+/// # Errors
+/// Names the node.
+pub fn check_version(state: &State, app: &App) -> Result<(), Message> {
+    let node = state.node(app.home.node);
+    match node.filter(|node| Release::of(&node.facts.version) < Release::V0_8) {
+        Some(node) => Err(message!(
+            "apps.home-outdated",
+            "{node} needs Bramble 0.8 for app updates that can be rolled back; update that Pi first",
+            node = node.facts.name
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Returns what the app would need of its node with `edition`.
+pub fn needs<'a>(nodes: Nodes<'a>, app: &'a App, edition: &'a Edition) -> Needs<'a> {
+    Needs {
+        outline: &edition.outline,
+        images: &edition.images,
+        ..nodes.needs(app)
+    }
+}
+
+/// Checks that there is room for the images of `edition` and a copy of the volumes.
+///
+/// # Errors
+/// Returns what is lacking.
+pub fn check_room(
+    nodes: Nodes<'_>,
+    name: &str,
+    app: &App,
+    edition: &Edition,
+    now: Timestamp,
+) -> Result<(), Message> {
+    let spare = nodes.state.apps.unused().filter(|copy| {
+        copy.app == name
+            && copy.fate == Fate::Superseded
+            && Some(copy.location.generation) != app.updates.earlier_copy()
+    });
+    if keeps_earlier(nodes, app, now) && spare.count() >= MAX_SPARE_COPIES {
+        return Err(message!(
+            "apps.too-many-copies",
+            "the app already has {max} unused copies of its volumes",
+            max = MAX_SPARE_COPIES
+        ));
+    }
+    nodes.check_space(needs(nodes, app, edition), &app.home.place())
+}
+
+/// Whether an update must leave the earlier version in place, because the current one is not known to be healthy.
+pub fn keeps_earlier(nodes: Nodes<'_>, app: &App, now: Timestamp) -> bool {
+    let Some(earlier) = &app.updates.earlier else {
+        return false;
+    };
+    let is_recent = !has_passed(earlier.updated_at, SUSPICION, now);
+    let report = nodes.apps.copy(&app.home);
+    let mut services = report.into_iter().flat_map(|report| report.services.values());
+    earlier.is_on_trial
+        || services
+            .any(|service| service.phase == ServicePhase::Failing || (is_recent && service.restarts > 0))
+}
+
+/// Returns the change that begins a rollback.
+///
+/// # Errors
+/// Fails if there is no earlier version, or if it cannot run at the moment.
+pub fn roll_back(nodes: Nodes<'_>, name: &str, app: &App) -> Result<Update, Message> {
+    check_idle(name, app)?;
+    let earlier = earlier(name, app)?;
+    let home = earlier_home(nodes.state, app, earlier);
+    let is_missing = nodes
+        .apps
+        .copy(home)
+        .is_some_and(|copy| copy.phase == CopyPhase::Missing);
+    let mut both = [app.home.node, home.node].into_iter();
+    let unavailable = both.find(|node| !is_available(nodes.state, *node));
+    if let Some(node) = unavailable.or(is_missing.then_some(home.node)) {
+        return Err(message!(
+            "apps.source-unavailable",
+            "the app's volumes on {node} are not available at the moment",
+            node = nodes.state.node_name(node)
+        ));
+    }
+    ports::check(nodes.state, name, &earlier.edition.outline)?;
+    nodes.check_home(needs(nodes, app, &earlier.edition), home.node)?;
+    Ok(Update::RollBack {
+        replaces: app.version,
+    })
+}
+
+/// Returns the version that a rollback returns to.
+///
+/// # Errors
+/// Fails if there is none.
+pub fn earlier<'a>(name: &str, app: &'a App) -> Result<&'a Earlier, Message> {
+    app.updates.earlier.as_ref().ok_or_else(|| {
+        message!(
+            "apps.no-earlier-version",
+            "app {name} has no earlier version; Bramble keeps one when an app's images are updated",
+            name
+        )
+    })
+}
+
+/// Returns the copy on which the app runs after a rollback.
+fn earlier_home<'a>(state: &'a State, app: &'a App, earlier: &Earlier) -> &'a Location {
+    let copy = earlier.copy.and_then(|copy| state.apps.unused_copy(copy));
+    copy.unwrap_or(&app.home)
+}
+
+/// Returns the next step. Unlike a move, it waits for an offline node, because the app cannot run elsewhere anyway.
+pub(in crate::apps) fn next(nodes: Nodes<'_>, name: &str, app: &App, pending: &Pending) -> Option<Update> {
+    progress(nodes, name, app, pending).unwrap_or_else(|reason| {
+        Some(Update::Cancel {
+            id: pending.id,
+            failure: Some(reason.into()),
+        })
+    })
+}
+
+fn progress(nodes: Nodes<'_>, name: &str, app: &App, pending: &Pending) -> Result<Option<Update>, Message> {
+    let (state, id, done) = (nodes.state, pending.id, pending.step);
+    let (edition, target) = match &pending.update {
+        Some(incoming) => (&incoming.edition, &incoming.copy),
+        None => {
+            let earlier = earlier(name, app)?;
+            (&earlier.edition, earlier_home(state, app, earlier))
+        }
+    };
+    if state.node(app.home.node).is_none() {
+        return Err(message!(
+            "apps.node-removed",
+            "its Pi has been removed from the bramble"
+        ));
+    }
+    if target.node != app.home.node && !is_up(state, target.node) {
+        let node = state.node_name(target.node);
+        return Err(message!("apps.transfer-node-lost", "{node} went offline", node));
+    }
+    ports::check(state, name, &edition.outline)?;
+    let Some(report) = nodes
+        .apps
+        .copy(target)
+        .filter(|_| is_available(state, app.home.node))
+    else {
+        return Ok(None);
+    };
+    if matches!(report.phase, CopyPhase::Failed | CopyPhase::Missing) {
+        let reason = report.reason.clone().unwrap_or_default();
+        let is_optional = pending
+            .update
+            .as_ref()
+            .is_some_and(|incoming| !incoming.is_copy_required);
+        return match done == Step::Copying && is_optional {
+            true => Ok(Some(Update::SkipCopy { id, reason })),
+            false => Err(reason.message()),
+        };
+    }
+    let is_present = report.phase == CopyPhase::Present;
+    let is_done = match done {
+        Step::Preparing => report.phase == CopyPhase::Prepared,
+        Step::Stopping => nodes.apps.has_stopped(state, app) && (pending.update.is_some() || is_present),
+        Step::Copying => is_present,
+    };
+    Ok(is_done.then_some(Update::Advance { id, done }))
+}
+
+/// The leader's observations of the apps that are on trial.
+#[derive(Debug, Default)]
+pub struct Trials {
+    /// When each app was first seen healthy, by its name, version and number of restarts.
+    healthy_since: BTreeMap<(String, u64, u32), Moment>,
+}
+
+impl Trials {
+    /// Takes note of the reports, and returns an action for each app that has been healthy for [`TRIAL`].
+    pub fn observe(&mut self, nodes: Nodes<'_>, now: Moment) -> Vec<AppAction> {
+        let apps = nodes.state.apps.iter();
+        let on_trial = apps.filter(|(_, app)| app.updates.is_on_trial() && app.updates.pending.is_none());
+        let healthy = on_trial.filter_map(|(name, app)| {
+            let run = (name.to_owned(), app.version, restarts_if_healthy(nodes, app)?);
+            let since = self.healthy_since.get(&run).copied().unwrap_or(now);
+            Some((run, since))
+        });
+        self.healthy_since = healthy.collect();
+        let passed = self
+            .healthy_since
+            .iter()
+            .filter(|(_, since)| now.since(**since) >= TRIAL);
+        let action = |((name, version, _), _): (&(String, u64, u32), _)| {
+            AppAction::change(name, AppChange::Update(Update::Healthy { version: *version }))
+        };
+        passed.map(action).collect()
+    }
+}
+
+/// Returns the total number of restarts if every service of the current version is running or has completed.
+fn restarts_if_healthy(nodes: Nodes<'_>, app: &App) -> Option<u32> {
+    let report = nodes.apps.copy(&app.home)?;
+    if report.version != app.version || !is_up(nodes.state, app.home.node) {
+        return None;
+    }
+    app.outline.services.keys().try_fold(0, |sum: u32, name| {
+        let service = report.services.get(name)?;
+        matches!(service.phase, ServicePhase::Running | ServicePhase::Completed)
+            .then_some(sum.saturating_add(service.restarts))
+    })
+}

@@ -1,0 +1,93 @@
+//! Updates and rollbacks of apps.
+
+use api::{NodeId, apps::sync::Reason, message};
+use cluster::{
+    AppAction, Command, NodeAction, State,
+    apps::{
+        AppChange, Step,
+        update::{Copying, Edition, Update},
+    },
+};
+
+use super::{
+    apps::{AT, copy, images, put},
+    facts, matches_golden, sealed,
+};
+
+#[test]
+fn app_updates_match_their_golden_files() {
+    let mut state = State::default();
+    let found = NodeAction::Found {
+        name: "bramble".to_owned(),
+        may_rename: false,
+    };
+    let admit = NodeAction::AdmitNode {
+        id: NodeId::from_number(1),
+        facts: facts(),
+        controller: false,
+        awaited: false,
+    };
+    for action in [found, admit] {
+        state.apply(Command::by_bramble(AT, action));
+    }
+    let ready = AppAction::change("shop", AppChange::Ready(copy(3)));
+    for action in [put("shop", 3306, false), ready] {
+        state
+            .apply(Command::by_bramble(AT, action))
+            .into_result()
+            .unwrap();
+    }
+    let edition = Edition {
+        definition: sealed("bmV3"),
+        outline: state.apps().get("shop").unwrap().outline.clone(),
+        images: images(),
+    };
+    let begin = |replaces, copying| Update::Begin {
+        replaces,
+        edition: Box::new(edition.clone()),
+        copying,
+        keeps_earlier: false,
+        namespaces: Some([].into()),
+        starts: true,
+    };
+    let advance = |done| Update::Advance { id: 5, done };
+    let full = || Reason::from(message!("example.full", "the card is full"));
+    // The first of these is revision 5.
+    let updates = [
+        (Some("begin"), begin(3, Copying::Required)),
+        (Some("advance"), advance(Step::Preparing)),
+        (None, advance(Step::Stopping)),
+        (None, advance(Step::Copying)),
+        (Some("healthy"), Update::Healthy { version: 8 }),
+        (Some("roll-back"), Update::RollBack { replaces: 8 }),
+        (
+            Some("cancel"),
+            Update::Cancel {
+                id: 10,
+                failure: Some(full()),
+            },
+        ),
+        (None, begin(8, Copying::Preferred)),
+        (
+            Some("skip-copy"),
+            Update::SkipCopy {
+                id: 12,
+                reason: full(),
+            },
+        ),
+        (Some("forget"), Update::Forget),
+        (
+            Some("begin-without-copy"),
+            begin(13, Copying::Skipped(Some(full()))),
+        ),
+        (None, begin(15, Copying::Preferred)),
+    ];
+    for (kind, update) in updates {
+        let command = Command::by_user("ada", AT, AppAction::change("shop", AppChange::Update(update)));
+        if let Some(kind) = kind {
+            matches_golden(&format!("command-app-update-{kind}"), &command);
+        }
+        state.apply(command).into_result().unwrap();
+    }
+    matches_golden("state-app-updates", &state);
+}

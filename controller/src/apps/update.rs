@@ -1,0 +1,341 @@
+//! The routes that update an app and roll it back. `cluster::apps::update` makes the decisions.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use api::{
+    Message,
+    apps::{Model, PullPolicy, sync::Reason},
+    images::{ImageFacts, ImageSource},
+    message, v1,
+};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, State},
+};
+use cluster::{
+    AppAction,
+    access::permissions::Permission::ChangeNodes,
+    apps::{
+        App, AppChange, Content, Images,
+        plan::check_source,
+        update::{Copying, Edition, Update, image_changes, plan},
+    },
+    functions::images::{Meaning, meaning},
+    state::versions::Release,
+};
+use http::StatusCode;
+
+use super::{Apps, find};
+use crate::{
+    functions::{find_image, refresh_images},
+    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, post, read_json},
+};
+
+type User = Extension<SignedIn>;
+
+pub(super) fn routes() -> Vec<Route<Apps>> {
+    vec![
+        post("/api/v1/apps/{name}/update-check", ChangeNodes, check)
+            .doc(Tag::Apps, "Look for newer versions of an app's images"),
+        post("/api/v1/apps/{name}/update", ChangeNodes, update)
+            .doc(Tag::Apps, "Copy an app's volumes, and update its images")
+            .describe(|op| op.json_body::<v1::UpdateApp>().optional_body()),
+        delete("/api/v1/apps/{name}/update", ChangeNodes, cancel)
+            .doc(Tag::Apps, "Cancel an app's update or rollback"),
+        post("/api/v1/apps/{name}/rollback", ChangeNodes, roll_back)
+            .doc(Tag::Apps, "Return an app to its version from before an update")
+            .describe(|op| op.status(StatusCode::ACCEPTED)),
+        delete("/api/v1/apps/{name}/rollback", ChangeNodes, forget)
+            .doc(Tag::Apps, "Delete an app's earlier version and its data"),
+    ]
+}
+
+/// Returns the strictest policy of the services that use `image`. A newly built image is always used.
+pub(super) fn pull_policy(model: &Model, image: &str) -> PullPolicy {
+    let services = || model.services.values().filter(|service| service.image == image);
+    match services().any(|service| service.build.is_some()) {
+        true => PullPolicy::Always,
+        false => services()
+            .map(|service| service.pull_policy)
+            .max()
+            .unwrap_or_default(),
+    }
+}
+
+impl Apps {
+    fn meaning(&self, image: &str) -> Meaning {
+        let (bramble, state) = (&self.bramble, self.bramble.state());
+        meaning(&state, &bramble.memory().reports, image, bramble.clock.wall())
+    }
+
+    /// Looks up an image, and asks its registry only if `policy` allows that.
+    pub(super) async fn find_image(
+        &self,
+        image: &str,
+        policy: PullPolicy,
+    ) -> Result<Arc<ImageFacts>, Message> {
+        match (self.meaning(image), policy) {
+            (
+                Meaning::Ask {
+                    otherwise: Some(held),
+                    ..
+                },
+                PullPolicy::Missing | PullPolicy::Never,
+            ) => Ok(Arc::new(held)),
+            (Meaning::Ask { .. }, PullPolicy::Never) => Err(message!(
+                "apps.pull-forbidden",
+                "no Pi has the image {image}, and its `pull_policy` is `never`; push the image, or change that setting",
+                image
+            )),
+            _ => Box::pin(find_image(&self.bramble, &self.vault, image)).await,
+        }
+    }
+
+    /// Checks that every node that takes part knows about updates. A controller on trial may still return to 0.7.
+    fn check_versions(&self, app: &App) -> Result<(), Message> {
+        if !self.bramble.all_controllers_have(Release::V0_8) {
+            return Err(message!(
+                "apps.controllers-outdated",
+                "app updates that can be rolled back need Bramble 0.8 on every controller; finish updating the bramble first"
+            ));
+        }
+        plan::check_version(&self.bramble.state(), app)
+    }
+
+    /// Turns a deployment into an update if it changes an image, or if an update is in progress. Adds what the user should
+    /// know to `notes`.
+    pub(super) fn as_update(&self, deployment: &AppAction, notes: &mut Vec<Message>) -> Option<AppAction> {
+        let AppAction::PutApp {
+            name,
+            replaces: Some(replaces),
+            definition,
+            outline,
+            images,
+            namespaces,
+            restoring: false,
+            ..
+        } = deployment.clone()
+        else {
+            return None;
+        };
+        let edition = Edition {
+            definition,
+            outline,
+            images,
+        };
+        let state = self.bramble.state();
+        let app = state
+            .apps()
+            .get(&name)
+            .filter(|app| app.content == Content::Ready)?;
+        let (changes, is_updating) = (
+            image_changes(&state, app, &edition),
+            app.updates.incoming().is_some(),
+        );
+        if changes.is_empty() && !is_updating {
+            return None;
+        }
+        notes.extend(changes.into_iter().map(|v1::ImageChange { service, from, to }| {
+            message!(
+                "apps.image-changes",
+                "Service {service} changes from {from} to {to}.",
+                service,
+                from,
+                to
+            )
+        }));
+        if let Err(reason) = self.check_versions(app) {
+            notes.push(message!(
+                "apps.no-rollback",
+                "Warning: this update cannot be undone ({reason}).",
+                reason
+            ));
+            return None;
+        }
+        let copying = match self.check_room(&name, app, &edition) {
+            Err(reason) if !is_updating => {
+                notes.push(message!(
+                    "apps.copy-skipped",
+                    "Warning: the volumes are not copied first ({reason}).",
+                    reason
+                ));
+                Copying::Skipped(Some(reason.into()))
+            }
+            _ => Copying::Preferred,
+        };
+        let begin = Update::Begin {
+            replaces,
+            edition: Box::new(edition),
+            copying,
+            keeps_earlier: self.keeps_earlier(app),
+            namespaces: Some(namespaces),
+            starts: true,
+        };
+        Some(AppAction::change(&name, AppChange::Update(begin)))
+    }
+
+    fn check_room(&self, name: &str, app: &App, edition: &Edition) -> Result<(), Message> {
+        let (bramble, state) = (&self.bramble, self.bramble.state());
+        plan::check_room(
+            bramble.memory().nodes(&state),
+            name,
+            app,
+            edition,
+            bramble.clock.wall(),
+        )
+    }
+
+    fn keeps_earlier(&self, app: &App) -> bool {
+        let (bramble, state) = (&self.bramble, self.bramble.state());
+        plan::keeps_earlier(bramble.memory().nodes(&state), app, bramble.clock.wall())
+    }
+
+    async fn change_updates(&self, user: &str, name: &str, update: Update) -> Result<(), ApiError> {
+        let action = AppAction::change(name, AppChange::Update(update));
+        self.bramble.change(user, action).await.map(drop)
+    }
+
+    /// Looks up the app's images again, and returns its edition with the results.
+    async fn look_for_updates(
+        &self,
+        name: &str,
+        app: &App,
+    ) -> Result<(Edition, v1::AppUpdateCheck), ApiError> {
+        let model = self.open(&self.bramble.state(), name, app)?.model;
+        let names: BTreeSet<_> = app.outline.images().collect();
+        if let Some(image) = names.first() {
+            refresh_images(&self.bramble, &self.bulk, image).await;
+        }
+        let (mut found, mut problems) = (Images::new(), Vec::new());
+        for image in names {
+            // `missing` only keeps a deployment from updating the image.
+            let policy = Some(pull_policy(&model, image)).filter(|policy| *policy == PullPolicy::Never);
+            let asks_registry = policy.is_none() && matches!(self.meaning(image), Meaning::Ask { .. });
+            match self.find_image(image, policy.unwrap_or_default()).await {
+                // The lookup has fallen back on an image that a node pulled earlier.
+                Ok(facts) if asks_registry && facts.source != ImageSource::Registry => problems.push(message!(
+                    "apps.registry-unavailable",
+                    "the registry did not provide {image}; check the Internet connection, and try again later",
+                    image
+                )),
+                Ok(facts) => found.extend([(image.to_owned(), facts)]),
+                Err(problem) => problems.push(problem),
+            }
+        }
+        let mut edition = app.edition();
+        edition.images.extend(found);
+        let newer = image_changes(&self.bramble.state(), app, &edition);
+        let cannot_copy = self.check_room(name, app, &edition).err();
+        let check = v1::AppUpdateCheck {
+            cannot_copy: cannot_copy.filter(|_| !newer.is_empty()).map(Reason::from),
+            newer,
+            problems: problems
+                .into_iter()
+                .map(|problem| problem.sentence().into())
+                .collect(),
+        };
+        Ok((edition, check))
+    }
+}
+
+async fn check(
+    State(apps): State<Apps>,
+    Path(name): Path<String>,
+) -> Result<Json<v1::AppUpdateCheck>, V1Error> {
+    let app = find(&apps.bramble.state(), &name)?.clone();
+    Ok(Json(apps.look_for_updates(&name, &app).await?.1))
+}
+
+async fn update(
+    State(apps): State<Apps>,
+    Extension(SignedIn { user }): User,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Result<Json<v1::AppUpdateCheck>, V1Error> {
+    let v1::UpdateApp { no_copy } = match body.is_empty() {
+        true => v1::UpdateApp::default(),
+        false => read_json(&body)?,
+    };
+    let app = find(&apps.bramble.state(), &name)?.clone();
+    apps.check_versions(&app).map_err(ApiError::conflict)?;
+    plan::check_idle(&name, &app).map_err(ApiError::conflict)?;
+    let (edition, check) = apps.look_for_updates(&name, &app).await?;
+    if check.newer.is_empty() {
+        return Ok(Json(check));
+    }
+    apps.inspect(&name, |nodes, app| {
+        check_source(nodes, app)
+            .and_then(|()| nodes.check_home(plan::needs(nodes, app, &edition), app.home.node))
+            .map_err(ApiError::conflict)
+    })?;
+    let copying = match (no_copy, apps.check_room(&name, &app, &edition)) {
+        (true, _) => Copying::Skipped(None),
+        (false, Ok(())) => Copying::Required,
+        (false, Err(reason)) => {
+            return Err(ApiError::conflict(message!(
+                "apps.no-room-for-copy",
+                "there is no room to copy the volumes ({reason}); delete unused volumes, or update with --no-copy",
+                reason
+            ))
+            .into());
+        }
+    };
+    let begin = Update::Begin {
+        replaces: app.version,
+        edition: Box::new(edition),
+        copying,
+        keeps_earlier: apps.keeps_earlier(&app),
+        namespaces: None,
+        starts: false,
+    };
+    apps.change_updates(&user, &name, begin).await?;
+    Ok(Json(check))
+}
+
+async fn cancel(
+    State(apps): State<Apps>,
+    Extension(SignedIn { user }): User,
+    Path(name): Path<String>,
+) -> Result<StatusCode, V1Error> {
+    let id = apps.inspect(&name, |_, app| {
+        app.updates
+            .pending
+            .as_ref()
+            .map(|pending| pending.id)
+            .ok_or_else(|| {
+                ApiError::conflict(message!(
+                    "apps.not-updating",
+                    "app {name} is not being updated or rolled back",
+                    name = name.as_str()
+                ))
+            })
+    })?;
+    apps.change_updates(&user, &name, Update::Cancel { id, failure: None })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn roll_back(
+    State(apps): State<Apps>,
+    Extension(SignedIn { user }): User,
+    Path(name): Path<String>,
+) -> Result<StatusCode, V1Error> {
+    let update = apps.inspect(&name, |nodes, app| {
+        plan::roll_back(nodes, &name, app).map_err(ApiError::conflict)
+    })?;
+    apps.change_updates(&user, &name, update).await?;
+    Ok(StatusCode::ACCEPTED)
+}
+
+async fn forget(
+    State(apps): State<Apps>,
+    Extension(SignedIn { user }): User,
+    Path(name): Path<String>,
+) -> Result<StatusCode, V1Error> {
+    apps.inspect(&name, |_, app| {
+        plan::earlier(&name, app).map(drop).map_err(ApiError::conflict)
+    })?;
+    apps.change_updates(&user, &name, Update::Forget).await?;
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,20 @@
+//! The key `pull_policy`.
+
+use api::apps::PullPolicy;
+
+use super::*;
+
+#[test]
+fn a_pull_policy_is_honoured_or_reported() {
+    let with = |value: &str| project(&web(&format!("pull_policy: {value}")), &[]);
+    for (value, policy) in [
+        ("always", PullPolicy::Always),
+        ("if_not_present", PullPolicy::Missing),
+        ("never", PullPolicy::Never),
+    ] {
+        assert_eq!(model(&with(value)).services["web"].pull_policy, policy);
+        assert_eq!(verdicts(&with(value)), []);
+    }
+    assert_eq!(verdicts(&with("every_12h")), [(4, Verdict::Ignored)]);
+    assert_eq!(verdicts(&with("sometimes")), [(4, Verdict::Refused)]);
+}
