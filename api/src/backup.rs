@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     MessageId,
     text::hex,
-    versioned::{Versioned, decode},
+    versioned::{Versioned, decode, encode},
 };
 
 /// Path on the node-to-node port where a node with a USB stick downloads the current backup (GET) and sends its
@@ -29,6 +29,67 @@ pub const MAGIC: &str = "bramble backup ";
 
 /// The maximum combined length of these two lines, in bytes.
 pub const MAX_HEAD_BYTES: usize = 4096;
+
+/// The request header that names the volumes whose content a node leaves out of a copy's archive, separated by commas.
+pub const EXCLUDE_HEADER: &str = "x-bramble-exclude";
+
+/// The header with a node's [`Unavailable`]. A leader that understands it repeats it, and appends a [`Footer`].
+pub const UNAVAILABLE_HEADER: &str = "x-bramble-unavailable-apps";
+
+/// The length of a [`Footer`], which has room for the names of all apps.
+pub const FOOTER_BYTES: usize = 4096;
+
+/// What a node with a USB stick wants the leader to do about apps that are unavailable before the backup starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unavailable {
+    /// Refuse the backup.
+    Wait,
+    /// Leave them out.
+    Skip,
+    /// Like `Wait`, but offer a backup even if the stick has today's, because that one lacks apps.
+    Retry,
+}
+
+impl Unavailable {
+    /// Returns the value of [`UNAVAILABLE_HEADER`].
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Wait => "wait",
+            Self::Skip => "skip",
+            Self::Retry => "retry",
+        }
+    }
+
+    /// Parses the value of [`UNAVAILABLE_HEADER`]. An unknown one means [`Self::Wait`].
+    pub fn parse(value: &[u8]) -> Self {
+        let is_meant = |known: &Self| known.as_str().as_bytes() == value;
+        [Self::Skip, Self::Retry]
+            .into_iter()
+            .find(is_meant)
+            .unwrap_or(Self::Wait)
+    }
+}
+
+/// Follows a backup for a USB stick, and is not part of the file. It comes last because an app can fail at any time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Footer {
+    /// The apps that cannot be restored from this backup.
+    pub missing_apps: Vec<String>,
+}
+
+impl Versioned for Footer {
+    const NAME: &'static str = "backup footer";
+    const VERSION: u32 = 1;
+}
+
+impl Footer {
+    /// Returns its encoding, padded with spaces to [`FOOTER_BYTES`].
+    pub fn padded(&self) -> Vec<u8> {
+        let mut bytes = encode(self);
+        bytes.resize(FOOTER_BYTES, b' ');
+        bytes
+    }
+}
 
 /// The header of a backup file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,7 +142,7 @@ impl Header {
 }
 
 /// The result of a backup to a USB stick.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StickReport {
     /// Name of the newest backup on the stick.
     pub name: String,
@@ -94,6 +155,9 @@ pub struct StickReport {
     /// The message id of `problem`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem_i18n: Option<MessageId>,
+    /// The apps that cannot be restored from the new backup.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_apps: Vec<String>,
 }
 
 impl Versioned for StickReport {
@@ -104,7 +168,6 @@ impl Versioned for StickReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::versioned::encode;
 
     fn header(day: &str, content: &str) -> Header {
         Header {
@@ -126,6 +189,14 @@ mod tests {
         for other in [&b""[..], b"bramble backup", b"PK\x03\x04\n{}\n"] {
             assert_eq!(Header::find(other), None);
         }
+    }
+
+    #[test]
+    fn a_footer_has_room_for_every_app() {
+        let footer = Footer {
+            missing_apps: vec!["a".repeat(63); crate::apps::MAX_APPS],
+        };
+        assert_eq!(decode::<Footer>(&footer.padded()).unwrap(), footer);
     }
 
     #[test]

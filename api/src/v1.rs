@@ -29,8 +29,8 @@ pub use apps::{
     AppVolume, Apps, Finding, FormatDisk, KeptVolumes, NewStandby, PutApp, StoreApp, Verdict,
 };
 pub use backup::{
-    BackupDownload, BackupSettings, ChangeBackups, LastBackup, NewBackup, PASSPHRASE_HEADER, Restored,
-    SKIPPED_APPS_HEADER,
+    BackupDownload, BackupSettings, BackupVolume, ChangeBackups, EXCLUDED_VOLUMES_HEADER, LastBackup,
+    NewBackup, PASSPHRASE_HEADER, Restored, SKIPPED_APPS_HEADER,
 };
 pub use clocks::{ClockResult, NodeClock, SetClocks};
 pub use events::Event;

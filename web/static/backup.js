@@ -15,25 +15,35 @@ function chosen({ passphrase, again }) {
 }
 
 async function look() {
-  const { usb, last, images = [] } = await get(SETTINGS);
+  const { usb, last, images = [], volumes = [] } = await get(SETTINGS);
   const on = last ? t("backup.on_last", { time: new Date(last.at).toLocaleString(LANGUAGE), name: last.node }) : t("backup.on_none");
-  say($("sticks"), usb ? on : t("backup.off"));
+  const lacks = last?.skipped_apps ? ` ${t("backup.skipped", { apps: last.skipped_apps.join(", ") })}` : "";
+  say($("sticks"), usb ? on + lacks : t("backup.off"));
+  $("exclusions").hidden = !volumes.length;
+  if (volumes.length) (await import("./backup-volumes.js")).showVolumes($("backup-volumes"), volumes);
   $("no-sticks").hidden = !usb;
   say($("not-kept"), images.length ? t("backup.not_kept", { images: images.join(", ") }) : "");
 }
 
 sends($("back-up"), async (fields) => {
   const request = { passphrase: chosen(fields), skip_unavailable_apps: fields.skip.checked || undefined };
+  // A lasting exclusion that no longer applies must not prevent the backup, so it is only named if another one is overridden.
+  const boxes = [...$("back-up").querySelectorAll("[name=exclude]")];
+  request.all_volumes = boxes.some((box) => box.defaultChecked && !box.checked);
+  request.exclude_volumes = boxes.filter((box) => box.checked && (request.all_volumes || !box.defaultChecked)).map((box) => box.value);
   const answer = await send("POST", "/api/v1/backup/downloads", request).catch((error) => {
     if (error.id?.id === "backup.apps-unavailable") $("skip-apps").hidden = false;
     throw error;
   });
-  const { ticket, file: name, skipped_apps: skipped = [] } = await json(answer);
+  const { ticket, file: name, skipped_apps: skipped = [], excluded_volumes: excluded = [] } = await json(answer);
   // The browser streams the file to disk, because volumes can be larger than its memory.
   h("a", { href: `/api/v1/backup/downloads/${ticket}`, download: name }).click();
   $("back-up").reset();
   $("skip-apps").hidden = true;
-  say($("skipped"), skipped.length ? t("backup.skipped", { apps: skipped.join(", ") }) : "");
+  say($("skipped"), [
+    skipped.length && t("backup.skipped", { apps: skipped.join(", ") }),
+    excluded.length && t("backup.excluded", { volumes: excluded.join(", ") }),
+  ].filter(Boolean).join(" "));
   notify(t("backup.downloading", { name }));
 });
 
@@ -57,8 +67,11 @@ function tell(now) {
 }
 $("restore").addEventListener("change", () => tell(false));
 
-sends($("restore"), async ({ file, passphrase }) => {
-  const path = `/api/v1/restore?confirmed=${told}`;
+sends($("restore"), async ({ file, passphrase, app, rename, pi, stopped }) => {
+  const [only, as, node] = [app, rename, pi].map(({ value }) => value.trim());
+  if (!only && (as || node || stopped.checked)) throw new Refusal(0, t("backup.which_app"));
+  const query = new URLSearchParams(Object.entries({ as, node, stopped: stopped.checked }).filter(([, value]) => value));
+  const path = only ? `/api/v1/restore/apps/${encodeURIComponent(only)}?${query}` : `/api/v1/restore?confirmed=${told}`;
   tell(false);
   say($("restored"), t("backup.restoring"));
   let done;

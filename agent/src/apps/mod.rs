@@ -20,6 +20,7 @@
 
 mod access;
 mod disks;
+mod exclusions;
 mod file_ops;
 mod links;
 mod node_port;

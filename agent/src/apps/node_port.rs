@@ -26,7 +26,7 @@ use hyper_util::rt::TokioIo;
 use tokio::time::sleep;
 
 use super::{
-    Apps, access, forbidden, lock,
+    Apps, access, exclusions, forbidden, lock,
     relay::{Party, TUNNEL, Target, join},
     storage::Storage,
     transfer, unused_volumes,
@@ -57,7 +57,10 @@ impl Apps {
                     .query()
                     .and_then(|copy| Some((peer, copy.parse().ok()?)));
                 match reader.is_some() || is_controller {
-                    true => self.export(copy, reader).await,
+                    true => {
+                        self.export(copy, reader, exclusions::tar_options(request.headers()))
+                            .await
+                    }
                     false => Err(forbidden()),
                 }
             }
@@ -114,13 +117,15 @@ impl Apps {
         &self,
         copy: Generation,
         reader: Option<(NodeId, Generation)>,
+        exclusions: Option<String>,
     ) -> Result<Response<Body>, Message> {
+        let exclusions = exclusions.ok_or_else(forbidden)?;
         let allows = |order: &Order| {
             matches!(order.task, Task::Keep | Task::Run { .. })
                 && (reader.is_none() || order.reader == reader)
         };
         let (storage, order) = self.ordered(copy, allows).await?;
-        transfer::export(self.0.clone(), storage, Order { reader, ..order }).map(streamed)
+        transfer::export(self.0.clone(), storage, Order { reader, ..order }, exclusions).map(streamed)
     }
 
     async fn import(&self, copy: Generation, body: Incoming) -> Result<Response<Body>, Message> {

@@ -64,6 +64,7 @@ pub(super) fn export(
     shared: Arc<Shared>,
     storage: Arc<Storage>,
     order: Order,
+    exclusions: String,
 ) -> Result<impl Stream<Item = io::Result<Bytes>>, Message> {
     let folder = storage.intact_folder()?;
     let (pieces, receiver) = mpsc::channel(2);
@@ -81,7 +82,7 @@ pub(super) fn export(
             _ = lease_ends, if order.task == (Task::Run { leased: true }) => Err(interrupted()),
             () = shared.until_order_changes(&storage, is_same) => Err(interrupted()),
             () = pieces.closed() => Err(interrupted()),
-            sent = Box::pin(send(&storage, &folder, order.task, &pieces)) => sent,
+            sent = Box::pin(send(&storage, &folder, order.task, &exclusions, &pieces)) => sent,
         };
         if let Err(error) = &sent {
             tracing::warn!(app = order.app, error = %error.message(), "failed to send the volumes");
@@ -106,6 +107,7 @@ async fn send(
     storage: &Storage,
     folder: &Path,
     task: Task,
+    exclusions: &str,
     pieces: &mpsc::Sender<Bytes>,
 ) -> Result<(), EngineError> {
     let engine = &storage.engine;
@@ -137,7 +139,8 @@ async fn send(
                 .map_err(|_| interrupted())?;
         }
     };
-    let script = format!("{TAR} --create --format=pax --sparse --warning=no-file-ignored created volumes");
+    let script =
+        format!("{TAR} --create --format=pax --sparse --warning=no-file-ignored {exclusions}created volumes");
     tokio::try_join!(storage.run_tool("read", folder, &script, &scratch), forward).map(drop)
 }
 

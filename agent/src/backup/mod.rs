@@ -10,6 +10,7 @@
 
 mod folder;
 mod loan;
+mod rotation;
 mod updates;
 
 use std::{
@@ -22,7 +23,7 @@ use std::{
 use api::{
     Message, ToMessage as _,
     apps::sync::Reason,
-    backup::{AGE_TYPE, BACKUP_PATH, Header, MAX_HEAD_BYTES, StickReport},
+    backup::{AGE_TYPE, BACKUP_PATH, Header, MAX_HEAD_BYTES, StickReport, UNAVAILABLE_HEADER, Unavailable},
     message,
     updates::UpdateId,
     versioned::encode,
@@ -41,6 +42,7 @@ use tracing::info;
 use transport::{Answer, Body, Client, Peer};
 
 use crate::{config::AgentConfig, machine::light::NodeLight, updates::Updates};
+use folder::Latest;
 pub(crate) use loan::Lender;
 
 /// The interval between scans for sticks.
@@ -52,7 +54,8 @@ const UNTIL_OFFERED: Duration = Duration::from_secs(60);
 const UNTIL_NEWS: Duration = Duration::from_secs(3600);
 const UNTIL_REMINDED: Duration = Duration::from_secs(24 * 3600);
 
-/// How long a backup must have been impossible before that is reported. Apps are briefly unavailable when Pis start.
+/// How long a backup waits for unavailable apps, as they are when Pis start. It then leaves them out, or is reported
+/// as impossible if the leader cannot do that.
 const UNTIL_REPORTED: Duration = Duration::from_secs(150);
 
 /// The size limit for the leader's explanation of that.
@@ -76,6 +79,7 @@ struct Offer {
     rest: Answer,
     /// Whether the leader pauses apps to create it.
     has_apps: bool,
+    has_footer: bool,
 }
 
 /// The leader's response to a request for a backup.
@@ -100,9 +104,30 @@ struct Known {
     report_at: Option<Instant>,
     /// Whether the last download was interrupted.
     was_interrupted: bool,
+    /// Whether to save another backup today once all apps are available.
+    wants_retry: bool,
 }
 
 impl Known {
+    /// Returns what the leader should do about unavailable apps.
+    fn unavailable(&self, now: Instant) -> Unavailable {
+        match self.report_at {
+            Some(at) if at <= now => Unavailable::Skip,
+            _ if self.wants_retry => Unavailable::Retry,
+            _ => Unavailable::Wait,
+        }
+    }
+
+    /// Notes the stick's latest backup. One that lacks apps is repeated at most once a day, because that pauses the others.
+    fn note(&mut self, latest: &Latest) {
+        let is_first = self
+            .latest
+            .as_ref()
+            .is_none_or(|before| before.name != latest.header.name);
+        self.wants_retry = is_first && !latest.missing_apps.is_empty();
+        self.latest = Some(latest.header.clone());
+    }
+
     /// Notes that a backup is impossible, and returns whether to report it now.
     fn is_report_due(&mut self, now: Instant) -> bool {
         let is_due = *self.report_at.get_or_insert(now + UNTIL_REPORTED) <= now;
@@ -194,58 +219,61 @@ impl Sticks {
 
     /// Saves the current backup to a stick unless it is already there. Returns the time until the next attempt.
     async fn visit(&self, device: &str, stick: &mut Known) -> Duration {
-        let offer = match self.ask(stick.latest.as_ref()).await {
+        let now = Instant::now();
+        let offer = match self.ask(stick.latest.as_ref(), stick.unavailable(now)).await {
             Some(Reply::Offer(offer)) => *offer,
-            Some(Reply::UpToDate) => return UNTIL_NEWS,
+            Some(Reply::UpToDate) => {
+                stick.report_at = None;
+                return UNTIL_NEWS;
+            }
             Some(Reply::Impossible(problem)) => {
-                if stick.is_report_due(Instant::now()) {
-                    self.tell(device, String::new(), false, Some(problem)).await;
+                if stick.is_report_due(now) {
+                    self.tell(device, Err(problem)).await;
                 }
                 return UNTIL_OFFERED;
             }
             None => return UNTIL_OFFERED,
         };
         stick.report_at = None;
-        let (header, has_apps) = (offer.header.clone(), offer.has_apps);
+        let has_apps = offer.has_apps;
+        let is_retry = stick.wants_retry && has_apps;
         // Avoids mounting a stick that is already up to date.
-        if !header.is_news_after(stick.latest.as_ref()) {
+        if !is_retry && !offer.header.is_news_after(stick.latest.as_ref()) {
             return UNTIL_NEWS;
         }
         self.light.keep_plugged(true);
         let outcome = self.save(device, offer).await;
         self.light.keep_plugged(false);
         let was_interrupted = mem::replace(&mut stick.was_interrupted, matches!(outcome, Err(None)));
-        let (saved, problem, pause) = match outcome {
-            Ok(there) => {
-                let saved = there.is_none();
-                stick.latest = Some(there.unwrap_or_else(|| header.clone()));
-                (saved, None, UNTIL_NEWS)
+        let (outcome, pause) = match outcome {
+            Ok(latest) => {
+                stick.note(&latest);
+                (Ok(latest), UNTIL_NEWS)
             }
-            Err(Some(problem)) => (false, Some(problem), UNTIL_REMINDED),
+            Err(Some(problem)) => (Err(problem), UNTIL_REMINDED),
             // Each attempt pauses the apps, so it is not repeated every minute.
             Err(None) if has_apps && was_interrupted => {
                 let problem = message!(
                     "backup.stick-interrupted",
                     "the backup was interrupted twice; plug the stick in again to retry before tomorrow"
                 );
-                (false, Some(problem), UNTIL_REMINDED)
+                (Err(problem), UNTIL_REMINDED)
             }
             // The connection to the leader was lost. The next leader can also provide a backup.
             Err(None) => return UNTIL_OFFERED,
         };
-        let name = stick.latest.as_ref().unwrap_or(&header).name.clone();
-        self.tell(device, name, saved, problem).await;
+        self.tell(device, outcome).await;
         pause
     }
 
-    /// Saves a backup to a stick. Returns the stick's latest backup if the new one is identical. The error describes
+    /// Saves a backup to a stick. Returns the stick's latest backup. The error describes
     /// the stick's problem, or is `None` if the download was interrupted.
-    async fn save(&self, device: &str, offer: Offer) -> Result<Option<Header>, Option<Message>> {
+    async fn save(&self, device: &str, offer: Offer) -> Result<Latest, Option<Message>> {
         let loan = self.lender.borrow(device).await;
         let loan = loan.ok_or_else(|| Some(unusable()))?;
         let (give, take) = mpsc::channel(WAITING);
-        let (folder, header) = (loan.folder(), offer.header);
-        let saving = spawn_blocking(move || folder::save(&folder, &header, pieces(take)));
+        let (folder, header, has_footer) = (loan.folder(), offer.header, offer.has_footer);
+        let saving = spawn_blocking(move || folder::save(&folder, header, pieces(take), has_footer));
         let mut piece = Some(Ok(offer.begin));
         let mut rest = offer.rest;
         loop {
@@ -273,8 +301,10 @@ impl Sticks {
 
     /// Requests the bramble's current backup for a stick that holds `latest`. Returns `None` if backups to sticks are
     /// disabled, or the leader cannot be reached.
-    async fn ask(&self, latest: Option<&Header>) -> Option<Reply> {
-        let mut request = Request::get(BACKUP_PATH).header(header::ACCEPT, AGE_TYPE);
+    async fn ask(&self, latest: Option<&Header>, unavailable: Unavailable) -> Option<Reply> {
+        let mut request = Request::get(BACKUP_PATH)
+            .header(header::ACCEPT, AGE_TYPE)
+            .header(UNAVAILABLE_HEADER, unavailable.as_str());
         if let Some(latest) = latest {
             request = request.header(header::IF_NONE_MATCH, &latest.name);
         }
@@ -308,6 +338,7 @@ impl Sticks {
                         begin: begin.into(),
                         rest,
                         has_apps: name.is_some(),
+                        has_footer: head.headers.contains_key(UNAVAILABLE_HEADER),
                     })));
                 }
                 None if begin.len() < MAX_HEAD_BYTES => {}
@@ -316,15 +347,19 @@ impl Sticks {
         }
     }
 
-    /// Reports the result to the leader. `name` is that of the stick's latest backup.
-    async fn tell(&self, device: &str, name: String, saved: bool, problem: Option<Message>) {
-        let (problem, problem_i18n) = problem.map(Message::into_parts).unzip();
-        let report = StickReport {
-            name,
-            saved,
-            problem,
-            problem_i18n: problem_i18n.flatten(),
-        };
+    /// Reports the stick's latest backup, or its problem, to the leader.
+    async fn tell(&self, device: &str, outcome: Result<Latest, Message>) {
+        let mut report = StickReport::default();
+        match outcome {
+            Ok(latest) => {
+                (report.name, report.saved) = (latest.name, latest.is_new);
+                report.missing_apps = latest.missing_apps;
+            }
+            Err(problem) => {
+                let (text, id) = problem.into_parts();
+                (report.problem, report.problem_i18n) = (Some(text), id);
+            }
+        }
         info!(device, ?report, "finished with a USB stick");
         let request = Request::post(BACKUP_PATH).body(Body::from(encode(&report)));
         if let (Some(leader), Ok(request)) = (self.leader(), request) {
@@ -366,10 +401,6 @@ fn problem(error: &io::Error) -> Option<Message> {
             "backup.stick-file-too-large",
             "the backup is larger than 4 GiB, which FAT32 cannot store; format the stick as exFAT on a computer"
         )),
-        io::ErrorKind::AlreadyExists => Some(message!(
-            "backup.stick-file-exists",
-            "today's backup on it was made before the passphrase was set; rename that file, or use another stick"
-        )),
         io::ErrorKind::PermissionDenied => Some(unusable()),
         io::ErrorKind::ReadOnlyFilesystem => Some(message!(
             "backup.stick-read-only",
@@ -392,6 +423,28 @@ mod tests {
         let (mut stick, start) = (Known::default(), Instant::now());
         let minutes = (0..2 * 24 * 60).filter(|minute| stick.is_report_due(start + UNTIL_OFFERED * *minute));
         assert_eq!(Vec::from_iter(minutes), [3, 3 + 24 * 60]);
+    }
+
+    #[test]
+    fn unavailable_apps_are_awaited_briefly_then_skipped_and_retried_once_a_day() {
+        let (mut stick, start) = (Known::default(), Instant::now());
+        assert!(!stick.is_report_due(start));
+        assert_eq!(stick.unavailable(start + UNTIL_OFFERED), Unavailable::Wait);
+        assert_eq!(stick.unavailable(start + UNTIL_REPORTED), Unavailable::Skip);
+        stick.report_at = None;
+        let mut after_incomplete_backup = |day: &str| {
+            let head = format!("{}AAAA 16\nkey\n--- mac\n{:016}", api::backup::AGE_MAGIC, 0);
+            stick.note(&Latest {
+                name: day.to_owned(),
+                header: Header::of_age(day, head.as_bytes()).unwrap(),
+                is_new: true,
+                missing_apps: vec!["shop".to_owned()],
+            });
+            stick.unavailable(start)
+        };
+        assert_eq!(after_incomplete_backup("monday"), Unavailable::Retry);
+        assert_eq!(after_incomplete_backup("monday"), Unavailable::Wait);
+        assert_eq!(after_incomplete_backup("tuesday"), Unavailable::Retry);
     }
 
     #[test]

@@ -13,6 +13,9 @@ pub const PASSPHRASE_HEADER: &str = "x-bramble-passphrase";
 /// The response header that lists the apps which a backup leaves out, separated by commas.
 pub const SKIPPED_APPS_HEADER: &str = "x-bramble-skipped-apps";
 
+/// The response header that lists the volumes which a backup excludes, as `APP/VOLUME` and separated by commas.
+pub const EXCLUDED_VOLUMES_HEADER: &str = "x-bramble-excluded-volumes";
+
 /// Body of POST `/api/v1/backup` and `/api/v1/backup/downloads`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -22,6 +25,12 @@ pub struct NewBackup {
     /// Whether to leave out apps whose volumes cannot be read. Otherwise the response is 409.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_unavailable_apps: bool,
+    /// Volumes to exclude from this backup, as `APP/VOLUME`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exclude_volumes: Vec<String>,
+    /// Whether to include the volumes that are normally excluded from every backup, unless `exclude_volumes` lists them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all_volumes: bool,
 }
 
 impl fmt::Debug for NewBackup {
@@ -40,10 +49,13 @@ pub struct BackupDownload {
     pub file: String,
     /// The apps that the backup leaves out.
     pub skipped_apps: Vec<String>,
+    /// The volumes that the backup excludes, as `APP/VOLUME`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_volumes: Vec<String>,
 }
 
-/// Response to POST `/api/v1/restore`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// Response to POST `/api/v1/restore` and `/api/v1/restore/apps/{name}`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Restored {
     /// The name of the bramble that the backup came from.
     pub bramble: String,
@@ -65,6 +77,9 @@ pub struct Restored {
     /// The apps that were not restored, because their volumes were unavailable when the backup was created.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped_apps: Vec<String>,
+    /// The volumes that were restored empty because the backup excludes them, as `APP/VOLUME`. Their apps are stopped.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub empty_volumes: Vec<String>,
     /// Warnings about the restored apps, as sentences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<crate::apps::sync::Reason>,
@@ -81,6 +96,22 @@ pub struct BackupSettings {
     /// Images that were added manually. Backups record their names but not their contents.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub images: Vec<String>,
+    /// The volumes of all apps.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<BackupVolume>,
+}
+
+/// A volume that backups include or exclude.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BackupVolume {
+    /// Its app.
+    pub app: String,
+    /// Its name.
+    pub name: String,
+    /// Its size, once it has been measured.
+    pub bytes: Option<u64>,
+    /// Whether it is excluded from every backup.
+    pub excluded: bool,
 }
 
 /// The most recent backup to a USB stick.
@@ -90,6 +121,9 @@ pub struct LastBackup {
     pub at: String,
     /// The name of the node with the stick.
     pub node: String,
+    /// The apps that it lacks, because they were unavailable.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped_apps: Vec<String>,
 }
 
 /// Body of PUT `/api/v1/backup/settings`.

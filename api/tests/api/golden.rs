@@ -11,7 +11,7 @@ use std::{
 use api::{
     BoardDetails, Cpu, Device, FunctionName, FunctionSpec, Generation, Memory, NodeFacts, NodeId, NodeVitals,
     ReplicaId, Timestamp,
-    backup::{Header, StickReport},
+    backup::{Footer, Header, StickReport},
     builds::{BuildNews, BuildOrder},
     clock::{ClockAnswer, ClockOrder, ClockOutcome, ClockReading, ClockSource},
     gateway::GatewaySettings,
@@ -620,8 +620,11 @@ fn the_beginning_of_a_backup_is_written_as_it_always_was() {
         saved: true,
         problem: None,
         problem_i18n: None,
+        missing_apps: Vec::new(),
     };
     matches_golden("stick-report", &report);
+    let missing_apps = vec!["shop".to_owned()];
+    matches_golden("backup-footer", &Footer { missing_apps });
 }
 
 #[test]

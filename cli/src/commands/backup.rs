@@ -6,8 +6,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::v1::{
-    BackupSettings, ChangeBackups, LastBackup, NewBackup, PASSPHRASE_HEADER, Restored, SKIPPED_APPS_HEADER,
+use api::{
+    backup::ENDING,
+    v1::{
+        BackupSettings, ChangeBackups, EXCLUDED_VOLUMES_HEADER, LastBackup, NewBackup, PASSPHRASE_HEADER,
+        Restored, SKIPPED_APPS_HEADER,
+    },
 };
 use clap::{Args, ValueEnum};
 use futures_util::TryStreamExt as _;
@@ -28,6 +32,9 @@ use crate::client::whole;
 
 const SETTINGS: &str = "/api/v1/backup/settings";
 
+/// The options of `backup` that change a setting instead of writing a file.
+const SETTING_OPTIONS: [&str; 3] = ["usb", "always_exclude", "always_include"];
+
 /// Arguments of `backup`.
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
@@ -35,13 +42,15 @@ const SETTINGS: &str = "/api/v1/backup/settings";
   bramble backup .                     names the file after the bramble and today's date
   bramble backup --usb on              backs up to any USB stick that is plugged into a node
   bramble backup . --passphrase-file ~/.backup-passphrase
+  bramble backup . --exclude jellyfin/media
+  bramble backup --always-exclude jellyfin/media
 
 A backup contains functions and their source code, apps and their volumes, secrets, users, lessons,
 settings, key-value data and queued calls. Each app is paused while its volumes are read. Images are
 not included. If you lose the passphrase, the backup cannot be restored.")]
 pub(crate) struct BackupArgs {
-    /// File to write, or a folder to write it to
-    #[arg(required_unless_present = "usb")]
+    /// File to write, or a folder in which to create a new file
+    #[arg(required_unless_present_any = SETTING_OPTIONS)]
     file: Option<PathBuf>,
 
     /// Turn backups to USB sticks on or off
@@ -49,8 +58,28 @@ pub(crate) struct BackupArgs {
     usb: Option<Switch>,
 
     /// Leave out apps whose volumes cannot be read, instead of failing
-    #[arg(long, conflicts_with = "usb")]
+    #[arg(long, conflicts_with_all = SETTING_OPTIONS)]
     skip_unavailable_apps: bool,
+
+    /// Exclude a volume from this backup
+    #[arg(long, value_name = "APP/VOLUME", value_parser = volume, conflicts_with_all = SETTING_OPTIONS)]
+    exclude: Vec<String>,
+
+    /// Include the volumes that are normally excluded
+    #[arg(long, conflicts_with_all = SETTING_OPTIONS)]
+    all_volumes: bool,
+
+    /// Exclude a volume from all future backups, including those to USB sticks
+    #[arg(long, value_name = "APP/VOLUME", value_parser = volume, conflicts_with_all = ["file", "usb"])]
+    always_exclude: Vec<String>,
+
+    /// Undo --always-exclude
+    #[arg(long, value_name = "APP/VOLUME", value_parser = volume, conflicts_with_all = ["file", "usb"])]
+    always_include: Vec<String>,
+
+    /// Do not ask for confirmation before replacing a file
+    #[arg(short, long, conflicts_with_all = SETTING_OPTIONS)]
+    yes: bool,
 
     #[command(flatten)]
     passphrase: PassphraseArgs,
@@ -61,8 +90,9 @@ pub(crate) struct BackupArgs {
 
 /// Arguments of `restore`.
 #[derive(Args, Debug)]
-#[command(after_help = "Example:
+#[command(after_help = "Examples:
   bramble restore class-4b-2026-11-21.bramble
+  bramble restore class-4b-2026-11-21.bramble --app wiki --as wiki-old
 
 Restoring only adds missing items. Existing items with the same name, including passwords, are left
 unchanged.")]
@@ -74,11 +104,61 @@ pub(crate) struct RestoreArgs {
     #[arg(short, long)]
     yes: bool,
 
+    /// Restore only this app
+    #[arg(long)]
+    app: Option<String>,
+
+    /// Give the app another name, so that it can run beside the original
+    #[arg(long = "as", value_name = "NAME", requires = "app")]
+    new_name: Option<String>,
+
+    /// Put the app on this node [default: chosen by Bramble]
+    #[arg(long, requires = "app")]
+    node: Option<String>,
+
+    /// Put the app's volumes on this USB disk, as listed by `bramble app disks`
+    #[arg(long, requires = "app")]
+    disk: Option<String>,
+
+    /// Do not start the app
+    #[arg(long, requires = "app")]
+    stopped: bool,
+
     #[command(flatten)]
     passphrase: PassphraseArgs,
 
     #[command(flatten)]
     target: Target,
+}
+
+impl RestoreArgs {
+    /// Returns the path and query of the request.
+    fn path(&self, confirmed: bool) -> String {
+        let Some(app) = &self.app else {
+            return format!("/api/v1/restore?confirmed={confirmed}");
+        };
+        let encoded = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
+        let mut path = format!("/api/v1/restore/apps/{}?stopped={}", encoded(app), self.stopped);
+        for (key, value) in [("as", &self.new_name), ("node", &self.node), ("disk", &self.disk)] {
+            path.extend(value.as_deref().map(|value| format!("&{key}={}", encoded(value))));
+        }
+        path
+    }
+}
+
+fn volume(text: &str) -> Result<String, String> {
+    let is_name = |name: &str| {
+        name.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && name
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
+    };
+    match text.split_once('/') {
+        Some((app, volume)) if is_name(app) && is_name(volume) => Ok(text.to_owned()),
+        _ => Err(
+            "name the app and the volume, as in jellyfin/media; `bramble app volumes` lists them".to_owned(),
+        ),
+    }
 }
 
 /// On or off.
@@ -141,9 +221,31 @@ fn unreadable(file: &Path, error: &io::Error) -> Failure {
     }
 }
 
-/// Saves a backup, or turns backups to USB sticks on or off.
+/// Changes the volumes that every backup excludes.
+async fn change_exclusions(args: &BackupArgs, api: &Api, out: &Out) -> Result<(), Failure> {
+    for (method, volumes, verb) in [
+        (Method::PUT, &args.always_exclude, "exclude"),
+        (Method::DELETE, &args.always_include, "include"),
+    ] {
+        for volume in volumes {
+            api.send_json(
+                method.clone(),
+                &format!("/api/v1/backup/exclusions/{volume}"),
+                &(),
+            )
+            .await?;
+            out.line(format!("Backups now {verb} {volume}."))?;
+        }
+    }
+    Ok(())
+}
+
+/// Saves a backup, or changes a setting.
 pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
+    if args.file.is_none() && args.usb.is_none() {
+        return change_exclusions(&args, &api, out).await;
+    }
     let Some(path) = args.file else {
         let usb = args.usb == Some(Switch::On);
         let passphrase = match usb {
@@ -161,10 +263,21 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
             false => "USB backups are off.",
         });
     };
+    if path.is_file() {
+        out.note(format!(
+            "Warning: this backup replaces {}. To keep every backup, name a folder instead.",
+            path.display()
+        ));
+        if !args.yes && io::stdin().is_terminal() {
+            confirm(out)?;
+        }
+    }
     let passphrase = args.passphrase.read(true, &api, out)?;
     let request = NewBackup {
         passphrase,
         skip_unavailable_apps: args.skip_unavailable_apps,
+        exclude_volumes: args.exclude,
+        all_volumes: args.all_volumes,
     };
     let body = serde_json::to_vec(&request).expect("a string serialises to JSON");
     let json = HeaderValue::from_static("application/json");
@@ -179,17 +292,22 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
     if !answer.status().is_success() {
         return Err(api.refusal(answer).await);
     }
-    let path = match path.is_dir() {
+    let is_folder = path.is_dir();
+    let path = match is_folder {
         true => path.join(name(answer.headers()).unwrap_or("bramble-backup.bramble")),
         false => path,
     };
     let skipped = answer.headers().get(SKIPPED_APPS_HEADER).cloned();
-    let length = save(answer, &path, out).await?;
+    let excluded = answer.headers().get(EXCLUDED_VOLUMES_HEADER).cloned();
+    let (path, length) = save(answer, &path, !is_folder, out).await?;
     out.line(format!("Saved: {} ({}).", path.display(), human::bytes(length)))?;
     if let Some(apps) = skipped.as_ref().and_then(|apps| apps.to_str().ok()) {
         out.note(format!(
             "Warning: these apps cannot be restored from this backup: {apps}."
         ));
+    }
+    if let Some(volumes) = excluded.as_ref().and_then(|volumes| volumes.to_str().ok()) {
+        out.note(format!("The backup excludes these volumes: {volumes}."));
     }
     let settings: BackupSettings = api.get(SETTINGS).await?;
     about(&settings).iter().for_each(|line| out.note(line));
@@ -204,8 +322,30 @@ fn name(headers: &HeaderMap) -> Option<&str> {
     (!name.is_empty() && !name.starts_with('.') && !name.contains('/')).then_some(name)
 }
 
-/// Writes the file atomically and returns its length.
-async fn save(answer: Response<Incoming>, path: &Path, out: &Out) -> Result<u64, Failure> {
+/// Moves `file` to `path`, or to the first free one of `NAME-2.bramble`, `NAME-3.bramble` and so on. Returns its path.
+fn persist_beside(mut file: NamedTempFile, path: &Path) -> io::Result<PathBuf> {
+    let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+    let (mut candidate, mut number) = (path.to_owned(), 1_u64);
+    while let Err(failed) = file.persist_noclobber(&candidate) {
+        file = failed.file;
+        if failed.error.kind() != io::ErrorKind::AlreadyExists && !candidate.exists() {
+            // Some file systems can only rename unconditionally.
+            file.persist(&candidate)?;
+            break;
+        }
+        number += 1;
+        candidate.set_file_name(format!("{stem}-{number}{ENDING}"));
+    }
+    Ok(candidate)
+}
+
+/// Writes the file atomically, and returns its path and length.
+async fn save(
+    answer: Response<Incoming>,
+    path: &Path,
+    may_replace: bool,
+    out: &Out,
+) -> Result<(PathBuf, u64), Failure> {
     let unwritable = |error: io::Error| Failure::failed(format!("cannot write {}: {error}", path.display()));
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     let mut file = NamedTempFile::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritable)?;
@@ -224,8 +364,11 @@ async fn save(answer: Response<Incoming>, path: &Path, out: &Out) -> Result<u64,
     }
     out.progress_is_over();
     file.as_file().sync_all().map_err(unwritable)?;
+    if !may_replace {
+        return Ok((persist_beside(file, path).map_err(unwritable)?, length));
+    }
     file.persist(path).map_err(|error| unwritable(error.error))?;
-    Ok(length)
+    Ok((path.to_owned(), length))
 }
 
 /// Returns the notes to show after a backup.
@@ -238,9 +381,20 @@ fn about(settings: &BackupSettings) -> Vec<String> {
         )),
     };
     let sticks = match (&settings.last, settings.usb) {
-        (Some(LastBackup { at, node }), true) => {
-            Some(format!("The last USB backup was saved at {at} on {node}."))
-        }
+        (
+            Some(LastBackup {
+                at,
+                node,
+                skipped_apps,
+            }),
+            true,
+        ) => Some(match skipped_apps.is_empty() {
+            true => format!("The last USB backup was saved at {at} on {node}."),
+            false => format!(
+                "Warning: the last USB backup, saved at {at} on {node}, lacks these apps: {}.",
+                skipped_apps.join(", ")
+            ),
+        }),
         _ => None,
     };
     images.into_iter().chain(sticks).collect()
@@ -271,7 +425,7 @@ pub(crate) async fn restore(args: RestoreArgs, out: &Out) -> Result<(), Failure>
             ),
         ]);
         let body = StreamBody::new(image::file(args.file.clone(), None).map_ok(Frame::data));
-        let path = format!("/api/v1/restore?confirmed={confirmed}");
+        let path = args.path(confirmed);
         let answer = api
             .open(Method::POST, &path, headers, body.boxed_unsync())
             .await?;
@@ -361,7 +515,16 @@ mod tests {
     fn a_backup_goes_into_a_file_or_to_sticks_and_no_passphrase_is_on_the_command_line() {
         let parse = |line: &str| Line::try_parse_from(["backup"].into_iter().chain(line.split_whitespace()));
         assert!(parse("x.bramble").is_ok() && parse("--usb off").is_ok());
-        for line in ["", "x --usb on", "--usb maybe", "x --passphrase secret"] {
+        assert!(parse("x --exclude a/b --exclude a/c").is_ok() && parse("--always-exclude a/b").is_ok());
+        for line in [
+            "",
+            "x --usb on",
+            "--usb maybe",
+            "x --passphrase secret",
+            "x --exclude media",
+            "x --always-exclude a/b",
+            "--usb on --exclude a/b",
+        ] {
             assert!(parse(line).is_err(), "{line}");
         }
     }
@@ -397,7 +560,7 @@ mod tests {
             kept_i18n: Vec::new(),
             images: list(&["team/till:1"]),
             skipped_apps: list(&["shop"]),
-            warnings: Vec::new(),
+            ..Restored::default()
         };
         let lines = told(&restored);
         assert_eq!(

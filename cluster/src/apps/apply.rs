@@ -14,7 +14,7 @@ use api::{
 
 use super::{
     App, AppAction, AppChange, Content, Failure, Fate, Location, Place, Standby, Step, Transfer, UnusedCopy,
-    plan, ports,
+    backup, plan, ports,
     update::{Update, Updates, plan::check_idle},
 };
 use crate::state::{apply::Change, outcome::Refusal};
@@ -84,6 +84,7 @@ impl Change<'_> {
                     definition,
                     outline,
                     dropped_volumes: BTreeSet::new(),
+                    exclusions: Default::default(),
                     images,
                     namespaces,
                     stopped,
@@ -144,6 +145,9 @@ impl Change<'_> {
 
     fn put_app(&mut self, name: &str, new: App) -> Result<(), Refusal> {
         ports::check(self.state, name, &new.outline).map_err(refused)?;
+        if let Some(old) = self.state.apps.get(name).filter(|_| !new.stopped) {
+            backup::check_not_emptied(name, old).map_err(refused)?;
+        }
         new.namespaces
             .iter()
             .try_for_each(|namespace| self.check_namespace(namespace))?;
@@ -212,6 +216,7 @@ impl Change<'_> {
             }
             AppChange::Start => {
                 app.stopped = false;
+                app.exclusions.emptied.clear();
                 effects.event = Some(message!("apps.started", "App {name} was started.", name));
             }
             AppChange::Allow(namespaces) => {

@@ -6,6 +6,7 @@
 //! | Module | Purpose |
 //! | --- | --- |
 //! | `action`, `apply` | the changes, and their transitions |
+//! | [`backup`] | the volumes that backups exclude |
 //! | [`place`] | which nodes can take an app |
 //! | [`ports`] | port conflicts, and the names that functions use |
 //! | [`orders`] | each node's orders |
@@ -16,6 +17,7 @@
 
 mod action;
 mod apply;
+pub mod backup;
 pub mod orders;
 pub mod place;
 pub mod plan;
@@ -40,7 +42,7 @@ use api::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{sealed::Sealed, state::State, time::Moment};
+use crate::{backup::Exclusions, sealed::Sealed, state::State, time::Moment};
 pub use action::{AppAction, AppChange};
 
 /// The replicated data about apps.
@@ -149,6 +151,9 @@ pub struct App {
     /// The volumes that its previous version used, and this one does not.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub dropped_volumes: BTreeSet<String>,
+    /// How backups treat its volumes.
+    #[serde(default, skip_serializing_if = "Exclusions::is_empty")]
+    pub exclusions: Exclusions,
     /// The images that have been found, by name.
     pub images: Images,
     /// The namespaces whose functions may connect to it.

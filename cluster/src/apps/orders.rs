@@ -103,6 +103,7 @@ pub(super) fn home_task(state: &State, app: &App) -> Task {
     match app.content {
         Content::New => Task::Create,
         Content::Restoring => Task::Await,
+        Content::Ready if !app.exclusions.emptied.is_empty() => Task::Keep,
         Content::Ready
             if app.stopped
                 || is_moving

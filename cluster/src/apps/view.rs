@@ -256,7 +256,7 @@ fn status(
 }
 
 fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) -> Vec<Reason> {
-    let mut warnings = Vec::new();
+    let mut warnings = Vec::from_iter(app.exclusions.warning(name));
     let writes = volumes
         .iter()
         .filter_map(|volume| volume.daily_write_bytes)

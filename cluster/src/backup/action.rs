@@ -6,7 +6,7 @@ use api::{Message, MessageId, NodeId, Revision};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    backup::Item,
+    backup::{Exclusions, Item},
     roles::{Permission, Requirement},
     state::{
         State, action::FeatureAction, apply::Change, message_ids::stored, outcome::Refusal, versions::Release,
@@ -39,18 +39,48 @@ pub enum BackupAction {
         /// Whether a new backup is on that stick.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         saved: bool,
+        /// The apps that this new backup lacks.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        missing_apps: Vec<String>,
+    },
+    /// Exclude a volume from every backup, or include it again.
+    ExcludeVolume {
+        /// Its app.
+        app: String,
+        /// Its name.
+        volume: String,
+        /// Whether to exclude it.
+        excluded: bool,
+    },
+    /// Give an app that is being restored the exclusions from its backup.
+    RestoreExclusions {
+        /// The app.
+        app: String,
+        /// The exclusions.
+        exclusions: Exclusions,
     },
 }
 
 impl BackupAction {
     /// Creates a [`Self::NoteBackup`].
     pub fn note(text: impl Into<Message>, node: Option<NodeId>, saved: bool) -> Self {
-        let (text, text_i18n) = stored(text.into());
+        Self::note_with_missing_apps(text.into(), node, saved, Vec::new())
+    }
+
+    /// Creates a [`Self::NoteBackup`] about a backup that may lack apps.
+    pub fn note_with_missing_apps(
+        text: Message,
+        node: Option<NodeId>,
+        saved: bool,
+        missing_apps: Vec<String>,
+    ) -> Self {
+        let (text, text_i18n) = stored(text);
         Self::NoteBackup {
             text,
             text_i18n,
             node,
             saved,
+            missing_apps,
         }
     }
 }
@@ -64,10 +94,17 @@ impl FeatureAction for BackupAction {
                 text_i18n,
                 node,
                 saved,
+                missing_apps,
             } => {
-                change.note_backup(Message::from_parts(text, text_i18n), node, saved);
+                change.note_backup(Message::from_parts(text, text_i18n), node, saved, missing_apps);
                 Ok(())
             }
+            Self::ExcludeVolume {
+                app,
+                volume,
+                excluded,
+            } => change.exclude_volume(&app, &volume, excluded),
+            Self::RestoreExclusions { app, exclusions } => change.restore_exclusions(&app, exclusions),
         }
     }
 
@@ -82,6 +119,7 @@ impl FeatureAction for BackupAction {
                 .map(Item::first_release)
                 .fold(Release::V0_6, Release::max),
             Self::NoteBackup { .. } => Release::V0_6,
+            Self::ExcludeVolume { .. } | Self::RestoreExclusions { .. } => Release::V0_8,
         }
     }
 
@@ -96,7 +134,7 @@ impl FeatureAction for BackupAction {
     fn follows_revision(&self) -> Option<Revision> {
         match self {
             Self::Restore { revision, .. } => Some(*revision),
-            Self::NoteBackup { .. } => None,
+            Self::NoteBackup { .. } | Self::ExcludeVolume { .. } | Self::RestoreExclusions { .. } => None,
         }
     }
 }
@@ -106,6 +144,10 @@ impl fmt::Display for BackupAction {
         match self {
             Self::Restore { items, .. } => write!(f, "restore {} items from a backup", items.len()),
             Self::NoteBackup { .. } => f.write_str("record a backup event"),
+            Self::ExcludeVolume { app, volume, .. } => {
+                write!(f, "set whether backups exclude {app}/{volume}")
+            }
+            Self::RestoreExclusions { app, .. } => write!(f, "restore the exclusions of app {app}"),
         }
     }
 }

@@ -126,11 +126,18 @@ impl Change<'_> {
         Ok(())
     }
 
-    pub(crate) fn note_backup(&mut self, text: Message, node: Option<NodeId>, saved: bool) {
+    pub(crate) fn note_backup(
+        &mut self,
+        text: Message,
+        node: Option<NodeId>,
+        saved: bool,
+        missing_apps: Vec<String>,
+    ) {
         if let (Some(sticks), Some(node), true) = (&self.state.settings.sticks, node, saved) {
             let last = SavedBackup {
                 at: self.at,
                 node: self.state.node_name(node),
+                missing_apps,
             };
             self.state.settings.sticks = Some(StickBackups {
                 last: Some(last),

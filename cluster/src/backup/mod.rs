@@ -7,6 +7,7 @@
 
 mod action;
 pub(crate) mod apply;
+mod exclusions;
 mod item;
 #[cfg(test)]
 mod tests;
@@ -16,6 +17,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use api::{FunctionName, Message, Revision, ToMessage, images::ImageSource, message};
 
 pub use action::BackupAction;
+pub use exclusions::Exclusions;
 pub use item::{Item, KeptFunction};
 
 use crate::{settings::SavedSetting, state::State};

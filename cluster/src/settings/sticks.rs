@@ -24,4 +24,7 @@ pub struct SavedBackup {
     pub at: Timestamp,
     /// Name of the node with the stick.
     pub node: String,
+    /// The apps that it lacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_apps: Vec<String>,
 }

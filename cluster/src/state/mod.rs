@@ -118,7 +118,8 @@ impl Versioned for State {
     /// namespaces and users' rights in them. For 0.4 and earlier, it is power orders, drains, updates and backups to
     /// USB sticks. For 0.5 and earlier, it is the portal's name, the time zone, the projector's link and HTTPS. For 0.6
     /// and earlier, it is shares, schedules without the cron topic, the MQTT session, topic prefixes, system
-    /// updates, Python packages, the limits for jobs and apps. For 0.7, it is the `.local` name and apps' updates.
+    /// updates, Python packages, the limits for jobs and apps. For 0.7, it is the `.local` name, apps' updates and
+    /// excluded volumes.
     fn version(&self) -> u32 {
         let has_source = |function: &Arc<Function>| function.sources().next().is_some();
         let has_people = !self.tokens.is_empty()
@@ -126,6 +127,7 @@ impl Versioned for State {
             || !self.namespaces.is_empty()
             || !self.lessons.is_empty()
             || self.users.values().any(|user| user.namespaces.is_some());
+        let exclusions = self.apps.exclusions_version();
         let has_orders = self.nodes.values().any(|node| node.is_emptied());
         let mut namespaces = self.namespaces.values();
         let version = if self.apps.have_updates() {
@@ -146,7 +148,7 @@ impl Versioned for State {
         } else {
             1
         };
-        version.max(self.settings.format_version())
+        version.max(exclusions).max(self.settings.format_version())
     }
 }
 

@@ -90,7 +90,7 @@ fn an_unknown_value_asks_for_an_update() {
 
 /// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
 /// only when every controller knows it: see docs/internals/decisions/0023-versions-side-by-side.md before you add one.
-const NEW: [&str; 106] = [
+const NEW: [&str; 109] = [
     // `versions::controllers_before`
     "command-admit-node-python",
     "command-admitted",
@@ -125,6 +125,7 @@ const NEW: [&str; 106] = [
     "command-deploy-source",
     "command-drain-node",
     "command-end-lesson",
+    "command-exclude-volume",
     "command-found-may-rename",
     "command-https-authority",
     "command-https-given",
@@ -152,6 +153,7 @@ const NEW: [&str; 106] = [
     "command-remove-wheel",
     "command-rescale",
     "command-restore",
+    "command-restore-exclusions",
     "command-restore-packages",
     "command-restore-settings",
     "command-retry-calls",
@@ -179,6 +181,7 @@ const NEW: [&str; 106] = [
     "state-apps",
     "state-apps-removed",
     "state-card-password",
+    "state-exclusions",
     "state-gateway",
     "state-keys",
     "state-local-name",

@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 use api::{
     Message,
     apps::{Definition, sync::COPY_PREFIX},
+    backup::EXCLUDE_HEADER,
     ids::DEFAULT_NAMESPACE,
     message, v1,
 };
 use axum::body::Body;
 use cluster::{
-    AppAction,
-    apps::{App, AppChange, Content, Images, plan::check_source},
+    AppAction, BackupAction,
+    apps::{App, AppChange, Content, Images, backup::check_exclusion, plan::check_source},
+    backup::Exclusions,
     functions::images::can_be_restored,
 };
 use http::Request;
@@ -28,6 +30,9 @@ use crate::{functions::refresh_images, http::ApiError};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SavedApp {
     pub(crate) name: String,
+    /// The version that the other fields were read from.
+    #[serde(skip)]
+    pub(crate) version: u64,
     pub(crate) definition: Definition,
     pub(crate) namespaces: BTreeSet<String>,
     pub(crate) stopped: bool,
@@ -38,6 +43,9 @@ pub(crate) struct SavedApp {
     /// The exact images that wrote its data. Backups of 0.7 lack them.
     #[serde(default, skip_serializing_if = "Images::is_empty")]
     pub(crate) images: Images,
+    /// Its lasting exclusions, and the volumes whose content this backup lacks.
+    #[serde(default, skip_serializing_if = "Exclusions::is_empty")]
+    pub(crate) exclusions: Exclusions,
 }
 
 impl Apps {
@@ -48,12 +56,14 @@ impl Apps {
             let bytes = self.bramble.memory().apps.bytes(&app.home);
             Ok(SavedApp {
                 name: name.to_owned(),
+                version: app.version,
                 definition: self.open(&state, name, app)?,
                 namespaces: app.namespaces.clone(),
                 stopped: app.stopped,
                 bytes: bytes.unwrap_or_default(),
                 on_disk: app.home.disk.is_some(),
                 images: app.images.clone(),
+                exclusions: app.exclusions.clone(),
             })
         };
         state
@@ -64,21 +74,52 @@ impl Apps {
             .collect()
     }
 
+    /// Returns the apps that are still waiting for their volumes from a backup.
+    pub(crate) fn restoring(&self) -> Vec<String> {
+        let state = self.bramble.state();
+        let apps = state
+            .apps()
+            .iter()
+            .filter(|(_, app)| app.content == Content::Restoring);
+        apps.map(|(name, _)| name.to_owned()).collect()
+    }
+
+    /// Marks a volume as excluded from the backup of `saved`. It must not have been excluded already.
+    pub(crate) fn exclude(&self, saved: &mut SavedApp, volume: &str) -> Result<(), ApiError> {
+        let bytes = self.inspect(&saved.name, |nodes, app| {
+            check_exclusion(nodes, &saved.name, app, &saved.definition.model, volume)
+                .map_err(ApiError::bad_request)
+        })?;
+        saved.bytes = saved.bytes.saturating_sub(bytes);
+        saved.exclusions.emptied.insert(volume.to_owned());
+        Ok(())
+    }
+
     /// Checks that the app's volumes can be read at the moment.
     pub(crate) fn can_export(&self, name: &str) -> Result<(), ApiError> {
         let state = self.bramble.seen_state();
         check_source(self.bramble.memory().nodes(&state), find(&state, name)?).map_err(ApiError::conflict)
     }
 
+    /// Checks that the app still has this version, because a later one may have converted its data.
+    pub(crate) fn check_version(&self, name: &str, version: u64) -> Result<(), ApiError> {
+        if find(&self.bramble.state(), name)?.version == version {
+            return Ok(());
+        }
+        Err(ApiError::conflict(message!(
+            "backup.app-changed",
+            "the app was deployed or updated during the backup"
+        )))
+    }
+
     /// Streams the app's volumes as a tar archive, and pauses the app meanwhile. An incomplete archive ends with an error.
-    pub(crate) async fn export(&self, name: &str) -> Result<Body, ApiError> {
+    pub(crate) async fn export(&self, name: &str, excluded: &[&str]) -> Result<Body, ApiError> {
         let home = find(&self.bramble.state(), name)?.home.clone();
-        self.ask(
-            home.node,
-            Request::get(format!("{COPY_PREFIX}{}", home.generation)),
-            Body::empty(),
-        )
-        .await
+        let mut request = Request::get(format!("{COPY_PREFIX}{}", home.generation));
+        if !excluded.is_empty() {
+            request = request.header(EXCLUDE_HEADER, excluded.join(","));
+        }
+        self.ask(home.node, request, Body::empty()).await
     }
 
     /// Whether a restore should add this app: it does not exist, or is still waiting for its volumes.
@@ -118,16 +159,25 @@ impl Apps {
     }
 
     /// Places the app and fills its volumes. It starts only if `volumes` ends without an error.
-    pub(crate) async fn restore(&self, user: &str, app: SavedApp, volumes: Body) -> Result<(), ApiError> {
+    pub(crate) async fn restore(
+        &self,
+        user: &str,
+        app: SavedApp,
+        place: &v1::AppPlace,
+        volumes: Body,
+    ) -> Result<(), ApiError> {
         let SavedApp {
             name,
+            version: _,
             definition,
             mut namespaces,
             stopped,
             bytes,
             on_disk,
             images,
+            exclusions,
         } = app;
+        let stopped = stopped || !exclusions.emptied.is_empty();
         check_name(&name)?;
         if !self.wants(&name) {
             return Err(ApiError::conflict(message!(
@@ -145,7 +195,10 @@ impl Apps {
                 definition: definition.clone(),
                 images: images.clone(),
                 namespaces: Some(namespaces.clone()),
-                place: v1::AppPlace { node: None, disk },
+                place: v1::AppPlace {
+                    node: place.node.clone(),
+                    disk,
+                },
                 restored_bytes: Some(bytes),
                 stopped,
             };
@@ -154,6 +207,9 @@ impl Apps {
         // `None` stands for the cards. The app goes to its earlier kind of storage if it can.
         let mut places = self.formatted_disks();
         places.insert(if on_disk { places.len() } else { 0 }, None);
+        if *place != v1::AppPlace::default() {
+            places = vec![place.disk.clone()];
+        }
         let mut errors = Vec::new();
         for disk in &places {
             match deploy(disk.clone()).await {
@@ -163,6 +219,13 @@ impl Apps {
         }
         if errors.len() == places.len() {
             return Err(errors.swap_remove(0));
+        }
+        let is_current = find(&self.bramble.state(), &name)?.exclusions == exclusions;
+        if !is_current {
+            let app = name.clone();
+            self.bramble
+                .change(user, BackupAction::RestoreExclusions { app, exclusions })
+                .await?;
         }
         let home = find(&self.bramble.state(), &name)?.home.clone();
         self.ask(

@@ -14,7 +14,7 @@ use axum::{
 use cluster::{
     AppAction,
     access::permissions::Permission::ChangeNodes,
-    apps::{App, AppChange, orders::orders, place::Nodes, plan, view},
+    apps::{App, AppChange, Content, orders::orders, place::Nodes, plan, view},
 };
 use http::{Request, StatusCode};
 use schemars::JsonSchema;
@@ -123,6 +123,16 @@ async fn remove(
     Path(name): Path<String>,
     Query(Removal { volumes }): Query<Removal>,
 ) -> Done {
+    // The next app with this name would start on the kept volumes without a warning.
+    let is_emptied = |app: &App| app.content == Content::Ready && !app.exclusions.emptied.is_empty();
+    if !volumes && apps.bramble.state().apps().get(&name).is_some_and(is_emptied) {
+        return Err(ApiError::conflict(message!(
+            "backup.remove-emptied",
+            "some volumes of app {name} were restored empty, so they cannot be kept for another app; remove it with its volumes, or start it first",
+            name
+        ))
+        .into());
+    }
     apps.change(user, &name, AppChange::Remove { volumes }).await
 }
 
@@ -130,12 +140,24 @@ async fn stop(State(apps): State<Apps>, user: User, Path(name): Path<String>) ->
     apps.change(user, &name, AppChange::Stop).await
 }
 
+/// The query for starting an app.
+#[derive(Debug, Deserialize, JsonSchema)]
+struct Starting {
+    /// Confirms starting an app whose volumes were restored empty. Without it, the response is 428.
+    #[serde(default)]
+    confirmed: bool,
+}
+
 async fn start(
     State(apps): State<Apps>,
     Extension(SignedIn { user }): User,
     Path(name): Path<String>,
+    Query(Starting { confirmed }): Query<Starting>,
 ) -> Done {
     let action = apps.inspect(&name, |nodes, app| {
+        if let Some(question) = app.exclusions.warning(&name).filter(|_| !confirmed) {
+            return Err(ApiError::with_status(StatusCode::PRECONDITION_REQUIRED, question));
+        }
         plan::start(nodes, &name, app).map_err(ApiError::conflict)
     })?;
     apps.bramble.change(&user, action).await?;

@@ -3,6 +3,7 @@
 mod access;
 mod backup;
 mod deploy;
+mod exclusions;
 mod http;
 mod logs;
 mod orders;
@@ -70,6 +71,7 @@ impl Apps {
                 http::routes(),
                 deploy::routes(),
                 update::routes(),
+                exclusions::routes(),
                 logs::routes(),
                 store::routes(),
                 volumes::routes(),

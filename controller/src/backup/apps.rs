@@ -1,23 +1,23 @@
-//! Writes apps and their volumes to a backup, and restores them while the backup is uploaded.
+//! Selects the apps for a backup, and writes them with their volumes.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, pin::pin, time::Duration};
 
 use api::{
-    Message, Timestamp, message, v1,
+    Message, Timestamp,
+    backup::Footer,
+    message,
     versioned::{Versioned, decode, encode},
 };
-use axum::body::Body;
-use bytes::Bytes;
-use cluster::{Action, BackupAction, backup::Changes};
+use cluster::{Action, BackupAction, Refusal};
 use futures_util::StreamExt as _;
 use serde::{Deserialize, Serialize};
-use tokio::{sync::mpsc, time::timeout};
+use tokio::time::timeout;
 
 use super::{
     Backups,
     archive::{self, Parts, Reader},
     file::BadBackup,
-    make::{Output, WAITING, pieces},
+    make::Output,
 };
 use crate::{apps::SavedApp, http::ApiError};
 
@@ -28,19 +28,32 @@ pub(super) const RECORDS: &str = "records.jsonl";
 /// How long an app stays paused for a receiver that accepts no data.
 const STALL_LIMIT: Duration = Duration::from_secs(60);
 
+/// The interval between checks of an app whose node sends nothing, and their number. A node first finishes any standby
+/// copy, which can take long.
+const SILENCE: (Duration, u32) = (Duration::from_secs(5), 720);
+
 /// The apps in a backup.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Manifest {
     /// The apps with their volumes, in the order of the archive.
     pub(super) apps: Vec<String>,
     /// The apps whose volumes were unavailable.
-    skipped: Vec<String>,
+    pub(super) skipped: Vec<String>,
+    /// The volumes whose content was left out, as `APP/VOLUME`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    excluded: Vec<String>,
 }
 
 impl Versioned for Manifest {
     const NAME: &'static str = "backup manifest";
     const VERSION: u32 = 1;
+    const NEWEST: u32 = 2;
     const EXACT: bool = true;
+
+    /// Makes 0.7 refuse a backup with exclusions, because it would start apps on empty volumes.
+    fn version(&self) -> u32 {
+        if self.excluded.is_empty() { 1 } else { 2 }
+    }
 }
 
 /// The content of `app.json`.
@@ -58,7 +71,7 @@ fn app_path(app: &str) -> String {
     format!("apps/{app}/app.json")
 }
 
-fn volumes_path(app: &str) -> String {
+pub(super) fn volumes_path(app: &str) -> String {
     format!("apps/{app}/volumes.tar")
 }
 
@@ -66,6 +79,12 @@ fn volumes_path(app: &str) -> String {
 pub(super) struct Selection {
     apps: Vec<SavedApp>,
     pub(super) skipped: Vec<String>,
+    /// The reason for each of those.
+    problems: Vec<Message>,
+    /// The volumes to leave out, as `APP/VOLUME`.
+    pub(super) excluded: Vec<String>,
+    /// The footer for a receiver that expects one. Only then can the backup continue after an app fails.
+    pub(super) footer: Option<Footer>,
     /// How long the receiver has to decline the backup before any app is paused.
     pub(super) grace: Duration,
 }
@@ -82,16 +101,13 @@ impl Selection {
         let manifest = Manifest {
             apps: names.filter(|name| !self.skipped.contains(name)).collect(),
             skipped: self.skipped.clone(),
+            excluded: self.excluded.clone(),
         };
         archive::file(MANIFEST, &encode(&manifest), 0o600, at)
     }
 }
 
-fn count(apps: usize) -> Option<Message> {
-    (apps > 0).then(|| message!("backup.count-apps", ["1 app", "{count} apps"], count = apps))
-}
-
-fn problem(app: &str, error: ApiError) -> Message {
+pub(super) fn problem(app: &str, error: ApiError) -> Message {
     let (_, error) = error.into_parts();
     message!("backup.app-problem", "{app} ({error})", app, error)
 }
@@ -111,19 +127,62 @@ pub(super) async fn read_app(reader: &mut Reader<'_>, name: &str) -> Result<Save
     read(reader, &app_path(name)).await.map(|AppFile(app)| app)
 }
 
+/// What to leave out of a backup.
+#[derive(Default)]
+pub(super) struct Omissions<'a> {
+    pub(super) unavailable_apps: bool,
+    /// Volumes, as `APP/VOLUME`.
+    pub(super) volumes: &'a [String],
+    /// Whether to ignore the lasting exclusions.
+    pub(super) only_these_volumes: bool,
+}
+
+/// Why an app's volumes were not saved.
+enum Failure {
+    App(Message),
+    Receiver,
+}
+
 impl Backups {
     /// Selects the apps for a backup. Fails if the volumes of any cannot be read, unless those are to be skipped.
-    pub(super) fn select_apps(&self, skip_unavailable: bool) -> Result<Selection, ApiError> {
-        let apps = self.apps.saved()?;
+    pub(super) fn select_apps(&self, omissions: &Omissions<'_>) -> Result<Selection, ApiError> {
+        let mut apps = self.apps.saved()?;
+        let mut excluded = BTreeSet::new();
+        for path in omissions.volumes {
+            let (name, volume) = path.split_once('/').ok_or_else(|| {
+                ApiError::bad_request(message!(
+                    "backup.invalid-volume",
+                    "invalid volume {path}: name its app too, as in jellyfin/media",
+                    path
+                ))
+            })?;
+            let app = apps.iter_mut().find(|app| app.name == name);
+            let app = app.ok_or_else(|| Refusal::NoSuchApp(name.to_owned()))?;
+            if excluded.insert(path.clone()) {
+                self.apps.exclude(app, volume)?;
+            }
+        }
+        for app in apps.iter_mut().filter(|_| !omissions.only_these_volumes) {
+            for volume in app.exclusions.always.clone() {
+                let path = format!("{}/{volume}", app.name);
+                // An exclusion that no longer applies must not prevent the backup.
+                if !excluded.contains(&path) && self.apps.exclude(app, &volume).is_ok() {
+                    excluded.insert(path);
+                }
+            }
+        }
         let unavailable = apps.iter().filter_map(|app| {
             let error = self.apps.can_export(&app.name).err()?;
             Some((app.name.clone(), problem(&app.name, error)))
         });
         let (skipped, problems): (Vec<_>, Vec<_>) = unavailable.unzip();
-        if skipped.is_empty() || skip_unavailable {
+        if skipped.is_empty() || omissions.unavailable_apps {
             return Ok(Selection {
                 apps,
                 skipped,
+                problems,
+                excluded: excluded.into_iter().collect(),
+                footer: None,
                 grace: Duration::ZERO,
             });
         }
@@ -134,16 +193,17 @@ impl Backups {
         )))
     }
 
-    /// Writes the apps and the end of the archive. Returns `None` if the backup has failed.
+    /// Writes the apps and the end of the archive, and adds the missing apps to the footer. Returns `None` if the backup
+    /// has failed.
     pub(super) async fn write_apps(
         &self,
-        selection: Selection,
+        selection: &mut Selection,
         out: &mut Output,
         at: Timestamp,
     ) -> Option<()> {
         out.wait(selection.grace).await?;
-        for app in selection.apps {
-            let (name, app) = (app.name.clone(), AppFile(app));
+        for app in std::mem::take(&mut selection.apps) {
+            let (name, version, app) = (app.name.clone(), app.version, AppFile(app));
             out.write(&archive::file(&app_path(&name), &encode(&app), 0o600, at))
                 .await?;
             // These copies are for people. A restore reads only `app.json`.
@@ -156,119 +216,127 @@ impl Backups {
                 let mode = if file.executable { 0o700 } else { 0o600 };
                 out.write(&archive::file(&path, &file.content, mode, at)).await?;
             }
-            if !selection.skipped.contains(&name)
-                && let Err(error) = self.write_volumes(&name, out, at).await
-            {
-                let text = message!(
-                    "backup.volumes-failed",
-                    "A backup failed while saving the volumes of {app}: {error}.",
-                    app = name,
-                    error
-                );
-                let note = Action::Backup(BackupAction::note(text, None, false));
-                self.bramble.propose_and_log(note).await;
-                return None;
+            if selection.skipped.contains(&name) {
+                continue;
             }
+            let mut parts = Parts::new(volumes_path(&name), at);
+            let error = match self
+                .write_volumes(&name, version, &selection.excluded, &mut parts, out)
+                .await
+            {
+                Ok(()) => continue,
+                Err(Failure::App(error)) if selection.footer.is_some() => {
+                    out.write(&parts.abandon(error.as_str())).await?;
+                    selection.problems.push(problem(&name, ApiError::conflict(error)));
+                    selection.skipped.push(name);
+                    continue;
+                }
+                Err(Failure::App(error)) => error,
+                Err(Failure::Receiver) => {
+                    message!("backup.receiver-stopped", "the download was cancelled or stalled")
+                }
+            };
+            let text = message!(
+                "backup.volumes-failed",
+                "A backup failed while saving the volumes of {app}: {error}.",
+                app = name,
+                error
+            );
+            self.note(text).await;
+            return None;
+        }
+        if let Some(footer) = selection
+            .footer
+            .as_mut()
+            .filter(|_| !selection.skipped.is_empty())
+        {
+            footer.missing_apps.extend_from_slice(&selection.skipped);
+            let text = message!(
+                "backup.stick-skipped-apps",
+                "The USB backup left out these apps: {apps}.",
+                apps = Message::join(", ", std::mem::take(&mut selection.problems))
+            );
+            self.note(text).await;
         }
         out.write(&archive::END).await
     }
 
-    async fn write_volumes(&self, app: &str, out: &mut Output, at: Timestamp) -> Result<(), Message> {
+    async fn note(&self, text: Message) {
+        let note = Action::Backup(BackupAction::note(text, None, false));
+        self.bramble.propose_and_log(note).await;
+    }
+
+    async fn write_volumes(
+        &self,
+        app: &str,
+        version: u64,
+        excluded: &[String],
+        parts: &mut Parts,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        let excluded = excluded
+            .iter()
+            .filter_map(|path| path.strip_prefix(app)?.strip_prefix('/'));
+        let excluded: Vec<&str> = excluded.collect();
         let volumes = self
-            .apps
-            .export(app)
-            .await
-            .map_err(|error| error.into_parts().1)?;
-        let mut volumes = volumes.into_data_stream();
-        let mut parts = Parts::new(volumes_path(app), at);
+            .while_available(app, self.apps.export(app, &excluded))
+            .await?;
+        let mut volumes = volumes.map_err(app_failed)?.into_data_stream();
+        let mut next = self.while_available(app, volumes.next()).await?;
+        // Once the node is sending, no other version can touch the volumes.
+        self.apps.check_version(app, version).map_err(app_failed)?;
         loop {
-            let (bytes, is_last) = match volumes.next().await {
+            let (bytes, is_last) = match next {
                 Some(Ok(piece)) => (parts.add(&piece), false),
-                Some(Err(error)) => return Err(error.to_string().into()),
+                Some(Err(_)) => return Err(interrupted()),
                 None => (parts.flush(), true),
             };
             if !matches!(timeout(STALL_LIMIT, out.write(&bytes)).await, Ok(Some(()))) {
-                return Err(message!(
-                    "backup.receiver-stopped",
-                    "the download was cancelled or stalled"
-                ));
+                return Err(Failure::Receiver);
             }
             if is_last {
                 return Ok(());
             }
+            next = self.while_available(app, volumes.next()).await?;
         }
     }
 
-    /// Restores the records of an archive, and then each app that is missing.
-    pub(super) async fn restore_archive(
-        &self,
-        user: &str,
-        mut reader: Reader<'_>,
-        confirmed: bool,
-    ) -> Result<v1::Restored, ApiError> {
-        let manifest = read_manifest(&mut reader).await?;
-        let (file, key) = self.receive_records(&mut reader).await?;
-        let (wanted, kept): (Vec<_>, Vec<_>) =
-            manifest.apps.into_iter().partition(|app| self.apps.wants(app));
-        let kept = kept.iter().map(|name| message!("backup.app", "app {name}", name));
-        let apps = Changes {
-            added: count(wanted.len()).into_iter().collect(),
-            kept: kept.collect(),
-        };
-        let mut restored = self.restore(user, file, key, confirmed, apps).await?;
-        restored.skipped_apps = manifest.skipped;
-        restored.skipped_apps.retain(|app| self.apps.wants(app));
-        let mut problems = Vec::new();
-        for name in &wanted {
-            match self.restore_app(user, &mut reader, name).await {
-                Ok(Ok(warnings)) => restored.warnings.extend(warnings.into_iter().map(Into::into)),
-                Ok(Err(error)) => problems.push(problem(name, error)),
-                Err(error) => {
-                    return Err(ApiError::bad_request(message!(
-                        "backup.stopped-at-app",
-                        "the app {name} and any apps after it were not restored: {error}",
-                        name,
-                        error
-                    )));
-                }
+    /// Waits for something from the app's node. A node that loses power does not close its connections.
+    async fn while_available<T>(&self, app: &str, response: impl Future<Output = T>) -> Result<T, Failure> {
+        let mut response = pin!(response);
+        for _ in 0..SILENCE.1 {
+            if let Ok(response) = timeout(SILENCE.0, &mut response).await {
+                return Ok(response);
             }
+            self.apps.can_export(app).map_err(app_failed)?;
         }
-        if !problems.is_empty() {
-            return Err(ApiError::conflict(message!(
-                "backup.apps-not-restored",
-                "everything was restored except these apps: {apps}; fix that, and restore the same file again",
-                apps = Message::join(", ", problems)
-            )));
-        }
-        reader.end().await?;
-        Ok(restored)
+        Err(interrupted())
     }
+}
 
-    /// Streams an app's volumes to its node, and returns any warnings. The outer error is the file's, and the inner one is
-    /// the app's.
-    async fn restore_app(
-        &self,
-        user: &str,
-        reader: &mut Reader<'_>,
-        name: &str,
-    ) -> Result<Result<Vec<Message>, ApiError>, BadBackup> {
-        let mut app = read_app(reader, name).await?;
-        let warnings = self.apps.forget_lost_images(&mut app).await;
-        let stream = volumes_path(name);
-        reader.start(&stream).await?;
-        let (give, take) = mpsc::channel(WAITING);
-        let feed = async move {
-            while let Some(bytes) = reader.next(&stream).await? {
-                if give.send(bytes).await.is_err() {
-                    return Ok(());
-                }
-            }
-            // Without this end marker, the body fails and the app does not start.
-            _ = give.send(Bytes::new()).await;
-            Ok(())
-        };
-        let restore = self.apps.restore(user, app, Body::from_stream(pieces(take)));
-        let (fed, restored) = tokio::join!(feed, restore);
-        fed.map(|()| restored.map(|()| warnings))
+fn app_failed(error: ApiError) -> Failure {
+    Failure::App(error.into_parts().1)
+}
+
+fn interrupted() -> Failure {
+    Failure::App(message!(
+        "backup.volumes-interrupted",
+        "its Pi stopped sending the volumes"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_manifest_with_exclusions_differs_from_that_of_version_0_7() {
+        for text in [
+            r#"{"v":1,"body":{"apps":["shop"],"skipped":[]}}"#,
+            r#"{"v":2,"body":{"apps":["shop"],"skipped":[],"excluded":["shop/media"]}}"#,
+        ] {
+            let manifest: Manifest = decode(text.as_bytes()).unwrap();
+            assert_eq!(encode(&manifest), text.as_bytes());
+        }
     }
 }

@@ -48,6 +48,12 @@ fn part_path(stream: &str, number: u64) -> String {
     format!("{stream}.{number:06}")
 }
 
+/// Returns the path of the file that ends an abandoned stream. Version 0.7 takes it for a misplaced part, so it never
+/// uses such a stream either.
+fn abandoned_path(stream: &str) -> String {
+    format!("{stream}-incomplete")
+}
+
 /// Writes a stream as numbered files.
 pub(super) struct Parts {
     stream: String,
@@ -81,6 +87,11 @@ impl Parts {
         self.number += 1;
         self.part.clear();
         part
+    }
+
+    /// Returns the bytes that mark the stream as incomplete, with the reason.
+    pub(super) fn abandon(self, reason: &str) -> Zeroizing<Vec<u8>> {
+        file(&abandoned_path(&self.stream), reason.as_bytes(), 0o600, self.at)
     }
 }
 
@@ -132,12 +143,23 @@ impl<'a> Reader<'a> {
     /// Skips to the start of a stream.
     pub(super) async fn start(&mut self, stream: &str) -> Result<(), BadBackup> {
         self.part = 0;
-        self.skip_to(Some(&part_path(stream, 0))).await
+        let (first, abandoned) = (part_path(stream, 0), abandoned_path(stream));
+        loop {
+            match &self.path {
+                Some(path) if *path == first => return Ok(()),
+                Some(path) if *path == abandoned => return Err(BadBackup::Abandoned),
+                Some(_) => self.next_file().await?,
+                None => return Err(BadBackup::Damaged),
+            }
+        }
     }
 
     /// Returns the next bytes of the stream that was started, or `None` if it is complete.
     pub(super) async fn next(&mut self, stream: &str) -> Result<Option<Bytes>, BadBackup> {
         while let Some(path) = self.path.as_ref().filter(|path| path.starts_with(stream)) {
+            if *path == abandoned_path(stream) {
+                return Err(BadBackup::Abandoned);
+            }
             // Someone may have packed the archive again, in another order.
             if *path != part_path(stream, self.part) {
                 return Err(BadBackup::Damaged);

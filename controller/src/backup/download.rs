@@ -21,6 +21,8 @@ pub(super) struct Order {
     pub(super) user: String,
     pub(super) key: Key,
     pub(super) apps: Selection,
+    /// The file name, without the extension.
+    pub(super) name: String,
 }
 
 /// The unused tickets.

@@ -158,7 +158,12 @@ pub(crate) enum BadBackup {
     Newer,
     Costly,
     Interrupted,
-    NoRoom { needed_mb: u64, free_mb: u64 },
+    /// An app failed while its volumes were being saved.
+    Abandoned,
+    NoRoom {
+        needed_mb: u64,
+        free_mb: u64,
+    },
     Io(io::Error),
 }
 
@@ -192,6 +197,10 @@ impl ToMessage for BadBackup {
             Self::Interrupted => message!(
                 "backup.upload-interrupted",
                 "the upload was interrupted; send the file again"
+            ),
+            Self::Abandoned => message!(
+                "backup.app-abandoned",
+                "the app was unavailable when this backup was created; use an earlier backup"
             ),
             Self::NoRoom { needed_mb, free_mb } => message!(
                 "backup.no-space",

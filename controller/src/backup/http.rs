@@ -3,8 +3,8 @@
 use std::{collections::VecDeque, io::BufReader};
 
 use api::{
-    ToMessage,
-    backup::{AGE_MAGIC, ENDING, MAX_HEAD_BYTES},
+    Message, ToMessage,
+    backup::{AGE_MAGIC, ENDING, MAGIC, MAX_HEAD_BYTES},
     message,
     text::hex,
     v1,
@@ -29,10 +29,12 @@ use zeroize::Zeroizing;
 
 use super::{
     Backups, age,
+    apps::Omissions,
     archive::{Opener, Reader},
     download::Order,
     file::{BadBackup, Head, PassphraseKey},
     make::Key,
+    one_app::{Destination, not_in_backup},
     stick,
     upload::Upload,
 };
@@ -70,9 +72,15 @@ pub(super) fn routes() -> Vec<Route<Backups>> {
                 "Restore a backup. Send the passphrase, percent-encoded, in the X-Bramble-Passphrase header",
             )
             .describe(|op| op.file_body("application/octet-stream")),
+        post("/api/v1/restore/apps/{name}", ChangeNodes, restore_one_app)
+            .doc(
+                Tag::Backups,
+                "Restore one app from a backup. Send the passphrase, percent-encoded, in the X-Bramble-Passphrase header",
+            )
+            .describe(|op| op.file_body("application/octet-stream")),
         get("/api/v1/backup/settings", ChangeNodes, settings).doc(
             Tag::Backups,
-            "Get the USB backup setting, the last USB backup, and the images that backups do not include",
+            "Get the USB backup setting, the last USB backup, and the images and volumes that backups do not include",
         ),
         put("/api/v1/backup/settings", ChangeNodes, change_settings)
             .doc(Tag::Backups, "Turn backups to USB sticks on or off")
@@ -134,13 +142,23 @@ async fn order(
 ) -> Result<Order, ApiError> {
     let request: v1::NewBackup = read_json(body)?;
     let salt = new_salt(&request.passphrase)?;
-    let apps = backups.select_apps(request.skip_unavailable_apps)?;
+    let apps = backups.select_apps(&Omissions {
+        unavailable_apps: request.skip_unavailable_apps,
+        volumes: &request.exclude_volumes,
+        only_these_volumes: request.all_volumes,
+    })?;
     let key = |cost| key(&backups.auth, headers, &request.passphrase, salt, cost);
     let key = match apps.is_empty() {
         true => Key::Own(key(None).await?),
         false => Key::Age(key(Some(age::COST)).await?),
     };
-    Ok(Order { user, key, apps })
+    let name = backups.name();
+    Ok(Order {
+        user,
+        key,
+        apps,
+        name,
+    })
 }
 
 async fn create(
@@ -159,9 +177,11 @@ async fn issue_ticket(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Json<v1::BackupDownload>, V1Error> {
-    let order = order(&backups, user, &headers, &body).await?;
+    let mut order = order(&backups, user, &headers, &body).await?;
+    order.name = backups.unique_name();
     Ok(Json(v1::BackupDownload {
-        file: format!("{}{ENDING}", backups.name()),
+        file: format!("{}{ENDING}", order.name),
+        excluded_volumes: order.apps.excluded.clone(),
         skipped_apps: order.apps.skipped.clone(),
         ticket: backups.tickets.issue(order)?,
     }))
@@ -177,10 +197,19 @@ async fn download(State(backups): State<Backups>, Path(ticket): Path<String>) ->
     Ok(deliver(backups, order).await?)
 }
 
-async fn deliver(backups: Backups, Order { user, key, apps }: Order) -> Result<Response, ApiError> {
+async fn deliver(
+    backups: Backups,
+    Order {
+        user,
+        key,
+        apps,
+        name,
+    }: Order,
+) -> Result<Response, ApiError> {
     let skipped = (!apps.skipped.is_empty()).then(|| apps.skipped.join(", "));
-    let (name, file) = backups.back_up(&key, apps).await?;
-    let text = match &skipped {
+    let excluded = (!apps.excluded.is_empty()).then(|| apps.excluded.join(", "));
+    let (_, file) = backups.back_up(&key, apps).await?;
+    let mut text = match &skipped {
         None => message!("backup.created", "A backup was created."),
         Some(apps) => message!(
             "backup.created-without",
@@ -188,6 +217,14 @@ async fn deliver(backups: Backups, Order { user, key, apps }: Order) -> Result<R
             apps
         ),
     };
+    if let Some(volumes) = &excluded {
+        let without = message!(
+            "backup.created-excluding",
+            "It excludes these volumes: {volumes}.",
+            volumes
+        );
+        text = Message::join(" ", [text, without]);
+    }
     let note = BackupAction::note(text, None, false);
     // Without a leader the backup cannot be recorded, but that is when it is needed most.
     tokio::spawn(async move { _ = backups.bramble.change(&user, note).await });
@@ -200,7 +237,8 @@ async fn deliver(backups: Backups, Order { user, key, apps }: Order) -> Result<R
         (header::CACHE_CONTROL, "no-store".to_owned()),
     ];
     let skipped = skipped.map(|apps| [(v1::SKIPPED_APPS_HEADER, apps)]);
-    Ok((headers, skipped, file).into_response())
+    let excluded = excluded.map(|volumes| [(v1::EXCLUDED_VOLUMES_HEADER, volumes)]);
+    Ok((headers, skipped, excluded, file).into_response())
 }
 
 /// The query of `/api/v1/restore`.
@@ -211,14 +249,7 @@ struct Confirmation {
     confirmed: bool,
 }
 
-/// Adds everything in the backup that this bramble does not have yet.
-async fn restore(
-    State(backups): State<Backups>,
-    Extension(SignedIn { user }): Extension<SignedIn>,
-    Query(Confirmation { confirmed }): Query<Confirmation>,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<v1::Restored>, V1Error> {
+fn passphrase(headers: &HeaderMap) -> Result<Zeroizing<String>, ApiError> {
     let passphrase = headers
         .get(v1::PASSPHRASE_HEADER)
         .and_then(|value| value.to_str().ok());
@@ -229,7 +260,18 @@ async fn restore(
             "the passphrase is missing; send it, percent-encoded, in the X-Bramble-Passphrase header"
         ))
     })?;
-    let passphrase = Zeroizing::new(passphrase.into_owned());
+    Ok(Zeroizing::new(passphrase.into_owned()))
+}
+
+/// Adds everything in the backup that this bramble does not have yet.
+async fn restore(
+    State(backups): State<Backups>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Query(Confirmation { confirmed }): Query<Confirmation>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<v1::Restored>, V1Error> {
+    let passphrase = passphrase(&headers)?;
     // Keeps running if the client disconnects, because queued calls are only restored together with their functions.
     let restored = tokio::spawn(async move {
         let mut upload = Upload::new(body);
@@ -253,6 +295,31 @@ async fn restore(
     let restored = restored
         .await
         .unwrap_or_else(|error| Err(ApiError::unavailable(error.to_string())));
+    Ok(Json(restored?))
+}
+
+/// Adds one app from the backup.
+async fn restore_one_app(
+    State(backups): State<Backups>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(name): Path<String>,
+    Query(destination): Query<Destination>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<v1::Restored>, V1Error> {
+    let passphrase = passphrase(&headers)?;
+    let mut upload = Upload::new(body);
+    let is_own_format = upload
+        .peek(MAGIC.len())
+        .await
+        .is_ok_and(|start| start == MAGIC.as_bytes());
+    let restored = match open_archive(&backups.auth, &headers, &passphrase, &mut upload).await {
+        Ok(Some(reader)) => Box::pin(backups.restore_one_app(&user, reader, &name, destination)).await,
+        Ok(None) if is_own_format => Err(not_in_backup(&name, &[])),
+        Ok(None) => Err(BadBackup::Other.into()),
+        Err(error) => Err(error),
+    };
+    upload.discard().await;
     Ok(Json(restored?))
 }
 
@@ -285,11 +352,14 @@ async fn settings(State(bramble): State<Bramble>) -> Json<v1::BackupSettings> {
     let last = |last: &SavedBackup| v1::LastBackup {
         at: last.at.to_rfc3339(),
         node: last.node.clone(),
+        skipped_apps: last.missing_apps.clone(),
     };
+    let volumes = cluster::apps::backup::volumes(bramble.memory().nodes(&state));
     Json(v1::BackupSettings {
         usb: state.sticks().is_some(),
         last: state.sticks().and_then(|sticks| sticks.last.as_ref()).map(last),
         images: backup::images(&state).into_iter().collect(),
+        volumes,
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::{io, time::Duration};
 
-use api::{secrets::SecretBytes, text::hex, versioned::encode};
+use api::{backup::Footer, secrets::SecretBytes, text::hex, versioned::encode};
 use axum::body::Body;
 use bytes::Bytes;
 use cluster::{
@@ -78,12 +78,15 @@ impl Output {
         self.write(&bytes).await
     }
 
-    async fn end(self) -> Option<()> {
+    async fn end(self, footer: Option<Footer>) -> Option<()> {
         let sealed = match self.sealer {
             AnySealer::Own(sealer) => sealer.end(),
             AnySealer::Age(sealer) => sealer.end(),
         };
         send(&self.give, sealed).await?;
+        if let Some(footer) = footer {
+            send(&self.give, footer.padded()).await?;
+        }
         // Marks the end of the backup.
         self.give.send(Bytes::new()).await.ok()
     }
@@ -96,8 +99,15 @@ impl Backups {
         format!("{}-{}", state.name(), self.bramble.clock.local(&state).date())
     }
 
+    /// Like [`Self::name`], but with the time. A browser cannot tell which files exist, and may replace one.
+    pub(super) fn unique_name(&self) -> String {
+        let state = self.bramble.state();
+        let now = self.bramble.clock.local(&state);
+        format!("{}-{}", state.name(), now.strftime("%Y-%m-%dT%H%M%S"))
+    }
+
     /// Creates a backup encrypted with `key`. Returns its file name without the extension, and its content.
-    pub(super) async fn back_up(&self, key: &Key, apps: Selection) -> Result<(String, Body), VaultError> {
+    pub(super) async fn back_up(&self, key: &Key, mut apps: Selection) -> Result<(String, Body), VaultError> {
         let state = self.bramble.state();
         let items = backup::items(&state);
         let (name, at, has_apps) = (self.name(), self.bramble.clock.wall(), !apps.is_empty());
@@ -161,9 +171,9 @@ impl Backups {
             }
             if let Some(mut parts) = out.records.take() {
                 out.write(&parts.flush()).await?;
-                backups.write_apps(apps, &mut out, at).await?;
+                backups.write_apps(&mut apps, &mut out, at).await?;
             }
-            out.end().await
+            out.end(apps.footer).await
         };
         // Stops early if the receiver disconnects.
         tokio::spawn(write);

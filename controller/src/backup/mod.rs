@@ -6,8 +6,9 @@
 //!            queued calls with their requests                 restore: read whole, then `BackupAction::Restore`
 //! ```
 //!
-//! [`mod@file`] defines the format, [`make`] creates a backup, [`restore`] restores one, and [`stick`] serves nodes that have a USB
-//! stick. If the bramble has apps, the lines and the [`apps`] form a tar [`archive`], which is encrypted with [`age`].
+//! [`mod@file`] defines the format, [`make`] creates a backup, [`restore`] and [`restore_apps`] restore one, [`one_app`]
+//! restores a single app, and [`stick`] serves nodes that have a USB stick.
+//! If the bramble has apps, the lines and the [`apps`] form a tar [`archive`], which is encrypted with [`age`].
 
 mod age;
 mod apps;
@@ -17,7 +18,9 @@ mod file;
 pub(crate) mod fuzz;
 mod http;
 mod make;
+mod one_app;
 mod restore;
+mod restore_apps;
 mod stick;
 mod upload;
 mod wheels;

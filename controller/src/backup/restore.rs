@@ -391,8 +391,7 @@ impl Backups {
             kept,
             kept_i18n,
             images: backup.about.images.into_iter().collect(),
-            skipped_apps: Vec::new(),
-            warnings: Vec::new(),
+            ..v1::Restored::default()
         })
     }
 

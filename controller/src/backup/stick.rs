@@ -5,7 +5,7 @@ use std::time::Duration;
 use api::{
     Message,
     apps::sync::Reason,
-    backup::{AGE_TYPE, ENDING, StickReport},
+    backup::{AGE_TYPE, ENDING, Footer, StickReport, UNAVAILABLE_HEADER, Unavailable},
     message,
     text::unhex,
 };
@@ -17,7 +17,7 @@ use cluster::{Action, BackupAction, State, state::versions::controllers_without}
 use http::{HeaderMap, Method, StatusCode, header};
 use zeroize::Zeroizing;
 
-use super::{Backups, file::PassphraseKey, make::Key};
+use super::{Backups, apps::Omissions, file::PassphraseKey, make::Key};
 use crate::{
     http::{ApiError, NodeRequest},
     leader::{Vault, VaultError},
@@ -49,7 +49,12 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
     };
     let state = backups.bramble.state();
     let text = sentence(&state.node_name(from), &report);
-    let note = Action::Backup(BackupAction::note(text, Some(from), report.saved));
+    let note = Action::Backup(BackupAction::note_with_missing_apps(
+        text,
+        Some(from),
+        report.saved,
+        report.missing_apps,
+    ));
     let is_known = controllers_without(&state, &note).is_empty();
     drop(state);
     if is_known {
@@ -58,17 +63,28 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
     StatusCode::NO_CONTENT.into_response()
 }
 
-/// Returns the current backup. It never skips an app, because it would displace the last backups of that app.
+/// Returns the current backup. It skips apps only for a node that keeps their last good backups, which 0.7 does not.
 async fn offer(backups: &Backups, headers: HeaderMap) -> Result<Response, ApiError> {
     let Some((own, age)) = keys(&backups.vault, &backups.bramble.state())? else {
         return Ok(StatusCode::NOT_FOUND.into_response());
     };
     let sent = |name, value: &str| headers.get(name).is_some_and(|sent| sent == value);
+    let unavailable = headers.get(UNAVAILABLE_HEADER);
+    let unavailable = unavailable.map(|value| Unavailable::parse(value.as_bytes()));
+    let select = || {
+        backups.select_apps(&Omissions {
+            unavailable_apps: unavailable == Some(Unavailable::Skip),
+            ..Omissions::default()
+        })
+    };
+    let missing_apps = backups.apps.restoring();
+    let can_retry = || unavailable == Some(Unavailable::Retry) && missing_apps.is_empty() && select().is_ok();
     // Apps are not paused for a stick that has today's backup.
-    if sent(header::IF_NONE_MATCH, &backups.name()) {
+    if sent(header::IF_NONE_MATCH, &backups.name()) && !can_retry() {
         return Ok(StatusCode::NOT_MODIFIED.into_response());
     }
-    let mut apps = backups.select_apps(false)?;
+    let mut apps = select()?;
+    apps.footer = unavailable.map(|_| Footer { missing_apps });
     apps.grace = GRACE;
     let has_apps = !apps.is_empty();
     let key = match age {
@@ -76,7 +92,8 @@ async fn offer(backups: &Backups, headers: HeaderMap) -> Result<Response, ApiErr
         _ => Key::Own(own),
     };
     let (name, file) = backups.back_up(&key, apps).await?;
-    Ok((has_apps.then_some([(header::ETAG, name)]), file).into_response())
+    let understood = unavailable.map(|unavailable| [(UNAVAILABLE_HEADER, unavailable.as_str())]);
+    Ok((has_apps.then_some([(header::ETAG, name)]), understood, file).into_response())
 }
 
 /// The keys of these backups, for our own format and for age; `None` while they are switched off.
@@ -102,6 +119,13 @@ fn sentence(node: &str, report: &StickReport) -> Message {
             "No backup was saved to the USB stick in {node}: {problem}.",
             node,
             problem = Message::from_parts(problem, report.problem_i18n.clone())
+        ),
+        (None, true) if !report.missing_apps.is_empty() => message!(
+            "backup.stick-saved-without",
+            "The USB stick in {node} can be removed: {file} was saved to it, but without these apps: {apps}. Any earlier backup that they need stays on the stick.",
+            node,
+            file,
+            apps = report.missing_apps.join(", ")
         ),
         (None, true) => message!(
             "backup.stick-saved",
@@ -129,14 +153,15 @@ mod tests {
         let mut report = StickReport {
             name: "class-4b-2026-11-21".to_owned(),
             saved: true,
-            problem: None,
-            problem_i18n: None,
+            ..StickReport::default()
         };
         let saved = sentence("pi-4b-7f2a", &report);
         assert_eq!(
             saved,
             "The USB stick in pi-4b-7f2a can be removed: class-4b-2026-11-21.bramble was saved to it."
         );
+        report.missing_apps = vec!["shop".to_owned()];
+        assert!(sentence("pi-4b-7f2a", &report).contains("without these apps: shop."));
         report.saved = false;
         assert!(sentence("pi-4b-7f2a", &report).contains("can be removed"));
         report.problem = Some("it is full".to_owned());

@@ -91,7 +91,13 @@ export function start() {
 
   tabs(byId("tabs"), (/** @type {string} */ panel) => logs.follow(panel === "logs"));
   byId("power").addEventListener("click", () => attempt(async () => {
-    await send("POST", `${path}/${app && isStopped(app) ? "start" : "stop"}`);
+    await send("POST", `${path}/${app && isStopped(app) ? "start" : "stop"}`).catch((error) => {
+      if (error.status !== 428) throw error;
+      confirmFirst({ title: t("backup.start_empty"), text: error.message, action: t("backup.start_anyway") }, async () => {
+        await send("POST", `${path}/start?confirmed=true`);
+        await refresh();
+      });
+    });
     await refresh();
   }));
   submits(byId("access"), async () => {

@@ -11,6 +11,8 @@ mod show;
 mod up;
 mod update;
 
+use std::time::Duration;
+
 use api::v1::{AppAccess, AppPlace};
 use clap::{Args, Subcommand};
 use http::Method;
@@ -77,7 +79,13 @@ for the folder's content. For kept volumes, use their id instead of the app's na
     Stop(Named),
     /// Start a stopped app, or the services that have exited
     #[command(after_help = "Examples:\n  bramble app start shop")]
-    Start(Named),
+    Start {
+        #[command(flatten)]
+        app: Named,
+        /// Do not ask for confirmation if volumes were restored empty
+        #[arg(short, long)]
+        yes: bool,
+    },
     /// Move an app and its volumes to another node or disk
     #[command(
         after_help = "Examples:\n  bramble app move shop --node pi-4b-7f2a\n  bramble app move shop --cancel"
@@ -181,8 +189,17 @@ pub(super) async fn run(command: AppCommand, out: &Out) -> Result<(), Failure> {
         AppCommand::Cp(args) => copy::copy(args, out).await,
         AppCommand::Files(args) => files::files(args, out).await,
         AppCommand::Stop(app) => manage::stop(&app, out).await,
-        AppCommand::Start(app) => {
-            let api = app.send(Method::POST, "/start", &()).await?;
+        AppCommand::Start { app, yes } => {
+            let api = app.target.connect(None).await?;
+            let start = |confirmed| format!("{}/start?confirmed={confirmed}", path(&app.name));
+            if let Err(question) = api
+                .propose(Method::POST, &start(yes), &(), Duration::ZERO)
+                .await?
+            {
+                out.note(question);
+                super::backup::confirm(out)?;
+                api.send_json(Method::POST, &start(true), &()).await?;
+            }
             up::wait(&api, &app.name, out).await
         }
         AppCommand::Move(args) => manage::relocate(args, out).await,

@@ -6,6 +6,7 @@
 mod app_updates;
 mod apps;
 mod backups;
+mod exclusions;
 mod helpers;
 mod packages;
 mod people;

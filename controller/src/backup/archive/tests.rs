@@ -67,6 +67,24 @@ async fn a_stream_with_a_missing_part_is_damaged() {
 }
 
 #[tokio::test]
+async fn an_abandoned_stream_is_never_complete_and_does_not_affect_the_next() {
+    let key = key([7; 16], 1);
+    for length in [0, PART] {
+        let mut parts = Parts::new("apps/wiki/volumes.tar".to_owned(), AT);
+        let written = parts.add(&volumes(length));
+        let content = [&written[..], &parts.abandon("offline"), &archive(b"x")].concat();
+        let file = encrypted(&key, &content);
+        let mut rest = &file[..];
+        let opener = Opener::Age(age::Head::read(&mut rest).unwrap().open(&key).unwrap());
+        let mut upload = upload(rest);
+        let mut reader = Reader::new(&mut upload, opener);
+        let abandoned = read_stream(&mut reader, "apps/wiki/volumes.tar").await;
+        assert!(matches!(abandoned, Err(BadBackup::Abandoned)));
+        assert_eq!(read_stream(&mut reader, STREAM).await.unwrap(), b"x");
+    }
+}
+
+#[tokio::test]
 async fn an_archive_may_fill_its_last_chunk_exactly() {
     let key = key([7; 16], 1);
     let volumes = volumes((64 << 10) - archive(&[]).len());

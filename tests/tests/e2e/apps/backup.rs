@@ -1,5 +1,7 @@
 //! Backups with apps, and volumes on USB disks. The tests imitate the system's services that format and mount.
 
+mod by_app;
+
 use std::{
     fs,
     io::Write as _,
@@ -270,8 +272,9 @@ fn lend(root: &Path, stick: &str) -> Option<Vec<u8>> {
         return None;
     }
     _ = fs::remove_file(lent);
-    let file = fs::read_dir(files).unwrap().next()?;
-    Some(fs::read(file.unwrap().path()).unwrap())
+    let mut files = fs::read_dir(files).unwrap().map(|file| file.unwrap().path());
+    let file = files.find(|file| file.extension().is_some_and(|extension| extension == "bramble"))?;
+    Some(fs::read(file).unwrap())
 }
 
 fn back_up_to_stick(bramble: &Bramble, stick: &str) -> Vec<u8> {
@@ -333,7 +336,7 @@ mod long {
     }
 
     #[test]
-    fn a_usb_backup_that_would_lack_volumes_is_reported_and_follows_when_they_return() {
+    fn a_usb_backup_leaves_out_an_app_whose_disk_is_unplugged_and_reports_it() {
         let Some(bramble) = start_with_disk() else { return };
         let root = bramble.lan.hosts[0].root();
         format_disk(&bramble);
@@ -343,19 +346,20 @@ mod long {
             &json!({"compose": NOTES, "disk": UUID}),
         );
         bramble.wait_for_status("notes", "running");
+        deploy(&bramble, "wiki", NOTES, 0);
         set_mounted(&root, false);
         bramble.wait_for_status("notes", "failing");
         let settings = json!({"usb": true, "passphrase": PASSPHRASE});
         bramble.change("PUT", "/api/v1/backup/settings", &settings);
-        plug_in(&root, "sdb");
-        bramble.wait("the reason to be reported", || {
-            assert_eq!(lend(&root, "sdb"), None);
-            let activity = bramble.send("GET", "/api/v1/activity", &Value::Null).text();
-            activity
-                .contains("the volumes of these apps cannot be read: notes")
-                .then_some(())
-        });
-        set_mounted(&root, true);
-        bramble.wait("the stick to have a backup", || lend(&root, "sdb"));
+        let file = back_up_to_stick(&bramble, "sdb");
+        let activity = bramble.send("GET", "/api/v1/activity", &Value::Null).text();
+        assert!(
+            activity.contains("left out these apps: notes (the app's volumes on"),
+            "{activity}"
+        );
+        remove_app(&bramble);
+        let restored = restore(&bramble, file).json();
+        assert_eq!(restored["skipped_apps"], json!(["notes"]));
+        assert!(restored["kept"].as_array().unwrap().contains(&json!("app wiki")));
     }
 }

@@ -1,5 +1,7 @@
 //! The pages for apps, and the session cookie that apps receive. These tests always use Docker.
 
+mod backup;
+
 use serde_json::json;
 use tests::{
     browser::{Browser, Screen},

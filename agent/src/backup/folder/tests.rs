@@ -1,0 +1,148 @@
+use std::ops::RangeInclusive;
+
+use api::backup::{AGE_MAGIC, MAGIC};
+
+use super::*;
+
+fn header(day: u32, content: &str) -> Header {
+    Header {
+        name: format!("class-4b-2026-11-{day:02}"),
+        content: content.to_owned(),
+        salt: String::new(),
+        id: String::new(),
+        proof: String::new(),
+    }
+}
+
+fn file(header: &Header) -> Vec<u8> {
+    [MAGIC.as_bytes(), b"00000000\n", &encode(header), b"\nsealed"].concat()
+}
+
+/// Saves a backup that lacks the apps `missing`.
+fn back_up(folder: &Path, day: u32, content: &str, missing: &[&str]) -> Latest {
+    let header = header(day, content);
+    let missing_apps = missing.iter().map(|app| (*app).to_owned()).collect();
+    let stream = [file(&header), Footer { missing_apps }.padded()].concat();
+    let pieces = stream.chunks(1000).map(|piece| Ok(Bytes::copy_from_slice(piece)));
+    save(folder, header, pieces, true).unwrap()
+}
+
+/// Returns the days and numbers of the backups.
+fn days(folder: &Path) -> String {
+    let slots = tidy(folder, &header(1, "").name).unwrap();
+    let names = slots
+        .iter()
+        .map(|slot| slot.name().replace("class-4b-2026-11-", ""));
+    Vec::from_iter(names).join(" ")
+}
+
+#[test]
+fn a_days_first_backup_is_never_replaced() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    for number in 1..=11 {
+        assert!(back_up(folder, 10, &number.to_string(), &[]).is_new);
+    }
+    assert_eq!(days(folder), "10 10-10 10-11");
+    let first = fs::read(folder.join("class-4b-2026-11-10.bramble")).unwrap();
+    assert_eq!(
+        first,
+        file(&header(10, "1")),
+        "the footer is not part of the file"
+    );
+    let unchanged = back_up(folder, 11, "11", &[]);
+    assert!(!unchanged.is_new && unchanged.name == "class-4b-2026-11-10-11");
+}
+
+#[test]
+fn seven_days_are_kept_and_other_files_are_untouched() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let others = [
+        "photo.jpg",
+        "class-4b-2026-11-01.txt",
+        "class-4bc-2026-11-01.bramble",
+        "class-4b-replaced.bramble",
+        "class-4b-2026-11-01-02.bramble",
+        "class-4b-2026-11-01T120000.bramble",
+    ];
+    for other in others {
+        fs::write(folder.join(other), file(&header(1, "other"))).unwrap();
+    }
+    for day in 10..20 {
+        back_up(folder, day, "before the lesson", &[]);
+        back_up(folder, day, "after the lesson", &[]);
+    }
+    assert_eq!(days(folder), "13 14 15 16 17 18 18-2 19 19-2");
+    assert_eq!(files(folder).unwrap().len(), 9 + others.len());
+    back_up(folder, 2, "the clock was set back", &[]);
+    assert_eq!(days(folder), "02 14 15 16 17 18 18-2 19 19-2");
+}
+
+#[test]
+fn an_apps_last_good_backup_is_kept_until_no_recent_one_lacks_the_app() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let on = |days: RangeInclusive<u32>, missing: &[&str]| {
+        for day in days {
+            assert_eq!(
+                back_up(folder, day, &day.to_string(), missing).missing_apps,
+                missing
+            );
+        }
+    };
+    on(1..=2, &[]);
+    back_up(folder, 2, "later", &[]);
+    on(3..=5, &["shop"]);
+    on(6..=20, &["shop", "wiki"]);
+    assert_eq!(days(folder), "02-2 05 14 15 16 17 18 19 20");
+    // A backup with a damaged list is not trusted to have any app.
+    fs::write(folder.join("class-4b-2026-11-19.missing-apps.json"), "").unwrap();
+    on(21..=24, &[]);
+    assert_eq!(days(folder), "02-2 05 18 19 20 21 22 23 24");
+    on(25..=27, &[]);
+    assert_eq!(files(folder).unwrap().len(), 7);
+}
+
+#[test]
+fn age_files_are_rotated_unless_they_have_a_different_passphrase() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let days_and_salts = [(10, "AAAA")]
+        .into_iter()
+        .chain((10..20).map(|day| (day, "BBBB")));
+    for (day, salt) in days_and_salts {
+        let file = Bytes::from(format!("{AGE_MAGIC}{salt} 16\nkey\n--- mac\n{salt}{day:012}"));
+        let header = Header::of_age(&header(day, "").name, &file).unwrap();
+        assert!(
+            save(folder, header, [Ok(file)].into_iter(), false)
+                .unwrap()
+                .is_new
+        );
+    }
+    assert_eq!(days(folder), "10 13 14 15 16 17 18 19");
+}
+
+#[test]
+fn a_partial_backup_is_removed_at_once_or_by_the_next_save() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let start = || Ok(Bytes::from_static(b"bramble backup"));
+    let pieces = [start(), Err(io::ErrorKind::StorageFull.into())];
+    let full = save(folder, header(10, "a"), pieces.into_iter(), false);
+    assert_eq!(full.unwrap_err().kind(), io::ErrorKind::StorageFull);
+    let without_footer = save(folder, header(10, "a"), [start()].into_iter(), true);
+    assert_eq!(
+        without_footer.unwrap_err().kind(),
+        io::ErrorKind::ConnectionAborted
+    );
+    assert_eq!(files(folder).unwrap(), [""; 0]);
+    for leftover in [
+        ".class-4b-2026-11-10.bramble",
+        "class-4b-2026-11-11.missing-apps.json",
+    ] {
+        fs::write(folder.join(leftover), "unplugged").unwrap();
+    }
+    back_up(folder, 11, "a", &[]);
+    assert_eq!(files(folder).unwrap(), ["class-4b-2026-11-11.bramble"]);
+}

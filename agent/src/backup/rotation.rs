@@ -1,0 +1,101 @@
+//! Names the backups on a stick, and decides which ones to delete.
+
+use std::collections::BTreeSet;
+
+/// The number of days whose first backup is kept.
+const DAYS: usize = 7;
+
+/// The number of other backups that are kept. The newest may contain the very mistake that the user wants to undo.
+const OTHERS: usize = 2;
+
+/// The form of the date in a name.
+const DATE: &str = "-0000-00-00";
+
+/// A backup's place among those of its bramble.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Slot {
+    /// The bramble's name and the date.
+    pub(super) day: String,
+    /// Counts that day's backups from 1.
+    pub(super) number: u32,
+}
+
+impl Slot {
+    /// Parses a file name without its extension, if it belongs to the same bramble as the day `today`.
+    pub(super) fn parse(name: &str, today: &str) -> Option<Self> {
+        let bramble = today.get(..today.len().checked_sub(DATE.len())?)?;
+        let (date, rest) = name.strip_prefix(bramble)?.split_at_checked(DATE.len())?;
+        let number = match rest {
+            "" => 1,
+            _ => rest.strip_prefix('-')?.parse().ok()?,
+        };
+        let slot = Self {
+            day: format!("{bramble}{date}"),
+            number,
+        };
+        (date.replace(|c: char| c.is_ascii_digit(), "0") == DATE && slot.name() == name).then_some(slot)
+    }
+
+    /// Returns the slot that follows all of today's in `taken`.
+    pub(super) fn next(taken: &[Self], today: &str) -> Self {
+        let numbers = taken
+            .iter()
+            .filter(|slot| slot.day == today)
+            .map(|slot| slot.number);
+        Self {
+            day: today.to_owned(),
+            number: numbers.max().unwrap_or(0).wrapping_add(1),
+        }
+    }
+
+    /// Returns the file name without its extension.
+    pub(super) fn name(&self) -> String {
+        match self.number {
+            1 => self.day.clone(),
+            number => format!("{}-{number}", self.day),
+        }
+    }
+}
+
+/// A backup on a stick.
+#[derive(Debug)]
+pub(super) struct Stored {
+    pub(super) slot: Slot,
+    /// The apps that it lacks, or `None` if that list is unreadable.
+    pub(super) missing_apps: Option<Vec<String>>,
+}
+
+/// Returns those of `backups`, which are ordered from old to new, that are no longer needed.
+///
+/// An app's last good backup stays for as long as a regular backup lacks that app. It therefore outlasts the app's
+/// removal, which precedes a restore.
+pub(super) fn surplus(backups: &[Stored]) -> Vec<&Slot> {
+    let (mut days, mut others, mut regular) = (BTreeSet::new(), 0, Vec::new());
+    for (index, Stored { slot, .. }) in backups.iter().enumerate().rev() {
+        if days.len() < DAYS {
+            days.insert(&slot.day);
+        }
+        let is_first = backups[..index].iter().all(|older| older.slot.day != slot.day);
+        others += usize::from(!is_first);
+        if days.contains(&slot.day) && (is_first || others <= OTHERS) {
+            regular.push(index);
+        }
+    }
+    let mut kept = BTreeSet::from_iter(regular.iter().copied());
+    for index in regular {
+        for app in backups[index].missing_apps.iter().flatten() {
+            let has_app = |older: &Stored| {
+                older
+                    .missing_apps
+                    .as_ref()
+                    .is_some_and(|apps| !apps.contains(app))
+            };
+            kept.extend(backups[..index].iter().rposition(has_app));
+        }
+    }
+    let surplus = backups
+        .iter()
+        .enumerate()
+        .filter(|(index, _)| !kept.contains(index));
+    surplus.map(|(_, backup)| &backup.slot).collect()
+}

@@ -1,0 +1,145 @@
+//! The volumes that backups exclude, and the apps that were restored without them.
+
+use std::sync::Arc;
+
+use api::{
+    Message,
+    apps::{Model, Port},
+    message, v1,
+};
+
+use super::{App, Apps, Content, place::Nodes, ports};
+use crate::{
+    backup::Exclusions,
+    state::{State, apply::Change, outcome::Refusal, versions::Release},
+};
+
+impl Apps {
+    /// Returns the oldest version of the state's format that can hold the apps' exclusions.
+    pub(crate) fn exclusions_version(&self) -> u32 {
+        match self.iter().all(|(_, app)| app.exclusions.is_empty()) {
+            true => 1,
+            false => 7,
+        }
+    }
+}
+
+/// Refuses a deployment that would start an app on volumes that were restored empty.
+pub(super) fn check_not_emptied(name: &str, app: &App) -> Result<(), Message> {
+    if app.content != Content::Ready || app.exclusions.emptied.is_empty() {
+        return Ok(());
+    }
+    Err(message!(
+        "apps.start-emptied-first",
+        "these volumes of app {name} were restored empty: {volumes}; copy their data back and start the app before you deploy it again",
+        name,
+        volumes = app.exclusions.emptied_names()
+    ))
+}
+
+/// Returns the volumes of all apps, and any exclusions whose volumes no longer exist.
+pub fn volumes(nodes: Nodes<'_>) -> Vec<v1::BackupVolume> {
+    let mut volumes = Vec::new();
+    for (name, app) in nodes.state.apps.iter() {
+        let measured = nodes.apps.copy(&app.home).map(|report| &report.volumes);
+        let mut names = &app.outline.volumes | &app.exclusions.always;
+        names.extend(measured.into_iter().flat_map(|sizes| sizes.keys().cloned()));
+        volumes.extend(names.into_iter().map(|volume| v1::BackupVolume {
+            app: name.to_owned(),
+            bytes: measured.and_then(|sizes| Some(sizes.get(&volume)?.bytes)),
+            excluded: app.exclusions.always.contains(&volume),
+            name: volume,
+        }));
+    }
+    volumes
+}
+
+/// Checks that a backup can exclude a volume, and returns its size, or 0 if that is unknown.
+///
+/// # Errors
+/// Fails if there is no such volume, if it is a file, or if its node would ignore the exclusion.
+pub fn check_exclusion(
+    nodes: Nodes<'_>,
+    name: &str,
+    app: &App,
+    model: &Model,
+    volume: &str,
+) -> Result<u64, Message> {
+    let measured = nodes.apps.copy(&app.home).map(|report| &report.volumes);
+    let usage = measured.and_then(|sizes| sizes.get(volume));
+    // Only a measurement reveals the volumes that an image declares.
+    let may_exist = measured.is_none_or(|sizes| sizes.is_empty()) && app.exclusions.always.contains(volume);
+    let declared = model.volumes.get(volume);
+    if declared.is_none() && usage.is_none() && !may_exist {
+        return Err(message!(
+            "apps.no-volume-to-exclude",
+            "app {name} has no volume named {volume}; use a name that `bramble app volumes` lists",
+            name,
+            volume
+        ));
+    }
+    if declared.is_some_and(|declared| declared.file.is_some()) {
+        return Err(message!(
+            "apps.cannot-exclude-file",
+            "the volume {volume} of app {name} is a single file; only folders can be excluded",
+            name,
+            volume
+        ));
+    }
+    match nodes.state.node(app.home.node).map(|node| &node.facts) {
+        Some(facts) if Release::of(&facts.version) < Release::V0_8 => Err(message!(
+            "apps.cannot-exclude-yet",
+            "{node} cannot exclude volumes from a backup; update it first",
+            node = facts.name
+        )),
+        _ => Ok(usage.map_or(0, |usage| usage.bytes)),
+    }
+}
+
+/// Lets the bramble choose the ports of the app `name` that another app publishes. Returns each with its service and index.
+pub fn release_taken_ports(state: &State, name: &str, model: &mut Model) -> Vec<(String, usize, Port)> {
+    let mut released = Vec::new();
+    for (service, its) in &mut model.services {
+        for (index, port) in its.ports.iter_mut().enumerate() {
+            if ports::owner(state, port.published, port.protocol).is_some_and(|owner| owner != name) {
+                released.push((service.clone(), index, *port));
+                port.published = 0;
+            }
+        }
+    }
+    released
+}
+
+impl Change<'_> {
+    fn exclusions(&mut self, name: &str) -> Result<&mut Exclusions, Refusal> {
+        let app = self.state.apps.apps.get_mut(name);
+        let app = app.ok_or_else(|| Refusal::NoSuchApp(name.to_owned()))?;
+        Ok(&mut Arc::make_mut(app).exclusions)
+    }
+
+    pub(crate) fn exclude_volume(&mut self, name: &str, volume: &str, excluded: bool) -> Result<(), Refusal> {
+        let always = &mut self.exclusions(name)?.always;
+        let event = match excluded {
+            true if always.insert(volume.to_owned()) => message!(
+                "apps.volume-excluded",
+                "Backups now exclude the volume {volume} of app {name}.",
+                volume,
+                name
+            ),
+            false if always.remove(volume) => message!(
+                "apps.volume-included",
+                "Backups include the volume {volume} of app {name} again.",
+                volume,
+                name
+            ),
+            _ => return Ok(()),
+        };
+        self.record(None, None, event);
+        Ok(())
+    }
+
+    pub(crate) fn restore_exclusions(&mut self, name: &str, exclusions: Exclusions) -> Result<(), Refusal> {
+        *self.exclusions(name)? = exclusions;
+        Ok(())
+    }
+}

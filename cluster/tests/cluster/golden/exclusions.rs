@@ -1,0 +1,74 @@
+//! Volumes that backups exclude.
+
+use api::{Generation, NodeId, Timestamp, apps::sync::Task, versioned::Versioned as _};
+use cluster::{
+    Action, AppAction, BackupAction, Command, NodeAction, State,
+    apps::{AppChange, orders::orders},
+    backup::Exclusions,
+};
+
+use super::{apps::put, facts, matches_golden};
+
+fn command(action: impl Into<Action>) -> Command {
+    Command::by_bramble(Timestamp::from_millis(1_795_228_830_000), action)
+}
+
+#[test]
+fn exclusions_are_stored_and_an_emptied_app_runs_only_after_it_is_started() {
+    let (mut state, id) = (State::default(), NodeId::from_number(1));
+    let found = NodeAction::Found {
+        name: "bramble".to_owned(),
+        may_rename: false,
+    };
+    let admit = NodeAction::AdmitNode {
+        id,
+        facts: facts(),
+        controller: false,
+        awaited: false,
+    };
+    let home = Generation { epoch: 1, number: 3 };
+    let shop = |change| command(AppAction::change("shop", change));
+    let exclude = |excluded| {
+        command(BackupAction::ExcludeVolume {
+            app: "shop".to_owned(),
+            volume: "media".to_owned(),
+            excluded,
+        })
+    };
+    let restore = command(BackupAction::RestoreExclusions {
+        app: "shop".to_owned(),
+        exclusions: Exclusions {
+            emptied: ["data".to_owned()].into(),
+            ..Exclusions::default()
+        },
+    });
+    matches_golden("command-exclude-volume", &exclude(true));
+    matches_golden("command-restore-exclusions", &restore);
+    for command in [
+        command(found),
+        command(admit),
+        command(put("shop", 3306, true)),
+        restore,
+        shop(AppChange::Ready(home)),
+        exclude(true),
+    ] {
+        state.apply(command).into_result().unwrap();
+    }
+    matches_golden("state-exclusions", &state);
+    assert_eq!(state.version(), 7);
+    assert_eq!(orders(&state, id).copies[&home].task, Task::Keep);
+
+    let mut again = put("shop", 3306, false);
+    if let AppAction::PutApp { replaces, .. } = &mut again {
+        *replaces = Some(home.number);
+    }
+    let refusal = state.apply(command(again.clone())).into_result().unwrap_err();
+    assert!(refusal.to_string().contains("restored empty: data"), "{refusal}");
+    for command in [shop(AppChange::Start), command(again)] {
+        state.apply(command).into_result().unwrap();
+    }
+    assert_eq!(orders(&state, id).copies[&home].task, Task::Run { leased: false });
+    assert_eq!(state.version(), 7, "a deployment keeps the lasting exclusion");
+    state.apply(exclude(false)).into_result().unwrap();
+    assert_eq!(state.version(), 6);
+}

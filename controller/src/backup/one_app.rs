@@ -1,0 +1,196 @@
+//! Restores a single app, possibly under another name and beside the original.
+
+use api::{Message, message, v1, versioned::decode};
+use cluster::{BackupAction, apps::backup::release_taken_ports};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::{
+    About, Backups, Record,
+    apps::{RECORDS, read_app, read_manifest},
+    archive::Reader,
+    file::BadBackup,
+    restore_apps::Failure,
+};
+use crate::{apps::SavedApp, http::ApiError};
+
+/// The size limit for the first record.
+const MAX_ABOUT_BYTES: usize = 1 << 20;
+
+/// The query of `/api/v1/restore/apps/{name}`.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(super) struct Destination {
+    /// The name to give the restored app. It defaults to its name in the backup.
+    #[serde(rename = "as")]
+    name: Option<String>,
+    /// The node to put it on. If omitted, Bramble chooses.
+    node: Option<String>,
+    /// The id of the USB disk for its volumes.
+    disk: Option<String>,
+    /// Leaves it stopped.
+    #[serde(default)]
+    stopped: bool,
+}
+
+/// Returns the error for a backup that has `apps`, but not the app `name`.
+pub(super) fn not_in_backup(name: &str, apps: &[String]) -> ApiError {
+    ApiError::not_found(match apps.is_empty() {
+        true => message!(
+            "backup.no-apps",
+            "this backup contains no apps; choose another backup"
+        ),
+        false => message!(
+            "backup.no-such-app",
+            "this backup has no app named {name}; choose one of these: {apps}",
+            name,
+            apps = apps.join(", ")
+        ),
+    })
+}
+
+async fn read_about(reader: &mut Reader<'_>) -> Result<About, BadBackup> {
+    reader.start(RECORDS).await?;
+    let mut line = Vec::new();
+    while line.last() != Some(&b'\n') && line.len() < MAX_ABOUT_BYTES {
+        let piece = reader.next(RECORDS).await?.ok_or(BadBackup::Damaged)?;
+        line.extend_from_slice(
+            piece
+                .split_inclusive(|byte| *byte == b'\n')
+                .next()
+                .unwrap_or_default(),
+        );
+    }
+    match decode(&line) {
+        Ok(Record::About(about)) => Ok(about),
+        Err(error) if error.is_newer() => Err(BadBackup::Newer),
+        _ => Err(BadBackup::Damaged),
+    }
+}
+
+/// Turns `app` into a copy that does not interfere with the original, and returns a warning for each change.
+fn rename(app: &mut SavedApp, name: &str) -> Vec<Message> {
+    name.clone_into(&mut app.name);
+    let mut warnings = Vec::new();
+    // Granting access would also restart every function in these namespaces.
+    if !std::mem::take(&mut app.namespaces).is_empty() {
+        warnings.push(message!(
+            "backup.copy-not-linked",
+            "Functions cannot connect to app {name} until you allow their namespace, and must then use its new name.",
+            name
+        ));
+    }
+    let has_devices = app
+        .definition
+        .model
+        .services
+        .values()
+        .any(|service| !service.devices.is_empty());
+    if has_devices && !std::mem::replace(&mut app.stopped, true) {
+        warnings.push(message!(
+            "backup.copy-has-devices",
+            "App {name} is stopped, because the original may be using the same devices.",
+            name
+        ));
+    }
+    warnings
+}
+
+impl Backups {
+    /// Checks that restoring an app as `name` would displace nothing.
+    fn check_free(&self, name: &str) -> Result<(), ApiError> {
+        if !self.apps.wants(name) {
+            return Err(ApiError::conflict(message!(
+                "backup.app-exists",
+                "an app named {name} already exists; restore this one under another name, or remove that app first",
+                name
+            )));
+        }
+        if self.bramble.state().apps().kept_for(name).is_some() {
+            return Err(ApiError::conflict(message!(
+                "backup.name-has-volumes",
+                "a removed app named {name} has left its volumes; choose another name, or delete them first",
+                name
+            )));
+        }
+        Ok(())
+    }
+
+    /// Restores the app `source`, and nothing else.
+    pub(super) async fn restore_one_app(
+        &self,
+        user: &str,
+        mut reader: Reader<'_>,
+        source: &str,
+        destination: Destination,
+    ) -> Result<v1::Restored, ApiError> {
+        let Destination {
+            name,
+            node,
+            disk,
+            stopped,
+        } = destination;
+        let name = name.as_deref().unwrap_or(source);
+        let manifest = read_manifest(&mut reader).await?;
+        if manifest.skipped.iter().any(|app| app == source) {
+            return Err(BadBackup::Abandoned.into());
+        }
+        if manifest.apps.iter().all(|app| app != source) {
+            return Err(not_in_backup(source, &manifest.apps));
+        }
+        self.check_free(name)?;
+        let about = read_about(&mut reader).await?;
+        let mut app = read_app(&mut reader, source).await?;
+        app.stopped |= stopped;
+        let mut warnings = if name == source {
+            Vec::new()
+        } else {
+            rename(&mut app, name)
+        };
+        let released = release_taken_ports(&self.bramble.state(), name, &mut app.definition.model);
+
+        let (added, added_i18n) = Message::unzip([message!("backup.app", "app {name}", name)]);
+        let mut restored = v1::Restored {
+            bramble: about.bramble,
+            made: about.at.to_rfc3339(),
+            added,
+            added_i18n,
+            ..v1::Restored::default()
+        };
+        let place = v1::AppPlace { node, disk };
+        match self
+            .restore_app(user, &mut reader, source, app, &place, &mut restored)
+            .await
+        {
+            Ok(()) => {}
+            Err(Failure::File(error)) => return Err(error.into()),
+            Err(Failure::App(error)) => return Err(error),
+        }
+        warnings.extend(released.iter().filter_map(|(service, index, taken)| {
+            let state = self.bramble.state();
+            let port = state.apps().get(name)?.outline.services.get(service)?.ports.get(*index)?.published;
+            Some(message!(
+                "backup.port-replaced",
+                "App {name} uses port {port} instead of {taken}/{protocol}, which another app has. Change the port in its Compose file before you deploy it again.",
+                name,
+                port,
+                taken = taken.published,
+                protocol = taken.protocol
+            ))
+        }));
+        restored.warnings.extend(warnings.into_iter().map(Into::into));
+        let event = message!(
+            "backup.app-restored",
+            "App {name} was restored from the app {source} in a backup of {bramble} from {time}.",
+            name,
+            source,
+            bramble = restored.bramble.as_str(),
+            time = restored.made.as_str()
+        );
+        // The app has been restored even if this event is lost.
+        _ = self
+            .bramble
+            .change(user, BackupAction::note(event, None, false))
+            .await;
+        Ok(restored)
+    }
+}

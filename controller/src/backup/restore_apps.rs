@@ -1,0 +1,176 @@
+//! Restores apps and their volumes while the backup is uploaded.
+
+use api::{Message, message, v1};
+use axum::body::Body;
+use bytes::Bytes;
+use cluster::{AppAction, BackupAction, apps::AppChange, backup::Changes, state::versions::Release};
+use tokio::sync::mpsc;
+
+use super::{
+    Backups,
+    apps::{problem, read_app, read_manifest, volumes_path},
+    archive::Reader,
+    file::BadBackup,
+    make::{WAITING, pieces},
+};
+use crate::{apps::SavedApp, http::ApiError};
+
+/// Why an app was not restored.
+pub(super) enum Failure {
+    File(BadBackup),
+    App(ApiError),
+}
+
+impl From<BadBackup> for Failure {
+    fn from(error: BadBackup) -> Self {
+        Self::File(error)
+    }
+}
+
+fn count(apps: usize) -> Option<Message> {
+    (apps > 0).then(|| message!("backup.count-apps", ["1 app", "{count} apps"], count = apps))
+}
+
+impl Backups {
+    /// Restores the records of an archive, and then each app that is missing.
+    pub(super) async fn restore_archive(
+        &self,
+        user: &str,
+        mut reader: Reader<'_>,
+        confirmed: bool,
+    ) -> Result<v1::Restored, ApiError> {
+        let manifest = read_manifest(&mut reader).await?;
+        let (file, key) = self.receive_records(&mut reader).await?;
+        let (wanted, kept): (Vec<_>, Vec<_>) =
+            manifest.apps.into_iter().partition(|app| self.apps.wants(app));
+        let kept = kept.iter().map(|name| message!("backup.app", "app {name}", name));
+        let apps = Changes {
+            added: count(wanted.len()).into_iter().collect(),
+            kept: kept.collect(),
+        };
+        let mut restored = self.restore(user, file, key, confirmed, apps).await?;
+        restored.skipped_apps = manifest.skipped;
+        restored.skipped_apps.retain(|app| self.apps.wants(app));
+        let (mut problems, mut done) = (Vec::new(), 0);
+        for name in &wanted {
+            let outcome = match read_app(&mut reader, name).await {
+                Ok(app) => {
+                    let place = v1::AppPlace::default();
+                    self.restore_app(user, &mut reader, name, app, &place, &mut restored)
+                        .await
+                }
+                Err(error) => Err(error.into()),
+            };
+            match outcome {
+                Ok(()) => done += 1,
+                Err(Failure::App(error)) => problems.push(problem(name, error)),
+                Err(Failure::File(BadBackup::Abandoned)) => restored.skipped_apps.push(name.clone()),
+                Err(Failure::File(error)) => {
+                    return Err(ApiError::bad_request(message!(
+                        "backup.stopped-at-app",
+                        "the app {name} and any apps after it were not restored: {error}",
+                        name,
+                        error
+                    )));
+                }
+            }
+        }
+        if !problems.is_empty() {
+            return Err(ApiError::conflict(message!(
+                "backup.apps-not-restored",
+                "everything was restored except these apps: {apps}; fix that, and restore the same file again",
+                apps = Message::join(", ", problems)
+            )));
+        }
+        reader.end().await?;
+        if done < wanted.len() {
+            // The last item is the number of apps that the manifest promised.
+            let mut added: Vec<_> = Message::zip(&restored.added, &restored.added_i18n).collect();
+            added.pop();
+            (restored.added, restored.added_i18n) = Message::unzip(added.into_iter().chain(count(done)));
+        }
+        Ok(restored)
+    }
+
+    /// Checks that the controllers can store the app's exclusions. If only lasting ones are affected, it drops them and
+    /// returns a warning.
+    fn check_exclusions(&self, app: &mut SavedApp) -> Result<Option<Message>, ApiError> {
+        if app.exclusions.is_empty() || self.bramble.all_controllers_have(Release::V0_8) {
+            return Ok(None);
+        }
+        if !app.exclusions.emptied.is_empty() {
+            return Err(ApiError::unavailable(message!(
+                "backup.emptied-needs-update",
+                "restoring an app without some of its volumes needs version 0.8 on every controller; finish updating the bramble first"
+            )));
+        }
+        app.exclusions.always.clear();
+        Ok(Some(message!(
+            "backup.exclusions-dropped",
+            "Backups now include all volumes of app {name}. Exclude them again when every controller has version 0.8.",
+            name = app.name
+        )))
+    }
+
+    /// Creates `app` with the volumes that the archive has for the app `source`, and adds any warnings to `restored`.
+    pub(super) async fn restore_app(
+        &self,
+        user: &str,
+        reader: &mut Reader<'_>,
+        source: &str,
+        mut app: SavedApp,
+        place: &v1::AppPlace,
+        restored: &mut v1::Restored,
+    ) -> Result<(), Failure> {
+        let stream = volumes_path(source);
+        reader.start(&stream).await?;
+        let mut warnings = self.apps.forget_lost_images(&mut app).await;
+        warnings.extend(self.check_exclusions(&mut app).map_err(Failure::App)?);
+        let displaces_volumes = self.bramble.state().apps().kept_for(&app.name).is_some();
+        let (name, exclusions) = (app.name.clone(), app.exclusions.clone());
+        let (give, take) = mpsc::channel(WAITING);
+        let feed = async move {
+            while let Some(bytes) = reader.next(&stream).await? {
+                if give.send(bytes).await.is_err() {
+                    return Ok(());
+                }
+            }
+            // Without this end marker, the body fails and the app does not start.
+            _ = give.send(Bytes::new()).await;
+            Ok::<_, BadBackup>(())
+        };
+        let restore = self
+            .apps
+            .restore(user, app, place, Body::from_stream(pieces(take)));
+        let (fed, outcome) = tokio::join!(feed, restore);
+        // Restoring this backup again would not complete the app.
+        if matches!(fed, Err(BadBackup::Abandoned)) && self.apps.restoring().contains(&name) {
+            // Without the waiting app, the next deployment would silently start on new volumes.
+            if displaces_volumes {
+                let warning = message!(
+                    "backup.app-left-waiting",
+                    "App {name} is waiting for its volumes, which this backup lacks. Restore it from an earlier backup. The volumes that were kept for it are listed as unused.",
+                    name
+                );
+                restored.warnings.push(warning.into());
+                return Err(BadBackup::Abandoned.into());
+            }
+            let remove = AppAction::change(&name, AppChange::Remove { volumes: false });
+            self.bramble.change(user, remove).await.map_err(Failure::App)?;
+        }
+        fed?;
+        outcome.map_err(Failure::App)?;
+        if let Some(warning) = exclusions.warning(&name) {
+            // The app has been restored even if this event is lost.
+            _ = self
+                .bramble
+                .change(user, BackupAction::note(warning.clone(), None, false))
+                .await;
+            warnings.push(warning);
+        }
+        let emptied = exclusions.emptied.iter().map(|volume| format!("{name}/{volume}"));
+        restored.empty_volumes.extend(emptied);
+        restored.warnings.extend(warnings.into_iter().map(Into::into));
+        Ok(())
+    }
+}

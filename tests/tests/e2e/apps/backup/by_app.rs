@@ -1,0 +1,186 @@
+//! Restoring a single app, excluding volumes, and USB backups during which an app fails.
+
+use std::fs;
+
+use serde_json::{Value, json};
+use tests::apps::Bramble;
+
+use super::{
+    NOTES, Operator, PASSPHRASE, deploy, lend, plug_in, remove_app, restore, sign_in, start_with_disk,
+};
+
+const WIKI: &str = "services:
+  keeper:
+    image: bramble/mosquitto:latest
+    command: [/bin/sleep, infinity]
+    stop_signal: SIGKILL
+    ports: ['3000:3000']
+    volumes: [data:/data, media:/media]
+volumes:
+  data:
+  media:
+";
+
+/// Shows the content of both volumes, and the owner of the second.
+const DESCRIBE: &str = "echo $(cat /data/page) $(ls -A /media) $(stat -c %u /media)";
+
+fn activity(bramble: &Bramble) -> String {
+    bramble.send("GET", "/api/v1/activity", &Value::Null).text()
+}
+
+#[test]
+fn one_app_is_restored_beside_the_original_and_a_failing_one_does_not_stop_the_usb_backup() {
+    let Some(bramble) = start_with_disk() else { return };
+    let operator = Operator::new();
+    sign_in(&operator, &bramble, 0);
+    operator.file("passphrase", PASSPHRASE);
+    deploy(&bramble, "notes", NOTES, 0);
+    deploy(&bramble, "wiki", WIKI, 0);
+    operator.succeeds("app allow wiki openfaas-fn");
+    bramble.exec(
+        "wiki",
+        "echo old >/data/page; touch /media/.film; chown 999 /media",
+    );
+
+    let [first, second] = back_up_twice(&bramble, &operator);
+    restore_beside_the_original(&bramble, &operator, &first);
+    restore_without_a_volume(&bramble, &operator, &second);
+    back_up_to_a_stick_while_an_app_fails(&bramble, &operator);
+}
+
+/// Returns the names of a complete backup, and of one without `wiki/media`.
+fn back_up_twice(bramble: &Bramble, operator: &Operator) -> [String; 2] {
+    let back_up = |options: &str| operator.does(&format!("backup {options} --passphrase-file passphrase"));
+    let mistyped = back_up(". --exclude wiki/medai");
+    assert!(
+        mistyped.code != 0 && mistyped.err.contains("no volume named medai"),
+        "{mistyped:?}"
+    );
+    operator.succeeds("backup --always-exclude wiki/media");
+    let names = [(". --all-volumes", false), (".", true)].map(|(options, excludes)| {
+        let done = back_up(options);
+        assert_eq!(
+            done.err.contains("excludes these volumes: wiki/media."),
+            excludes,
+            "{done:?}"
+        );
+        done.out.split(' ').nth(1).unwrap().to_owned()
+    });
+    assert_ne!(names[0], names[1]);
+    operator.file("named.bramble", "an earlier backup");
+    let named = back_up("named.bramble --exclude notes/data");
+    assert!(
+        named.code == 0 && named.err.contains("replaces named.bramble"),
+        "{named:?}"
+    );
+    assert!(activity(bramble).contains("It excludes these volumes: notes/data, wiki/media."));
+    names
+}
+
+fn restore_beside_the_original(bramble: &Bramble, operator: &Operator, file: &str) {
+    let line = |options: &str| format!("restore {file} --passphrase-file passphrase {options}");
+    bramble.exec("wiki", "echo new >/data/page");
+    let original = bramble.containers("wiki");
+    remove_app(bramble);
+    for (options, reason) in [
+        ("--app wiki", "already exists"),
+        ("--app shop", "choose one of these: notes, wiki"),
+        ("--app wiki --as gateway", "reserved"),
+        ("--app wiki --as copy --node nowhere", "nowhere"),
+    ] {
+        let refused = operator.does(&line(options));
+        assert!(refused.code != 0 && refused.err.contains(reason), "{refused:?}");
+    }
+    let output = operator.succeeds(&line("--app wiki --as copy"));
+    assert!(output.contains("port 30000 instead of 3000/tcp"), "{output}");
+    bramble.wait_for_status("copy", "running");
+    assert_eq!(bramble.exec("copy", DESCRIBE).trim(), "old .film 999");
+    assert_eq!(bramble.exec("wiki", DESCRIBE).trim(), "new .film 999");
+    assert_eq!(bramble.containers("wiki"), original);
+    for (app, port, namespaces) in [("wiki", 3000, json!(["openfaas-fn"])), ("copy", 30000, json!([]))] {
+        let app = bramble.app(app);
+        assert_eq!(app["services"][0]["ports"][0]["published"], port);
+        assert_eq!(app["namespaces"], namespaces);
+    }
+    assert_eq!(
+        bramble.send("GET", "/api/v1/apps/notes", &Value::Null).status,
+        404
+    );
+    operator.succeeds("app remove copy");
+    let refused = operator.does(&line("--app wiki --as copy"));
+    assert!(refused.err.contains("has left its volumes"), "{refused:?}");
+}
+
+fn restore_without_a_volume(bramble: &Bramble, operator: &Operator, file: &str) {
+    operator.succeeds("app remove wiki --volumes");
+    let output = operator.succeeds(&format!("restore {file} --passphrase-file passphrase --yes"));
+    assert!(
+        output.contains("2 apps") && output.contains("restored empty: media."),
+        "{output}"
+    );
+    bramble.wait_for_status("notes", "running");
+    bramble.wait_for_status("wiki", "stopped");
+    assert!(
+        bramble.app("wiki")["warnings"]
+            .to_string()
+            .contains("restored empty")
+    );
+    let unconfirmed = operator.does("app start wiki");
+    assert!(
+        unconfirmed.code != 0 && unconfirmed.err.contains("restored empty"),
+        "{unconfirmed:?}"
+    );
+    let deployed = bramble.send("PUT", "/api/v1/apps/wiki", &json!({"compose": WIKI}));
+    assert!(
+        deployed.text().contains("start the app before you deploy"),
+        "{}",
+        deployed.text()
+    );
+    assert!(operator.does("app remove wiki").err.contains("restored empty"));
+    operator.succeeds("app start wiki --yes");
+    assert!(bramble.exec("wiki", DESCRIBE).starts_with("old "));
+    assert_eq!(bramble.exec("wiki", "ls -A /media").trim(), "");
+    assert_eq!(bramble.app("wiki")["warnings"], json!([]));
+}
+
+fn back_up_to_a_stick_while_an_app_fails(bramble: &Bramble, operator: &Operator) {
+    let root = bramble.lan.hosts[0].root();
+    // This is more than the connections buffer, so the export cannot finish until the stick is mounted.
+    bramble.exec("notes", "head -c 100M /dev/zero >/data/large");
+    let settings = json!({"usb": true, "passphrase": PASSPHRASE});
+    bramble.change("PUT", "/api/v1/backup/settings", &settings);
+    plug_in(&root, "sdb");
+    bramble.wait("the first app to be paused for its export", || {
+        let paused = bramble
+            .engine(0)
+            .docker(&["ps", "-q", "--filter", "status=paused"]);
+        !paused.unwrap().trim().is_empty()
+    });
+    operator.succeeds("app stop notes");
+    let file = bramble.wait("the stick to have a backup", || lend(&root, "sdb"));
+    bramble.wait("the report", || {
+        activity(bramble).contains("but without these apps: notes.")
+    });
+    assert!(activity(bramble).contains("left out these apps: notes (its Pi stopped sending"));
+    let settings = bramble
+        .send("GET", "/api/v1/backup/settings", &Value::Null)
+        .json();
+    assert_eq!(settings["last"]["skipped_apps"], json!(["notes"]));
+    assert_eq!(
+        fs::read_dir(root.join("stick/sdb")).unwrap().count(),
+        2,
+        "a list names the missing app"
+    );
+
+    operator.succeeds("backup --always-include wiki/media");
+    remove_app(bramble);
+    operator.succeeds("app remove wiki --volumes");
+    let restored = restore(bramble, file).json();
+    assert_eq!(restored["added"], json!(["1 app"]), "{restored}");
+    assert_eq!(restored["skipped_apps"], json!(["notes"]));
+    assert_eq!(restored["empty_volumes"], json!(["wiki/media"]));
+    assert_eq!(
+        bramble.send("GET", "/api/v1/apps/notes", &Value::Null).status,
+        404
+    );
+}
