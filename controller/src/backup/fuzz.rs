@@ -1,14 +1,19 @@
-//! Exposes the backup reader to the `fuzz` crate, with a fixed key instead of one derived from a passphrase.
+//! Exposes the backup readers to the `fuzz` crate, with a fixed key instead of one derived from a passphrase.
 
 use std::io::BufReader;
 
-use api::versioned::encode;
+use api::{backup::MAX_HEAD_BYTES, versioned::encode};
+use axum::body::Body;
 use cluster::backup::Item;
+use futures_util::{FutureExt as _, stream};
 
 use super::{
-    Record,
-    file::{Head, PassphraseKey, Sealer},
+    Record, age,
+    apps::{read_app, read_manifest, volumes_path},
+    archive::{Opener, Reader},
+    file::{BadBackup, Head, PassphraseKey, Sealer},
     restore::Records,
+    upload::Upload,
 };
 
 fn key() -> PassphraseKey {
@@ -39,4 +44,70 @@ pub fn read_backup(mut file: &[u8]) -> Option<(String, Vec<Item>)> {
         }
     }
     Some((lines, items))
+}
+
+/// Returns an age file with this content.
+pub fn encrypt_age(content: &[u8]) -> Vec<u8> {
+    let (mut sealer, head) = age::Sealer::begin(&key()).expect("the system has random numbers");
+    [head, sealer.add(content), sealer.end()].concat()
+}
+
+/// Opens an age file that arrives in pieces of this size.
+async fn open_age(file: &[u8], piece: usize) -> Result<(Upload, age::Chunks), BadBackup> {
+    let pieces: Vec<_> = file
+        .chunks(piece)
+        .map(|piece| Ok::<_, BadBackup>(piece.to_vec()))
+        .collect();
+    let mut upload = Upload::new(Body::from_stream(stream::iter(pieces)));
+    let start = upload.peek(MAX_HEAD_BYTES).await?;
+    let mut rest = start;
+    let chunks = age::Head::read(&mut rest)?.open(&key())?;
+    let length = start.len() - rest.len();
+    upload.take(length).await?;
+    Ok((upload, chunks))
+}
+
+/// Returns the content that the reader releases from an age file, and whether it accepts the whole file.
+pub fn decrypt_age(file: &[u8], piece: usize) -> (Vec<u8>, bool) {
+    let mut content = Vec::new();
+    let read = async {
+        let (mut upload, mut chunks) = open_age(file, piece).await?;
+        loop {
+            let (bytes, is_last) = chunks.next_from(&mut upload).await?;
+            content.extend_from_slice(&bytes);
+            if is_last {
+                return Ok::<_, BadBackup>(());
+            }
+        }
+    };
+    let is_accepted = read.now_or_never().expect("the file is in memory").is_ok();
+    (content, is_accepted)
+}
+
+/// Returns the apps that a restore of this age file would start, with their volumes.
+pub fn read_archive(file: &[u8], piece: usize) -> Vec<(String, Vec<u8>)> {
+    async fn read_volumes(reader: &mut Reader<'_>, app: &str) -> Result<Vec<u8>, BadBackup> {
+        read_app(reader, app).await?;
+        let (stream, mut volumes) = (volumes_path(app), Vec::new());
+        reader.start(&stream).await?;
+        while let Some(bytes) = reader.next(&stream).await? {
+            volumes.extend_from_slice(&bytes);
+        }
+        Ok(volumes)
+    }
+    let mut apps = Vec::new();
+    let read = async {
+        let (mut upload, chunks) = open_age(file, piece).await?;
+        let mut reader = Reader::new(&mut upload, Opener::Age(chunks));
+        for app in read_manifest(&mut reader).await?.apps {
+            match read_volumes(&mut reader, &app).await {
+                Ok(volumes) => apps.push((app, volumes)),
+                Err(BadBackup::Abandoned) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        reader.end().await
+    };
+    _ = read.now_or_never().expect("the file is in memory");
+    apps
 }

@@ -4,6 +4,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a target fails by panicking")]
 
+mod age;
 mod backup;
 mod compose_file;
 mod dns;
@@ -19,6 +20,7 @@ mod wire;
 /// The target with this name, which is also the name of its folder in `seeds/`.
 pub fn target(name: &str) -> Option<fn(&[u8])> {
     Some(match name {
+        "age" => age::run,
         "backup" => backup::run,
         "compose" => compose_file::run,
         "dns" => dns::run,

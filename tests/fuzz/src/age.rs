@@ -1,0 +1,69 @@
+//! The input is read as an age file, and is also encrypted so that it reaches the chunk reader and the tar reader. Content
+//! survives a round trip however it arrives. A modified file is refused, and releases nothing but a prefix of its content.
+
+use api::backup::{AGE_MAGIC, Header};
+use controller::fuzz::{decrypt_age, encrypt_age, read_archive};
+
+use crate::input::{Choices, split};
+
+/// The size of a chunk's content, and of its authentication tag.
+const CHUNK: usize = 64 << 10;
+const TAG: usize = 16;
+
+pub(crate) fn run(input: &[u8]) {
+    let (content, mut choices) = split(input);
+    let piece = [1 << 20, 4099, CHUNK + TAG, 61][choices.below(4)];
+    for forged in [content.to_vec(), [AGE_MAGIC.as_bytes(), content].concat()] {
+        Header::of_age("name", &forged);
+        assert_eq!(
+            decrypt_age(&forged, piece),
+            (Vec::new(), false),
+            "a forged file was read"
+        );
+    }
+
+    // Inputs are short, so padding takes them to either side of a chunk's end.
+    let mut content = content.to_vec();
+    let length = (choices.below(4) * CHUNK + choices.below(3)).saturating_sub(1);
+    content.resize(length.max(content.len()), 0);
+    let file = encrypt_age(&content);
+    let (read, is_accepted) = decrypt_age(&file, piece);
+    assert!(is_accepted && read == content, "the content has changed");
+    let apps = read_archive(&file, piece);
+    assert!(
+        apps == read_archive(&file, 509),
+        "the result depends on how the file arrives"
+    );
+
+    let modified = modify(&file, &content, &mut choices);
+    if modified != file {
+        let (read, is_accepted) = decrypt_age(&modified, piece);
+        assert!(!is_accepted, "a modification went unnoticed");
+        assert!(content.starts_with(&read), "modified content was released");
+        assert!(
+            apps.starts_with(&read_archive(&modified, piece)),
+            "an app would start on modified volumes"
+        );
+    }
+}
+
+/// Damages the header or a chunk, or rearranges the chunks.
+fn modify(file: &[u8], content: &[u8], choices: &mut Choices<'_>) -> Vec<u8> {
+    let payload = content.len() + content.len().div_ceil(CHUNK).max(1) * TAG;
+    let (head, payload) = file.split_at(file.len() - payload);
+    let mut head = head.to_vec();
+    let mut chunks: Vec<Vec<u8>> = payload.chunks(CHUNK + TAG).map(<[u8]>::to_vec).collect();
+    let (one, other) = (choices.below(chunks.len()), choices.below(chunks.len()));
+    match choices.below(8) {
+        0 => choices.damage(&mut head),
+        1 => choices.damage(&mut chunks[one]),
+        2 => chunks.truncate(one),
+        3 => chunks.swap(one, other),
+        4 => _ = chunks.remove(one),
+        5 => chunks.insert(other, chunks[one].clone()),
+        6 => chunks.push(choices.0.to_vec()),
+        // USB backups share their key, so the head of one must not open another.
+        _ => head = encrypt_age(&[])[..head.len()].to_vec(),
+    }
+    [head, chunks.concat()].concat()
+}

@@ -1,0 +1,63 @@
+//! Runs the `age` target without libFuzzer: on its seeds, and on reproducible mutations of them.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::{env, fs, panic::catch_unwind, path::Path};
+
+use controller::fuzz::{encrypt_age, read_archive};
+use fastrand::Rng;
+
+const SEEDS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/seeds/age");
+
+fn seeds() -> Vec<Vec<u8>> {
+    let mut files: Vec<_> = fs::read_dir(SEEDS)
+        .unwrap()
+        .map(|file| file.unwrap().path())
+        .collect();
+    files.sort();
+    files.iter().map(|file| fs::read(file).unwrap()).collect()
+}
+
+/// Changes a few places of a seed, and gives it new choices.
+fn mutate(seed: &[u8], random: &mut Rng) -> Vec<u8> {
+    let mut input = seed.to_vec();
+    for _ in 0..random.usize(..4) {
+        // Most of a tar archive is padding.
+        let mut places = (0..32).map(|_| random.usize(..input.len()));
+        let at = places.find(|at| input[*at] != 0).unwrap_or(0);
+        let end = input.len().min(at + random.usize(1..600));
+        match random.u8(..5) {
+            0 => input[at] = random.u8(..),
+            1 => input[at] = random.choice(*b"0179 \n-=\x80\xff").unwrap(),
+            2 => input[at..end.min(at + 12)].fill(random.choice(*b"7\xff").unwrap()),
+            3 => _ = input.drain(at + 1..end),
+            _ => input = [&input[..end], &input[at..]].concat(),
+        }
+    }
+    input.extend(b"\n%%\n");
+    input.extend((0..12).map(|_| random.u8(..)));
+    input
+}
+
+#[test]
+fn the_age_seeds_pass_and_reach_the_volumes() {
+    for seed in seeds() {
+        fuzz::target("age").unwrap()(&seed);
+    }
+    for name in ["apps", "abandoned-app"] {
+        let archive = fs::read(Path::new(SEEDS).join(name)).unwrap();
+        let apps = read_archive(&encrypt_age(&archive), 1000);
+        assert_eq!(apps, [("shop".to_owned(), b"first, second".to_vec())], "{name}");
+    }
+}
+
+#[test]
+fn mutations_of_the_age_seeds_pass() {
+    let rounds: u64 = env::var("FUZZ_ROUNDS").map_or(1000, |rounds| rounds.parse().unwrap());
+    let (seeds, target) = (seeds(), fuzz::target("age").unwrap());
+    for round in 0..rounds {
+        let mut random = Rng::with_seed(round);
+        let input = mutate(&seeds[random.usize(..seeds.len())], &mut random);
+        assert!(catch_unwind(|| target(&input)).is_ok(), "round {round} failed");
+    }
+}
