@@ -61,6 +61,9 @@ pub struct NameReport {
     /// The bramble's current name, if another device has a better claim to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub taken: Option<String>,
+    /// The port at which the node serves apps' names, if it can publish them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub http_port: Option<u16>,
 }
 
 /// The bramble's name on the local network.

@@ -26,7 +26,7 @@ use crate::{Message, MessageId};
 pub use app_updates::{AppRollback, AppUpdateCheck, AppUpdateProgress, AppUpdates, ImageChange, UpdateApp};
 pub use apps::{
     App, AppAccess, AppCheck, AppPhase, AppPlace, AppService, AppStandby, AppTransfer, AppVariable,
-    AppVolume, Apps, Finding, FormatDisk, KeptVolumes, NewStandby, PutApp, StoreApp, Verdict,
+    AppVolume, AppWeb, Apps, Finding, FormatDisk, KeptVolumes, NewStandby, PutApp, StoreApp, Verdict,
 };
 pub use backup::{
     BackupDownload, BackupSettings, BackupVolume, ChangeBackups, EXCLUDED_VOLUMES_HEADER, LastBackup,

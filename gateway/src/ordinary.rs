@@ -6,7 +6,7 @@ use std::{future::ready, sync::Arc, time::Duration};
 use futures_util::{FutureExt as _, future::BoxFuture};
 use http::Version;
 use http1::{
-    Response,
+    Headers, Response,
     name::HOST,
     server::{self, Escaping, Request, Rewound, Service},
 };
@@ -29,6 +29,11 @@ type Unserved = Escaping<Rewound<Box<dyn Stream>>>;
 pub trait Admission: Sync {
     /// Returns whether a request for `path`, which starts with `/function/`, goes directly to the function.
     fn takes(&self, path: &str) -> bool;
+
+    /// Returns whether functions are served under this value of the `Host` header.
+    fn takes_host(&self, _host: &[u8]) -> bool {
+        true
+    }
 
     /// Whether the next response is to be the last one.
     fn is_leaving(&self) -> bool;
@@ -89,6 +94,12 @@ impl Service for ForClient<'_> {
 
     fn takes(&self, path: &str) -> bool {
         path.starts_with(PUBLIC_PREFIX) && self.admission.takes(path)
+    }
+
+    fn takes_headers(&self, headers: &Headers) -> bool {
+        headers
+            .get(HOST)
+            .is_none_or(|host| self.admission.takes_host(host))
     }
 
     fn answer(&self, request: Request) -> impl Future<Output = Response<Body>> {

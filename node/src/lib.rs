@@ -1,7 +1,8 @@
 //! A node combines an agent, a gateway and, if the bramble chooses it, a controller with the portal.
 //!
 //! ```text
-//! users ──► http ──────┬─ /function/… ─────────► gateway
+//! users ──► http ──────┬─ an app's name ───────► agent, and on to the app
+//!                      ├─ /function/… ─────────► gateway
 //!                      ├─ /kv/… ───────────────► leader, on behalf of local functions
 //!                      └─ everything else ─────► controller, local or remote
 //! nodes ──► node port ─┬─ /v1/invoke/… ────────► gateway
@@ -16,7 +17,7 @@
 //! | --- | --- |
 //! | `lifecycle` | assembles and runs the node; start reading here |
 //! | `membership` | finds, joins and leaves brambles |
-//! | `names` | publishes the bramble's `.local` name |
+//! | `names` | publishes the `.local` names of the bramble and its apps |
 //! | `control` | starts and stops the local controller |
 //! | `http` | listeners, limits, routing and HTTPS |
 //! | [`doctor`] | runs the self-test without a running node |

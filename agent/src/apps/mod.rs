@@ -16,6 +16,7 @@
 //! | `disks`, `reserve` | USB disks, and the space on the card that apps must leave free |
 //! | `ports`, `links`, `relay`, `udp` | published ports, functions' connections, and their forwarding |
 //! | `access` | admins' commands in containers, and their access to files |
+//! | `web` | HTTP requests that arrive at an app's name |
 //! | `node_port` | requests from other nodes |
 
 mod access;
@@ -36,6 +37,7 @@ mod transfer;
 mod udp;
 mod unused_volumes;
 mod usage;
+mod web;
 mod worker;
 
 use std::{
@@ -67,8 +69,10 @@ use crate::{
 };
 pub use access::file_tool;
 use disks::Disks;
+pub use relay::detect_vanished_peers;
 use reserve::Reserve;
 use storage::Storage;
+pub use web::{WebClient, WebError};
 
 /// The pause before a failed request to Docker or the leader is repeated.
 const RETRY: Duration = Duration::from_secs(1);

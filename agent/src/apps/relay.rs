@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
+    os::fd::AsFd,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -166,13 +167,18 @@ impl Shared {
     }
 }
 
-/// Sends small writes at once, and detects peers that have vanished, so that they do not use up the limits.
+/// Sends small writes at once, and detects peers that have vanished.
 fn tune(stream: &TcpStream) {
-    use rustix::net::sockopt;
     _ = stream.set_nodelay(true);
-    _ = sockopt::set_socket_keepalive(stream, true);
-    _ = sockopt::set_tcp_keepidle(stream, Duration::from_secs(60));
-    _ = sockopt::set_tcp_keepintvl(stream, Duration::from_secs(10));
+    detect_vanished_peers(stream);
+}
+
+/// Closes a connection whose peer has vanished, so that it does not use up the limits. The connections of a listener inherit this.
+pub fn detect_vanished_peers(socket: &impl AsFd) {
+    use rustix::net::sockopt;
+    _ = sockopt::set_socket_keepalive(socket, true);
+    _ = sockopt::set_tcp_keepidle(socket, Duration::from_secs(60));
+    _ = sockopt::set_tcp_keepintvl(socket, Duration::from_secs(10));
 }
 
 /// Copies in both directions until both have ended, or either fails.

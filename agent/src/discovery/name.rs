@@ -1,4 +1,4 @@
-//! Publishes a `.local` name on one network, and finds out who responds to a name.
+//! Publishes `.local` names on one network, and finds out who responds to a name.
 //!
 //! Each of these has its own mDNS daemon. A shared one would announce a link-local address on every interface, and would
 //! answer a lookup from its cache.
@@ -8,14 +8,15 @@ use std::{
     net::IpAddr,
 };
 
-use mdns_sd::{HostnameResolutionEvent, IfKind, ScopedIp, ServiceInfo};
+use futures_util::future::join_all;
+use mdns_sd::{HostnameResolutionEvent, IfKind, Receiver, ScopedIp, ServiceInfo};
 
 use super::{
     DiscoveryError, Network,
     mdns::{Daemon, register},
 };
 
-/// The portal's service type, for programs that browse for web pages.
+/// The service type of the portal and of apps, for programs that browse for web pages.
 const PORTAL: &str = "_http._tcp.local.";
 
 /// How long a client that misses an announcement may keep an old address. This is the shortest TTL that mdns-sd allows.
@@ -24,37 +25,48 @@ const TTL_S: u32 = 10;
 /// The duration of a lookup, which sends two queries a second apart.
 const LOOKUP_MS: u64 = 2000;
 
-/// A name that resolves to this machine on one network. Dropping it sends goodbye packets.
+/// Names that resolve to this machine on one network. Dropping this sends goodbye packets.
 #[expect(missing_debug_implementations, reason = "the daemon has none")]
 pub struct Publication(Daemon);
 
 impl Publication {
-    /// Publishes `name.local`, and a web page at `port`. It does not check whether the name is in use.
+    /// Publishes each `name.local`, with a web page at `port`. It does not check whether the names are in use.
     ///
     /// Follow it with a [`lookup`]. mdns-sd announces each address only over its own IP version, whereas it answers queries over
     /// both. avahi has one cache per version, so only the answers replace all of the previous publisher's records.
     ///
     /// # Errors
     /// Fails if no multicast socket can be opened.
-    pub fn start(name: &str, network: &Network, port: u16) -> Result<Self, DiscoveryError> {
+    pub fn start<'a>(
+        names: impl IntoIterator<Item = &'a str>,
+        network: &Network,
+        port: u16,
+    ) -> Result<Self, DiscoveryError> {
         let (index, addresses) = (network.index, network.published());
         let daemon = Daemon::start(move |interface| {
             interface.index == Some(index) && addresses.contains(&interface.ip())
         })?;
         let properties = [("path", "/")];
-        let info = ServiceInfo::new(
-            PORTAL,
-            name,
-            &format!("{name}.local."),
-            (),
-            port,
-            properties.as_slice(),
-        );
-        register(
-            &daemon,
-            info.and_then(|mut info| info.set_host_ttl(TTL_S).map(|()| info)),
-        )?;
+        for name in names {
+            let info = ServiceInfo::new(
+                PORTAL,
+                name,
+                &format!("{name}.local."),
+                (),
+                port,
+                properties.as_slice(),
+            );
+            register(
+                &daemon,
+                info.and_then(|mut info| info.set_host_ttl(TTL_S).map(|()| info)),
+            )?;
+        }
         Ok(Self(daemon))
+    }
+
+    /// Sends goodbye packets for one name.
+    pub fn withdraw(&self, name: &str) {
+        _ = self.0.unregister(&format!("{name}.{PORTAL}"));
     }
 
     /// Stops without goodbye packets, which would also withdraw the next publisher's identical records.
@@ -66,16 +78,29 @@ impl Publication {
 /// The addresses with which a name was answered, by the index of the interface.
 pub type Responders = BTreeMap<u32, BTreeSet<IpAddr>>;
 
-/// Asks for `name.local` on these networks. The result has an entry for each of them, and includes this machine's own answers.
+/// Asks for each `name.local` on these networks. A name's result has an entry for each of them, and includes this machine's own
+/// answers.
 ///
 /// # Errors
 /// Fails if no multicast socket can be opened.
-pub async fn lookup(name: String, indexes: BTreeSet<u32>) -> Result<Responders, DiscoveryError> {
-    let mut responders: Responders = indexes.iter().map(|index| (*index, BTreeSet::new())).collect();
+pub async fn lookup(
+    names: BTreeSet<String>,
+    indexes: BTreeSet<u32>,
+) -> Result<BTreeMap<String, Responders>, DiscoveryError> {
+    let nobody: Responders = indexes.iter().map(|index| (*index, BTreeSet::new())).collect();
     let daemon =
         Daemon::start(move |interface| interface.index.is_some_and(|index| indexes.contains(&index)))?;
-    let events = daemon.resolve_hostname(&format!("{name}.local."), Some(LOOKUP_MS));
-    let events = events.map_err(DiscoveryError::Mdns)?;
+    let mut lookups = Vec::new();
+    for name in &names {
+        let events = daemon.resolve_hostname(&format!("{name}.local."), Some(LOOKUP_MS));
+        lookups.push(collect(events.map_err(DiscoveryError::Mdns)?, nobody.clone()));
+    }
+    let responders = join_all(lookups).await;
+    Ok(names.into_iter().zip(responders).collect())
+}
+
+/// Adds the addresses that one lookup finds to `responders`.
+async fn collect(events: Receiver<HostnameResolutionEvent>, mut responders: Responders) -> Responders {
     while let Ok(event) = events.recv_async().await {
         let addresses = match event {
             HostnameResolutionEvent::AddressesFound(_, addresses) => addresses,
@@ -96,5 +121,5 @@ pub async fn lookup(name: String, indexes: BTreeSet<u32>) -> Result<Responders, 
             }
         }
     }
-    Ok(responders)
+    responders
 }

@@ -6,6 +6,7 @@
 pub mod exec;
 pub mod files;
 mod model;
+pub mod names;
 pub mod sync;
 mod volumes;
 

@@ -215,6 +215,9 @@ pub struct Orders {
     pub copies: BTreeMap<Generation, Order>,
     /// The routes to all apps, by name.
     pub routes: BTreeMap<String, Route>,
+    /// The names of all nodes, which no app can have on the local network. Empty from a leader with 0.7.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub node_names: BTreeSet<String>,
 }
 
 /// A node's order for one copy.

@@ -43,6 +43,9 @@ pub struct App {
     pub namespaces: BTreeSet<String>,
     /// Its services.
     pub services: Vec<AppService>,
+    /// Its web interface, if it publishes a port that is likely to have one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub web: Option<AppWeb>,
     /// Its volumes.
     pub volumes: Vec<AppVolume>,
     /// Warnings, such as one about card wear.
@@ -61,6 +64,17 @@ pub struct App {
     pub standby: Option<AppStandby>,
     /// Every other node, with the reason why the app cannot move there, if any.
     pub targets: BTreeMap<String, Option<Reason>>,
+}
+
+/// The web interface of an app.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AppWeb {
+    /// The service that provides it.
+    pub service: String,
+    /// Its published port.
+    pub port: u16,
+    /// Its address on the local network, such as `http://grafana-home.local`, if it has a name there.
+    pub url: Option<String>,
 }
 
 /// The phase of an app.

@@ -199,6 +199,19 @@ fn app_messages_match_their_golden_files() {
 }
 
 #[test]
+fn orders_with_the_nodes_names_match_their_golden_file() {
+    let orders = Orders {
+        node_names: ["window".to_owned()].into(),
+        ..Orders::default()
+    };
+    let answer = Answer {
+        digest: "0a1b".to_owned(),
+        orders: Some(orders),
+    };
+    matches_golden("app-answer-node-names", &answer);
+}
+
+#[test]
 fn a_copy_with_an_unknown_task_is_kept() {
     let newer = String::from_utf8(encode(&answer()))
         .unwrap()

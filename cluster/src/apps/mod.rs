@@ -9,6 +9,7 @@
 //! | [`backup`] | the volumes that backups exclude |
 //! | [`place`] | which nodes can take an app |
 //! | [`ports`] | port conflicts, and the names that functions use |
+//! | [`names`] | addresses on the local network |
 //! | [`orders`] | each node's orders |
 //! | [`plan`] | the leader's next steps |
 //! | [`update`] | updates and rollbacks |
@@ -18,6 +19,7 @@
 mod action;
 mod apply;
 pub mod backup;
+pub mod names;
 pub mod orders;
 pub mod place;
 pub mod plan;

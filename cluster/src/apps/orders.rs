@@ -91,6 +91,9 @@ pub fn orders(state: &State, node: NodeId) -> Orders {
         .iter()
         .map(|(name, app)| (name.to_owned(), route(app)))
         .collect();
+    if !orders.routes.is_empty() {
+        orders.node_names = super::names::node_names(state);
+    }
     orders
 }
 

@@ -1,6 +1,10 @@
 //! Checks and assigns published ports, and gives services the names and addresses at which functions reach them.
 
-use std::{collections::BTreeSet, net::Ipv4Addr, ops::RangeInclusive};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::Ipv4Addr,
+    ops::RangeInclusive,
+};
 
 use api::{
     Message,
@@ -65,32 +69,60 @@ pub fn check(state: &State, name: &str, outline: &Outline) -> Result<(), Message
         .try_for_each(|port| check_port(state, name, *port))
 }
 
+/// The published ports of an app, by service.
+pub type Published = BTreeMap<String, Vec<Port>>;
+
+/// Returns the ports that an app publishes, including those that were chosen for it.
+pub fn published(app: &App) -> Published {
+    let services = app.outline.services.iter();
+    let with_ports = services.filter(|(_, service)| !service.ports.is_empty());
+    with_ports
+        .map(|(name, service)| (name.clone(), service.ports.clone()))
+        .collect()
+}
+
 /// Chooses the ports that the Compose file leaves open. They stay the same when the app is redeployed.
 pub fn assign(state: &State, name: &str, outline: &mut Outline) {
-    let mut taken: BTreeSet<u16> = outline.ports().map(|port| port.published).collect();
+    if let Some(app) = state.apps.get(name) {
+        reclaim(state, name, outline, &published(app));
+    }
+    fill(state, name, outline, |_, _| AUTOMATIC);
+}
+
+/// Gives open ports the numbers that they had `before`, where those are free.
+pub fn reclaim(state: &State, name: &str, outline: &mut Outline, before: &Published) {
+    // A service's own ports come first. The rest are for services that were renamed.
+    for is_own in [true, false] {
+        fill(state, name, outline, |service, port| {
+            let services = before.iter().filter(|(old, _)| (*old == service) == is_own);
+            let same = services
+                .flat_map(|(_, ports)| ports)
+                .filter(|old| (old.target, old.protocol) == (port.target, port.protocol));
+            same.map(|old| old.published).collect::<Vec<_>>()
+        });
+    }
+}
+
+/// Gives each open port the first of its `candidates` that is free.
+fn fill<I: IntoIterator<Item = u16>>(
+    state: &State,
+    name: &str,
+    outline: &mut Outline,
+    candidates: impl Fn(&str, Port) -> I,
+) {
+    let mut taken: BTreeSet<_> = outline
+        .ports()
+        .map(|port| (port.published, port.protocol))
+        .collect();
     for (service, its) in &mut outline.services {
-        let before = state
-            .apps
-            .get(name)
-            .and_then(|app| app.outline.services.get(service));
         for port in its.ports.iter_mut().filter(|port| port.published == 0) {
-            let same = before.iter().flat_map(|before| &before.ports);
-            let same = same.filter(|old| (old.target, old.protocol) == (port.target, port.protocol));
-            let is_free = |published: &u16| {
-                !taken.contains(published)
-                    && check_port(
-                        state,
-                        name,
-                        Port {
-                            published: *published,
-                            ..*port
-                        },
-                    )
-                    .is_ok()
-            };
-            let chosen = same.map(|old| old.published).chain(AUTOMATIC).find(is_free);
+            let open = *port;
+            let chosen = candidates(service, open).into_iter().find(|&published| {
+                !taken.contains(&(published, open.protocol))
+                    && check_port(state, name, Port { published, ..open }).is_ok()
+            });
             port.published = chosen.unwrap_or_default();
-            taken.insert(port.published);
+            taken.insert((port.published, port.protocol));
         }
     }
 }

@@ -99,6 +99,7 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
         namespaces: app.namespaces.clone(),
         services,
         warnings,
+        web: super::names::web(nodes, name, app).0,
         volumes,
         transfer: app.transfer.as_ref().map(|its| transfer(nodes, app, its)),
         transfer_error: failure.map(|failure| failure.reason.clone()),
@@ -294,6 +295,7 @@ fn warnings(nodes: Nodes<'_>, name: &str, app: &App, volumes: &[v1::AppVolume]) 
             reason
         ));
     }
+    warnings.extend(super::names::web(nodes, name, app).1);
     for (id, port) in nodes
         .apps
         .blocked_ports()

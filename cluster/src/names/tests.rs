@@ -21,6 +21,7 @@ fn after_conflict(state: &State, taken: &str) -> Option<LocalName> {
     let report = NameReport {
         card: "bramble".to_owned(),
         taken: Some(taken.to_owned()),
+        http_port: None,
     };
     next_name(state, &report)
 }
@@ -50,6 +51,7 @@ fn a_long_name_is_shortened_to_make_room_for_the_number() {
     let report = NameReport {
         taken: Some(card.clone()),
         card,
+        http_port: None,
     };
     let name = next_name(&state("0.8.0"), &report).unwrap().name;
     assert!(is_host_name(&name) && name.ends_with("a-2"), "{name}");

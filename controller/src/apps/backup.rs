@@ -12,7 +12,7 @@ use api::{
 use axum::body::Body;
 use cluster::{
     AppAction, BackupAction,
-    apps::{App, AppChange, Content, Images, backup::check_exclusion, plan::check_source},
+    apps::{App, AppChange, Content, Images, backup::check_exclusion, plan::check_source, ports},
     backup::Exclusions,
     functions::images::can_be_restored,
 };
@@ -36,6 +36,9 @@ pub(crate) struct SavedApp {
     pub(crate) definition: Definition,
     pub(crate) namespaces: BTreeSet<String>,
     pub(crate) stopped: bool,
+    /// Its published ports, including those that Bramble chose. Backups of 0.7 lack them.
+    #[serde(default, skip_serializing_if = "ports::Published::is_empty")]
+    pub(crate) ports: ports::Published,
     /// The estimated size of its volumes.
     pub(crate) bytes: u64,
     /// Whether they were on a USB disk.
@@ -60,6 +63,7 @@ impl Apps {
                 definition: self.open(&state, name, app)?,
                 namespaces: app.namespaces.clone(),
                 stopped: app.stopped,
+                ports: ports::published(app),
                 bytes: bytes.unwrap_or_default(),
                 on_disk: app.home.disk.is_some(),
                 images: app.images.clone(),
@@ -172,6 +176,7 @@ impl Apps {
             definition,
             mut namespaces,
             stopped,
+            ports,
             bytes,
             on_disk,
             images,
@@ -199,6 +204,7 @@ impl Apps {
                     node: place.node.clone(),
                     disk,
                 },
+                ports: ports.clone(),
                 restored_bytes: Some(bytes),
                 stopped,
             };

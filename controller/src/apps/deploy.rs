@@ -128,6 +128,7 @@ async fn deploy(
         images,
         namespaces: request.namespaces,
         place: request.place,
+        ports: ports::Published::new(),
         restored_bytes: None,
         stopped: false,
     };
@@ -169,6 +170,8 @@ pub(super) struct Deployment<'a> {
     /// `None` keeps the current ones.
     pub(super) namespaces: Option<BTreeSet<String>>,
     pub(super) place: v1::AppPlace,
+    /// The ports that it had in a backup. Those that Bramble chose are used again if they are free.
+    pub(super) ports: ports::Published,
     /// The size of the volumes that will follow from a backup.
     pub(super) restored_bytes: Option<u64>,
     pub(super) stopped: bool,
@@ -189,8 +192,13 @@ impl Apps {
                 "apps need version 0.7 on every controller; finish updating the bramble first"
             )));
         }
-        let mut outline = Outline::of(&deployment.definition.model);
-        ports::assign(&bramble.state(), name, &mut outline);
+        let with_ports = |state: &cluster::State| {
+            let mut outline = Outline::of(&deployment.definition.model);
+            ports::reclaim(state, name, &mut outline, &deployment.ports);
+            ports::assign(state, name, &mut outline);
+            outline
+        };
+        let outline = with_ports(&bramble.state());
         ports::check(&bramble.state(), name, &outline).map_err(ApiError::conflict)?;
         let images = self
             .find_images(
@@ -203,6 +211,8 @@ impl Apps {
         let definition = self.seal(name, &deployment.definition)?;
         let action = {
             let state = bramble.state();
+            // Another app may have taken a chosen port while the images were looked up.
+            let outline = with_ports(&state);
             let old = state.apps().get(name);
             let memory = bramble.memory();
             let nodes = memory.nodes(&state);

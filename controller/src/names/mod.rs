@@ -67,6 +67,20 @@ impl LeaderTask for Names {
     }
 }
 
+/// Checks that `name.local` is not an app's address. The app's scripts would otherwise share an origin with the portal.
+pub(crate) fn check_not_an_apps(bramble: &Bramble, name: &str) -> Result<(), ApiError> {
+    let (state, memory) = (bramble.state(), bramble.memory());
+    match cluster::apps::names::owner(memory.nodes(&state), name) {
+        Some(app) => Err(ApiError::conflict(api::message!(
+            "names.used-by-app",
+            "{name}.local is the address of the app {app}; choose another name",
+            name,
+            app
+        ))),
+        None => Ok(()),
+    }
+}
+
 async fn show(State(bramble): State<Bramble>) -> Json<LocalNameSetting> {
     Json(names::setting(&bramble.state(), &bramble.memory(), bramble.id))
 }
@@ -82,6 +96,9 @@ async fn change(
         RenameError::Invalid(why) => ApiError::bad_request(why),
         RenameError::Conflict(why) => ApiError::conflict(why),
     })?;
+    if let Some(local) = &name {
+        check_not_an_apps(&bramble, &local.name)?;
+    }
     // A controller that is trying out an update may still return to a version that cannot read the name.
     if !bramble.all_controllers_have(Release::V0_8) {
         return Err(ApiError::unavailable(api::message!(

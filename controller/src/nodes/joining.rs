@@ -65,6 +65,9 @@ pub(crate) async fn decide(
 /// Returns the node's details from a join request, with the address at which the node can be reached from here.
 fn facts_of(bramble: &Bramble, request: &JoinRequest) -> NodeFacts {
     let mut facts = request.facts.clone();
+    if crate::names::check_not_an_apps(bramble, &facts.name).is_err() {
+        facts.name = format!("{}-{}", facts.name, request.node.tail());
+    }
     facts.name = bramble.state().name_for(request.node, &facts.name);
     if let Some(address) = request.sighting.addresses.first() {
         facts.address = without_scope_id(*address);

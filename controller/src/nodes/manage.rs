@@ -68,6 +68,7 @@ async fn rename(
         )
         .into());
     }
+    crate::names::check_not_an_apps(&bramble, &wanted.name)?;
     let id = find_node(&bramble, &name)?;
     let name = wanted.name;
     bramble.change(&user, NodeAction::NameNode { id, name }).await?;

@@ -32,6 +32,7 @@ use tracing::{debug, info, warn};
 use transport::Stream;
 
 use crate::http::{
+    apps::AppSession,
     connections::{Connections, Place},
     router::{ListenerKind, RequestRouter},
 };
@@ -57,6 +58,8 @@ pub(crate) async fn serve(
     router: RequestRouter,
     stop: CancellationToken,
 ) -> Result<()> {
+    // A WebSocket to an app has no idle limit.
+    agent::apps::detect_vanished_peers(&listener);
     let (listener, invocations) = (listener.into_std()?, router.invocations().first().clone());
     let shared = Arc::new(Shared {
         router,
@@ -178,6 +181,11 @@ impl Admission for Accepted {
         self.listener.router.invokes_at_once(path)
     }
 
+    fn takes_host(&self, host: &[u8]) -> bool {
+        let apps = self.listener.router.apps();
+        apps.is_none_or(|apps| apps.find(host).is_none())
+    }
+
     fn is_leaving(&self) -> bool {
         self.listener.connections.is_leaving()
     }
@@ -196,11 +204,15 @@ where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let requests = place.requests();
+    let session = Arc::new(AppSession::default());
     let service = service_fn(move |request: Request<Incoming>| {
-        let is_invocation = router.is_invocation(request.uri().path());
+        let app = router.apps().and_then(|apps| apps.named_in(&request));
+        let app = app.map(|named| (named, Arc::clone(&session)));
+        // A request to an app is streamed, like an invocation.
+        let is_invocation = app.is_some() || router.is_invocation(request.uri().path());
         let exchange = requests.begin(is_invocation);
         let in_progress = (!is_invocation).then(|| exchange.in_progress());
-        let answer = router.clone().answer(request, client, in_progress);
+        let answer = router.clone().answer(request, client, app, in_progress);
         async move { Ok::<_, Infallible>(exchange.answer(answer.await)) }
     });
     let connection = http1::Builder::new()

@@ -1,5 +1,6 @@
 //! Serves HTTP: the listeners for users and functions, the node-to-node port, and the metrics port.
 
+pub(crate) mod apps;
 pub(crate) mod caller;
 pub(crate) mod client_stream;
 pub(crate) mod connections;

@@ -1,6 +1,7 @@
 //! Routes the HTTP and HTTPS requests of users and functions.
 //!
-//! Invocations go straight to the gateway. Everything else, including key-value requests, goes to a controller.
+//! Requests for an app's name go to that app, and invocations go straight to the gateway. Everything else, including
+//! key-value requests, goes to a controller.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -14,6 +15,7 @@ use tower::ServiceExt;
 use crate::{
     control::supervisor::LocalController,
     http::{
+        apps::{AppRequests, AppSession},
         caller,
         connections::RequestInProgress,
         forward::{self, Forwarder},
@@ -23,7 +25,7 @@ use crate::{
         map,
         proxy::{self, Way},
     },
-    names::{ADDRESS_PATH, VisitorAddress},
+    names::{ADDRESS_PATH, VisitorAddress, apps::Named},
 };
 use controller::{HTTPS_PORT, RECOVER_PATH, Visitor};
 use gateway::{
@@ -54,6 +56,7 @@ pub(crate) struct RequestRouter {
     listener_kind: ListenerKind,
     invocations: Threads,
     visitor_address: Arc<VisitorAddress>,
+    apps: Option<Arc<AppRequests>>,
 }
 
 /// The kind of listener that receives a request.
@@ -88,7 +91,23 @@ impl RequestRouter {
             listener_kind: ListenerKind::Plain,
             invocations,
             visitor_address: Arc::new(visitor_address),
+            apps: None,
         }
+    }
+
+    /// Also serves apps' names.
+    pub(crate) fn with_apps(self, apps: AppRequests) -> Self {
+        Self {
+            apps: Some(Arc::new(apps)),
+            ..self
+        }
+    }
+
+    /// Returns the handler for apps' names. They do not apply on the public port.
+    pub(crate) fn apps(&self) -> Option<&AppRequests> {
+        self.apps
+            .as_deref()
+            .filter(|_| self.listener_kind != ListenerKind::Public)
     }
 
     /// Returns a copy of this router for another kind of listener.
@@ -139,12 +158,13 @@ impl RequestRouter {
                 .any(|base| below(path, base).is_some())
     }
 
-    /// Handles a request from `client`. Unless it is an invocation, `in_progress` is dropped once the request has been
-    /// read.
+    /// Handles a request from `client`, which is for `app` if that is set. Unless it is streamed, `in_progress` is dropped
+    /// once the request has been read.
     pub(crate) async fn answer(
         self,
         mut request: Request<Incoming>,
         client: SocketAddr,
+        app: Option<(Named, Arc<AppSession>)>,
         in_progress: Option<RequestInProgress>,
     ) -> Response<Body> {
         if let Some(answer) = refuse_bad_host(&request) {
@@ -160,6 +180,10 @@ impl RequestRouter {
         {
             drop(request.map(DrainedBody::from));
             return answer;
+        }
+        if let Some(((named, session), apps)) = app.zip(self.apps()) {
+            let settings = self.gateway.routes().gateway.clone();
+            return Box::pin(apps.answer(named, request, client.ip(), &settings, &session)).await;
         }
         match request.uri().path().starts_with(INVOCATIONS) {
             true => self.invoke(request, client).await,

@@ -1,4 +1,4 @@
-//! The bramble's `.local` name (docs/internals/decisions/0046-the-name.md).
+//! The `.local` names of the bramble and its apps (docs/internals/decisions/0046-the-name.md).
 //!
 //! ```text
 //! routes, card ──► current name ─┐                  ┌─► claim ──► other members
@@ -7,8 +7,11 @@
 //! ```
 //!
 //! `rank` decides which member publishes the name on a network, and `conflicts` whether it may. Both are pure.
+//! `apps` derives the apps' names, and `app_link` applies the same decisions to each of them.
 
 mod address;
+mod app_link;
+pub(crate) mod apps;
 mod conflicts;
 mod publisher;
 mod rank;
@@ -34,7 +37,7 @@ use tracing::{info, warn};
 use transport::Identity;
 
 pub(crate) use self::address::{ADDRESS_PATH, VisitorAddress};
-use self::{conflicts::Conflict, publisher::Publisher};
+use self::{apps::AppNames, conflicts::Conflict, publisher::Publisher};
 use crate::card::home::NodeDirectory;
 
 /// This node's current announcement.
@@ -46,6 +49,7 @@ pub(crate) struct NameChannels {
     /// The name on this node's card.
     card: String,
     pub(crate) current: watch::Sender<String>,
+    pub(crate) apps: watch::Sender<AppNames>,
     pub(crate) claim: watch::Sender<NameClaim>,
     pub(crate) status: watch::Sender<NameStatus>,
 }
@@ -54,8 +58,10 @@ impl NameChannels {
     /// Starts with the name that was saved before this start, or else the card's.
     pub(crate) fn new(card: String, saved: Option<&LocalName>) -> Self {
         let saved = saved.filter(|saved| saved.overrides(&card));
+        let current = saved.map_or(&card, |saved| &saved.name).clone();
         Self {
-            current: watch::Sender::new(saved.map_or(&card, |saved| &saved.name).clone()),
+            apps: watch::Sender::new(AppNames::new(&current)),
+            current: watch::Sender::new(current),
             claim: watch::Sender::default(),
             status: watch::Sender::default(),
             card,
@@ -81,6 +87,9 @@ pub(crate) struct Names {
     screen: ScreenMessage,
     neighbours: watch::Sender<Neighbours>,
     conflict: watch::Sender<Option<Conflict>>,
+    app_conflict: watch::Sender<Option<Conflict>>,
+    /// The port of the published web pages, once this node takes part in publishing.
+    http_port: Option<u16>,
     publisher: JoinSet<()>,
 }
 
@@ -100,6 +109,8 @@ impl Names {
             screen,
             neighbours: watch::Sender::default(),
             conflict: watch::Sender::default(),
+            app_conflict: watch::Sender::default(),
+            http_port: None,
             publisher: JoinSet::new(),
         }
     }
@@ -121,7 +132,9 @@ impl Names {
             channels: self.channels.clone(),
             neighbours: self.neighbours.subscribe(),
             conflict: self.conflict.clone(),
+            app_conflict: self.app_conflict.clone(),
         };
+        self.http_port = Some(http_port);
         self.publisher.spawn(publisher.run());
     }
 
@@ -178,6 +191,7 @@ impl Names {
             .borrow()
             .clone()
             .filter(|conflict| conflict.name == *name);
+        let app_conflict = self.app_conflict.borrow().as_ref().map(app_conflict_warning);
         let status = NameStatus {
             report: Some(NameReport {
                 card: card.clone(),
@@ -185,10 +199,12 @@ impl Names {
                     .as_ref()
                     .filter(|conflict| conflict.yields)
                     .map(|conflict| conflict.name.clone()),
+                http_port: self.http_port,
             }),
             warnings: conflict
                 .iter()
                 .map(conflict_warning)
+                .chain(app_conflict)
                 .chain(local.and_then(rename_notice))
                 .collect(),
         };
@@ -214,6 +230,21 @@ fn conflict_warning(conflict: &Conflict) -> Warning {
         "Rename that device, or open this bramble by its IP address and choose another name in Settings."
     );
     Warning::new("name-conflict", Severity::Warning, sentence, fix)
+}
+
+fn app_conflict_warning(conflict: &Conflict) -> Warning {
+    let (name, address) = (conflict.name.as_str(), conflict.rival.to_string());
+    let sentence = message!(
+        "names.app-conflict",
+        "Another device, at {address}, uses the name {name}.local, so that name may not lead to the app.",
+        address,
+        name
+    );
+    let fix = message!(
+        "names.app-conflict-fix",
+        "Rename that device or this bramble. The app's published ports still work."
+    );
+    Warning::new("app-name-conflict", Severity::Warning, sentence, fix)
 }
 
 fn rename_notice(local: &LocalName) -> Option<Warning> {

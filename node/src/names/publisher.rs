@@ -1,8 +1,8 @@
-//! Publishes the bramble's name on each network where this node has the highest rank. It gathers the facts for `rank` and
-//! `conflicts`, and carries out their decisions.
+//! Publishes the names of the bramble and its apps on each network where this node has the highest rank. It gathers the
+//! facts for `rank` and `conflicts`, and carries out their decisions.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     net::IpAddr,
     sync::{Arc, PoisonError},
     time::Duration,
@@ -33,6 +33,7 @@ use transport::{Body, Client, Identity, Peer, PeerStatus};
 
 use super::{
     NameChannels, Neighbours, OwnAnnouncement,
+    app_link::AppLink,
     conflicts::{Conflict, NameState, Step, Surroundings},
     rank::{self, Rank, Response},
 };
@@ -63,15 +64,17 @@ pub(super) struct Publisher {
     pub(super) channels: NameChannels,
     pub(super) neighbours: watch::Receiver<Neighbours>,
     pub(super) conflict: watch::Sender<Option<Conflict>>,
+    pub(super) app_conflict: watch::Sender<Option<Conflict>>,
 }
 
-/// The name on one network.
+/// The names on one network.
 struct Link {
     network: Network,
     /// Reaches members only at their addresses on this network.
     client: Client,
     state: NameState,
     publication: Option<Publication>,
+    apps: AppLink,
 }
 
 impl Publisher {
@@ -91,7 +94,8 @@ impl Publisher {
             if self.connect(&mut links, &networks) {
                 lookups = JoinSet::new();
             }
-            let has_announced = self.round(&name, &mut links, before != networks).await;
+            let apps: BTreeSet<String> = self.channels.apps.borrow().current().cloned().collect();
+            let has_announced = self.round(&name, &apps, &mut links, before != networks).await;
 
             let settled = self
                 .neighbours
@@ -100,23 +104,29 @@ impl Publisher {
                 .map(|seen| seen + STRANGER_SETTLES);
             let has_new_stranger =
                 settled.is_some_and(|settled| (lookup_started..Instant::now()).contains(&settled));
+            let since_last = lookup_ended.elapsed();
             let is_due = has_new_stranger
                 || links
                     .values()
-                    .any(|link| link.state.needs_lookup(lookup_ended.elapsed()));
+                    .any(|link| link.state.needs_lookup(since_last) || link.apps.needs_lookup(since_last));
             if has_announced || is_due && lookups.is_empty() {
                 // This cancels any lookup in progress.
                 lookups = JoinSet::new();
-                lookups.spawn(lookup(name.clone(), links.keys().copied().collect()));
+                let names = apps.into_iter().chain([name.clone()]).collect();
+                lookups.spawn(lookup(names, links.keys().copied().collect()));
                 lookup_started = Instant::now();
             }
             tokio::select! {
                 _ = rounds.tick() => {}
-                Some(Ok(Ok(responders))) = lookups.join_next() => {
+                Some(Ok(Ok(results))) = lookups.join_next() => {
                     lookup_ended = Instant::now();
-                    for (index, responders) in responders {
-                        if let Some(link) = links.get_mut(&index) {
-                            link.state.looked_up(responders);
+                    for (asked, by_network) in results {
+                        for (index, responders) in by_network {
+                            match links.get_mut(&index) {
+                                Some(link) if asked == name => link.state.looked_up(responders),
+                                Some(link) => link.apps.looked_up(&asked, responders),
+                                None => {}
+                            }
                         }
                     }
                 }
@@ -136,9 +146,11 @@ impl Publisher {
                 client: Client::bulk(Arc::clone(&self.identity)),
                 state: NameState::default(),
                 publication: None,
+                apps: AppLink::default(),
             });
             if has_lease(network) && !has_lease(&link.network) {
                 link.state = NameState::default();
+                link.apps.check_again();
                 has_new_lease = true;
             }
             link.network.clone_from(network);
@@ -153,12 +165,18 @@ impl Publisher {
             .standing
     }
 
-    /// Asks the superiors, and starts or stops publishing. Returns whether the name was announced.
-    async fn round(&self, name: &str, links: &mut BTreeMap<u32, Link>, has_moved: bool) -> bool {
+    /// Asks the superiors, and starts or stops publishing. Returns whether a name was announced.
+    async fn round(
+        &self,
+        name: &str,
+        apps: &BTreeSet<String>,
+        links: &mut BTreeMap<u32, Link>,
+        has_moved: bool,
+    ) -> bool {
         let deferred = join_all(
             links
                 .values()
-                .map(|link| self.is_deferred(name, &link.network, &link.client)),
+                .map(|link| self.deferred(name, apps, &link.network, &link.client)),
         )
         .await;
         let own_addresses: Vec<IpAddr> = links
@@ -180,9 +198,9 @@ impl Publisher {
             term: rank::term(&own),
             networks: Vec::new(),
         };
-        let (mut has_announced, mut conflict) = (false, None);
-        for (link, is_deferred) in links.values_mut().zip(deferred) {
-            let step = link.state.decide(is_deferred, is_friend);
+        let (mut has_announced, mut conflict, mut app_conflict) = (false, None, None);
+        for (link, mut served) in links.values_mut().zip(deferred) {
+            let step = link.state.decide(served.contains(name), is_friend);
             // Clients may have cached the address of an interface that has gone, so all others announce again.
             if let Some(publication) = link.publication.take_if(|_| step != Step::Publish || has_moved) {
                 publication.hand_over();
@@ -191,13 +209,20 @@ impl Publisher {
                 link.publication = self.publish(name, &link.network);
                 has_announced |= link.publication.is_some();
             }
-            let is_served = is_deferred || link.publication.is_some();
+            let wanted = link.apps.decide(apps, &served, is_friend);
+            has_announced |= link
+                .apps
+                .publish(wanted, &link.network, self.http_port, has_moved);
+            served.extend(link.apps.published().iter().cloned());
+            served.extend(link.publication.is_some().then(|| name.to_owned()));
             claim.networks.push(NetworkClaim {
                 addresses: link.network.addresses.keys().copied().collect(),
-                names: is_served.then(|| name.to_owned()).into_iter().collect(),
+                names: served,
             });
             conflict = conflict.or_else(|| link.state.conflict(name, |rival| surroundings.is_junior(rival)));
+            app_conflict = app_conflict.or_else(|| link.apps.conflict());
         }
+        self.app_conflict.send_replace(app_conflict);
         self.channels.claim.send_replace(claim);
         if let (None, Some(conflict)) = (self.conflict.send_replace(conflict.clone()), conflict) {
             warn!(name = %format!("{name}.local"), by = %conflict.rival, "the bramble's name is in use");
@@ -206,14 +231,20 @@ impl Publisher {
     }
 
     fn publish(&self, name: &str, network: &Network) -> Option<Publication> {
-        Publication::start(name, network, self.http_port)
+        Publication::start([name], network, self.http_port)
             .inspect(|_| info!(name = %format!("{name}.local"), interface = network.interface, "publishing the bramble's name"))
             .inspect_err(|error| debug!(%error, "failed to publish the bramble's name"))
             .ok()
     }
 
-    /// Returns whether a member with a higher rank claims the name on this network.
-    async fn is_deferred(&self, name: &str, network: &Network, client: &Client) -> bool {
+    /// Returns those of the bramble's `name` and the `apps` that a member with a higher rank claims on this network.
+    async fn deferred(
+        &self,
+        name: &str,
+        apps: &BTreeSet<String>,
+        network: &Network,
+        client: &Client,
+    ) -> BTreeSet<String> {
         let standing = self.standing();
         let own = Rank::new(
             self.identity.id(),
@@ -241,17 +272,26 @@ impl Publisher {
                 sleep(HEAD_START * place.ilog2()).await;
                 let request = tokio::spawn(timeout(REQUEST_LIMIT, ask(client.clone(), superior.peer)));
                 let Ok(Ok(Ok(Some(response)))) = timeout(RESPONSE_LIMIT, request).await else {
-                    return false;
+                    return Vec::new();
                 };
-                rank::defers(own, network, name, &superior, &response)
+                let claimed = apps
+                    .iter()
+                    .filter(|app| rank::defers_app(own, network, app, &superior, &response));
+                let mut claimed: Vec<String> = claimed.cloned().collect();
+                if rank::defers(own, network, name, &superior, &response) {
+                    claimed.push(name.to_owned());
+                }
+                claimed
             });
         }
-        while let Some(defers) = verdicts.next().await {
-            if defers {
-                return true;
+        let mut deferred = BTreeSet::new();
+        while let Some(claimed) = verdicts.next().await {
+            deferred.extend(claimed);
+            if deferred.contains(name) && apps.is_subset(&deferred) {
+                break;
             }
         }
-        false
+        deferred
     }
 }
 

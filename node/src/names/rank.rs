@@ -110,6 +110,17 @@ pub(super) fn defers(
     })
 }
 
+/// Returns the same for an app's name, which a 0.7 node never publishes or serves.
+pub(super) fn defers_app(
+    own: Rank,
+    network: &Network,
+    name: &str,
+    superior: &Superior,
+    response: &Response,
+) -> bool {
+    matches!(response, Response::Claim(_)) && defers(own, network, name, superior, response)
+}
+
 #[cfg(test)]
 mod tests {
     use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6};
@@ -272,6 +283,22 @@ mod tests {
             [1]
         );
         assert_eq!(publishers(&[outdated(pi(1)), pi(2)]), [2]);
+    }
+
+    #[test]
+    fn an_apps_name_is_left_only_to_a_node_that_claims_it() {
+        let [v4, v6] = pi(1).addresses().map(|address| address.ip());
+        let network = Network {
+            interface: "eth0".to_owned(),
+            index: 1,
+            addresses: [(v4, 24), (v6, 64)].into(),
+        };
+        let own = Rank::new(pi(1).id(), None, [v4, v6]);
+        let superior = superiors(own, &network, [leader(2).sighting()].iter())[0];
+        let is_left = |name: &str, response: Response| defers_app(own, &network, name, &superior, &response);
+        assert!(is_left("bramble", leader(2).response()));
+        assert!(!is_left("shop-bramble", leader(2).response()));
+        assert!(!is_left("shop-bramble", Response::Unsupported));
     }
 
     #[test]

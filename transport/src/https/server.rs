@@ -15,15 +15,18 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject
 
 use crate::tls::{HTTP_1_1, NoClock};
 
-/// The settings for TLS 1.2 and 1.3. A `given` certificate is served for its own names and for no others: whatever is wrong with it,
-/// the node's addresses lead to the portal.
+/// The settings for TLS 1.2 and 1.3. Each of the `others` is served only for its own names, and the first match wins. Whatever is
+/// wrong with them, the node's addresses lead to the portal.
 ///
 /// # Errors
 /// If a certificate or a key cannot be read, or they do not belong together.
-pub fn server_config(own: &KeyedChain, given: Option<&KeyedChain>) -> Result<Arc<ServerConfig>, Error> {
+pub fn server_config<'a>(
+    own: &KeyedChain,
+    others: impl IntoIterator<Item = &'a KeyedChain>,
+) -> Result<Arc<ServerConfig>, Error> {
     let certificates = ByName {
         own: certified_key(own)?,
-        given: given.map(certified_key).transpose()?,
+        others: others.into_iter().map(certified_key).collect::<Result<_, _>>()?,
     };
     let mut config =
         ServerConfig::builder_with_details(Arc::new(ring::default_provider()), Arc::new(NoClock))
@@ -45,21 +48,22 @@ pub(super) fn certified_key(keyed: &KeyedChain) -> Result<Arc<CertifiedKey>, Err
 #[derive(Debug)]
 struct ByName {
     own: Arc<CertifiedKey>,
-    given: Option<Arc<CertifiedKey>>,
+    others: Vec<Arc<CertifiedKey>>,
 }
 
 impl ByName {
-    fn given_for(&self, name: &str) -> Option<&Arc<CertifiedKey>> {
-        let given = self.given.as_ref()?;
-        let certificate = ParsedCertificate::try_from(given.end_entity_cert().ok()?).ok()?;
-        verify_server_name(&certificate, &ServerName::try_from(name).ok()?).ok()?;
-        Some(given)
+    fn other_for(&self, name: &str) -> Option<&Arc<CertifiedKey>> {
+        let name = ServerName::try_from(name).ok()?;
+        self.others.iter().find(|other| {
+            let certificate = other.end_entity_cert().and_then(ParsedCertificate::try_from);
+            certificate.is_ok_and(|certificate| verify_server_name(&certificate, &name).is_ok())
+        })
     }
 }
 
 impl ResolvesServerCert for ByName {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let given = hello.server_name().and_then(|name| self.given_for(name));
-        Some(Arc::clone(given.unwrap_or(&self.own)))
+        let other = hello.server_name().and_then(|name| self.other_for(name));
+        Some(Arc::clone(other.unwrap_or(&self.own)))
     }
 }

@@ -17,7 +17,7 @@ import { t } from "../texts.js";
 /**
  * @typedef {{ name: string, status: string, sentence: Reason, node: string, disk: string | null, namespaces: string[], services: Service[],
  *   volumes: Volume[], warnings: Reason[], transfer?: Transfer, transfer_error?: Reason, standby?: Standby,
- *   updates: Updates, targets: Record<string, Reason | null> }} App
+ *   updates: Updates, web?: { service: string, port: number, url: string | null }, targets: Record<string, Reason | null> }} App
  */
 /** @typedef {{ id: string, app: string, node: string, reusable: boolean, for_rollback?: boolean, bytes: number | null }} Kept */
 /** @typedef {{ id: string, model: string, bytes: number, free_bytes: number | null }} Disk */

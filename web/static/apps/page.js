@@ -56,6 +56,9 @@ function show(app) {
   const { node, namespaces, volumes, transfer_error: failure } = app;
   draw(byId("status"), [app.status], badge);
   say(byId("sentence"), app.sentence.text);
+  const urls = app.web?.url ? [app.web.url] : [];
+  byId("web").hidden = !urls.length;
+  draw(byId("web-link"), urls, (href) => h("a", { href, target: "_blank", rel: "noreferrer" }, href));
   say(byId("power"), isStopped(app) ? t("apps.start") : t("apps.stop"));
   draw(byId("warnings"), app.warnings.concat(failure ?? []), ({ text }) => h("li", null, text));
   draw(byId("services"), app.services, serviceRow);

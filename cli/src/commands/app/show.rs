@@ -51,9 +51,21 @@ pub(super) fn tabulate<const N: usize>(
 fn ports<'a>(ports: impl IntoIterator<Item = &'a Port>) -> String {
     let ports: Vec<_> = ports
         .into_iter()
-        .map(|port| format!("{}/{}", port.published, port.protocol))
+        .map(|port| match port.published == port.target {
+            true => format!("{}/{}", port.published, port.protocol),
+            false => format!("{}->{}/{}", port.published, port.target, port.protocol),
+        })
         .collect();
     ports.join(", ")
+}
+
+/// Shows where to open the app, if it has a web interface.
+pub(super) fn address(app: &App, out: &Out) -> Result<(), Failure> {
+    let Some(web) = &app.web else { return Ok(()) };
+    out.line(table::plain(&match &web.url {
+        Some(url) => format!("Open it at {url}, or on port {} of any node.", web.port),
+        None => format!("Open it on port {} of any node.", web.port),
+    }))
 }
 
 fn size(bytes: Option<u64>) -> String {
@@ -97,13 +109,17 @@ pub(super) async fn list(listing: &Listing, out: &Out) -> Result<(), Failure> {
             app.name.clone(),
             app.node.clone(),
             ports,
+            app.web
+                .as_ref()
+                .and_then(|web| web.url.clone())
+                .unwrap_or_default(),
             allowed.join(", "),
             standby,
             app.sentence.text.clone(),
         ]
     });
     out.table(&tabulate(
-        ["APP", "NODE", "PORTS", "ALLOWED", "STANDBY", "STATUS"],
+        ["APP", "NODE", "PORTS", "ADDRESS", "ALLOWED", "STANDBY", "STATUS"],
         rows,
     ))?;
     apps.iter().for_each(|app| warn(app, out));

@@ -124,7 +124,10 @@ pub(super) async fn wait(api: &Api, name: &str, out: &Out) -> Result<(), Failure
     out.table(&show::services(&app))?;
     show::warn(&app, out);
     match app.status {
-        AppPhase::Running => out.line(format!("App {name} is running on {}.", app.node)),
+        AppPhase::Running => {
+            out.line(format!("App {name} is running on {}.", app.node))?;
+            show::address(&app, out)
+        }
         AppPhase::Stopped
             if app
                 .services

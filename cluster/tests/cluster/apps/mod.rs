@@ -1,6 +1,7 @@
 //! Apps: single decisions, and simulated histories.
 
 mod decisions;
+mod names;
 mod obedient;
 mod simulation;
 mod updates;

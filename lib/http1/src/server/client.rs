@@ -53,8 +53,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
         }
     }
 
-    /// Waits for the next request. Paths that are not taken make it another than an ordinary one.
-    pub(super) async fn next(&mut self, takes: impl Fn(&str) -> bool) -> Next {
+    /// Waits for the next request. One that is not taken does not count as ordinary.
+    pub(super) async fn next(&mut self, takes: impl Fn(&str, &crate::Headers) -> bool) -> Next {
         // How many bytes were parsed, and the time limit that the timer was set to.
         let (mut seen, mut limit) = (0, None);
         poll_fn(|context| {

@@ -27,7 +27,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{Response, name::CONNECTION};
+use crate::{Headers, Response, name::CONNECTION};
 use client::{Client, Next};
 pub use escaping::Escaping;
 pub use host::check_host;
@@ -42,6 +42,11 @@ pub trait Service {
 
     /// Whether it takes an ordinary request for `path`; any other counts as not ordinary.
     fn takes(&self, path: &str) -> bool;
+
+    /// Whether it takes such a request with these headers.
+    fn takes_headers(&self, _headers: &Headers) -> bool {
+        true
+    }
 
     /// Answers a request that it takes. The future, or the body, is dropped when the client leaves.
     fn answer(&self, request: Request) -> impl Future<Output = Response<Self::Body>>;
@@ -64,7 +69,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     let mut client = Client::new(stream, idle_limit);
     let mut ends = pin!(ends);
     let is_ending = AtomicBool::new(false);
-    let takes = |path: &str| service.takes(path);
+    let takes = |path: &str, headers: &Headers| service.takes(path) && service.takes_headers(headers);
     loop {
         let mut patience = None;
         let next = tokio::select! {

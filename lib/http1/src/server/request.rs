@@ -40,8 +40,8 @@ pub(super) enum Parsed {
     Other,
 }
 
-/// Reads the request at the beginning of `arrived`. One for a path that is not `taken` is not ordinary.
-pub(super) fn parse(arrived: &[u8], takes: impl Fn(&str) -> bool) -> Parsed {
+/// Reads the request at the beginning of `arrived`. It is ordinary only if `takes` accepts its path and headers.
+pub(super) fn parse(arrived: &[u8], takes: impl Fn(&str, &Headers) -> bool) -> Parsed {
     let mut room = [MaybeUninit::uninit(); MOST_HEADERS];
     let mut parsed = httparse::Request::new(&mut []);
     match parsed.parse_with_uninit_headers(arrived, &mut room) {
@@ -56,7 +56,7 @@ fn read(
     parsed: &httparse::Request<'_, '_>,
     head: usize,
     arrived: &[u8],
-    takes: impl Fn(&str) -> bool,
+    takes: impl Fn(&str, &Headers) -> bool,
 ) -> Option<Parsed> {
     let method = match parsed.method.filter(|_| parsed.version == Some(1))? {
         "GET" => Method::GET,
@@ -70,10 +70,10 @@ fn read(
     };
     let target = parsed.path.filter(|target| target.starts_with('/'))?;
     let target = PathAndQuery::try_from(target).ok()?;
-    if !takes(target.path()) {
+    let headers = Headers::parsed(parsed.headers, &arrived[..head]);
+    if !takes(target.path(), &headers) {
         return None;
     }
-    let headers = Headers::parsed(parsed.headers, &arrived[..head]);
     if headers.contains(TRANSFER_ENCODING) || headers.contains(EXPECT) || headers.contains(UPGRADE) {
         return None;
     }

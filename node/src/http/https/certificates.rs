@@ -2,7 +2,8 @@
 //! the bramble's settings or this node's names change.
 //!
 //! The node's own certificate is saved on its SD card, so that it can start without a leader. A certificate that a user
-//! uploaded stays in memory, like secrets.
+//! uploaded stays in memory, like secrets. So does the one for apps' names, which is separate so that deploying an app
+//! does not replace the portal's certificate.
 
 use std::{
     collections::BTreeSet,
@@ -14,7 +15,7 @@ use std::{
 use agent::{Members, OwnAddress};
 use anyhow::Result;
 use api::{
-    https::{CERTIFICATES_PATH, Certificates, CertificatesRequest},
+    https::{CERTIFICATES_PATH, Certificates, CertificatesRequest, KeyedChain},
     versioned::{decode, encode},
 };
 use bytes::Bytes;
@@ -34,6 +35,7 @@ use super::Https;
 use crate::{
     card::home::NodeDirectory,
     control::{ask, supervisor::LocalController},
+    names::apps::AppNames,
 };
 
 /// The interval between checks for changes to this node's names and addresses.
@@ -55,6 +57,7 @@ pub(crate) struct CertificateRenewer {
     pub(crate) local_controller: LocalController,
     /// The bramble's `.local` name.
     pub(crate) portal: watch::Receiver<String>,
+    pub(crate) apps: watch::Receiver<AppNames>,
     pub(crate) address: OwnAddress,
     /// The addresses at which the node is configured to listen.
     pub(crate) listens_at: Vec<IpAddr>,
@@ -63,7 +66,10 @@ pub(crate) struct CertificateRenewer {
 impl CertificateRenewer {
     /// Starts serving the saved certificates. The returned future renews them, and never completes.
     pub(crate) fn start(self) -> impl Future<Output = ()> {
-        let saved = self.home.certificates().filter(|saved| self.serve(saved).is_ok());
+        let saved = self
+            .home
+            .certificates()
+            .filter(|saved| self.serve(saved, None).is_ok());
         self.run(saved)
     }
 
@@ -78,16 +84,16 @@ impl CertificateRenewer {
             }
         }
         let mut served = None;
-        let mut renamed = self.portal.clone();
+        let (mut renamed, mut apps_changed) = (self.portal.clone(), self.apps.clone());
         loop {
-            let wanted = (revision(), self.names());
+            let wanted = (revision(), self.names(), self.app_names());
             if served.as_ref() != Some(&wanted) {
-                let answer = timeout(ANSWER_LIMIT, self.ask(wanted.1.clone())).await;
-                let Ok(Some(certificates)) = answer else {
+                let answer = timeout(ANSWER_LIMIT, self.ask_for_both(&wanted.1, &wanted.2)).await;
+                let Ok(Some((certificates, apps))) = answer else {
                     sleep(AGAIN).await;
                     continue;
                 };
-                if let Err(error) = self.take(certificates, &mut saved).await {
+                if let Err(error) = self.take(certificates, apps.as_ref(), &mut saved).await {
                     warn!(
                         error = format!("{error:#}"),
                         "failed to save the HTTPS certificates"
@@ -98,6 +104,7 @@ impl CertificateRenewer {
             tokio::select! {
                 _ = timeout(LOOK, changed) => {}
                 Ok(()) = renamed.changed() => {}
+                Ok(()) = apps_changed.changed() => {}
             }
             served = Some(wanted);
         }
@@ -121,6 +128,24 @@ impl CertificateRenewer {
         all.filter(|name| can_certify(name)).collect()
     }
 
+    fn app_names(&self) -> BTreeSet<String> {
+        let apps = self.apps.borrow();
+        apps.current().map(|name| format!("{name}.local")).collect()
+    }
+
+    /// Requests the certificates for this node's `own` names, and one for the `apps` if there are any.
+    async fn ask_for_both(
+        &self,
+        own: &BTreeSet<String>,
+        apps: &BTreeSet<String>,
+    ) -> Option<(Certificates, Option<KeyedChain>)> {
+        let certificates = self.ask(own.clone()).await?;
+        if apps.is_empty() {
+            return Some((certificates, None));
+        }
+        Some((certificates, Some(self.ask(apps.clone()).await?.own)))
+    }
+
     async fn ask(&self, names: BTreeSet<String>) -> Option<Certificates> {
         let id = self.members.leader()?;
         let question = Bytes::from(encode(&CertificatesRequest { names }));
@@ -135,7 +160,12 @@ impl CertificateRenewer {
     }
 
     /// Serves `new`, and saves it if it differs from the copy on the card.
-    async fn take(&self, mut new: Certificates, saved: &mut Option<Certificates>) -> Result<()> {
+    async fn take(
+        &self,
+        mut new: Certificates,
+        apps: Option<&KeyedChain>,
+        saved: &mut Option<Certificates>,
+    ) -> Result<()> {
         // A new certificate would trigger another warning for users who accepted the current one.
         if let Some(saved) = saved
             && saved.names == new.names
@@ -143,7 +173,7 @@ impl CertificateRenewer {
         {
             new.own.clone_from(&saved.own);
         }
-        self.serve(&new)?;
+        self.serve(&new, apps)?;
         new.given = None;
         if saved.as_ref() != Some(&new) {
             *saved = Some(new.clone());
@@ -154,8 +184,8 @@ impl CertificateRenewer {
         Ok(())
     }
 
-    fn serve(&self, certificates: &Certificates) -> Result<()> {
-        let config = server_config(&certificates.own, certificates.given.as_ref())?;
+    fn serve(&self, certificates: &Certificates, apps: Option<&KeyedChain>) -> Result<()> {
+        let config = server_config(&certificates.own, certificates.given.iter().chain(apps))?;
         self.https.0.config.send_replace(Some(config));
         self.https.0.only.store(certificates.only, Relaxed);
         Ok(())

@@ -12,6 +12,7 @@ use transport::{Hosts, join::JoinHost};
 use super::{Member, Tasks, spawn_infallible};
 use crate::{
     http::{
+        apps::AppRequests,
         forward::Forwarder,
         https::{self, Https, certificates::CertificateRenewer},
         kv::KeyValueRequests,
@@ -19,7 +20,7 @@ use crate::{
         node_port::{self, NodePort},
         router::RequestRouter,
     },
-    names::VisitorAddress,
+    names::{self, VisitorAddress},
 };
 
 impl Member<'_> {
@@ -36,7 +37,19 @@ impl Member<'_> {
         if https_port.is_some() {
             self.renew_certificates(https.clone());
         }
-        let router = self.router(agent, controller_warning, https);
+        let orders = agent.apps().watch_orders();
+        self.spawn_background(names::apps::follow(
+            self.name.clone(),
+            orders,
+            self.gateway.clone(),
+        ));
+        let router = self
+            .router(agent, controller_warning, https)
+            .with_apps(AppRequests {
+                names: self.name.apps.subscribe(),
+                apps: agent.apps(),
+                callers: agent.callers(),
+            });
         for socket in self.node.http_listeners()? {
             tasks.spawn(listener::serve(socket, router.clone(), stop.clone()));
         }
@@ -138,6 +151,7 @@ impl Member<'_> {
             members: self.members.clone(),
             local_controller: self.controller.clone(),
             portal: self.name.current.subscribe(),
+            apps: self.name.apps.subscribe(),
             address: self.node.address.clone(),
             listens_at: self.node.http_addresses().into_iter().flatten().collect(),
         };

@@ -58,9 +58,10 @@ impl Member<'_> {
             node.name_message.clone(),
         );
         if let Some(interfaces) = node.discovery_config.multicast.clone() {
+            let has_port_80 = node.config.http.iter().any(|address| address.port() == 80);
             names.publish(
                 interfaces,
-                node.http_port,
+                if has_port_80 { 80 } else { node.http_port },
                 Arc::clone(&self.identity),
                 Arc::clone(&announcement),
             );

@@ -5,6 +5,7 @@ mod backup;
 mod guestbook;
 mod lifecycle;
 mod long;
+mod names;
 mod ports;
 mod redeploying;
 mod servers;

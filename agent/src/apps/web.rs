@@ -1,0 +1,168 @@
+//! Passes HTTP requests and WebSockets to an app's web port, over the same connections as its published ports.
+
+use std::{sync::Arc, time::Duration};
+
+use api::apps::{Protocol, names::web_port, sync::Orders};
+use gateway::Body;
+use http::{Method, Request, Response, StatusCode};
+use http_body::Body as _;
+use hyper::{
+    body::Incoming,
+    client::conn::http1::{Builder, SendRequest},
+    upgrade::OnUpgrade,
+};
+use hyper_util::rt::TokioIo;
+use tokio::{
+    sync::{OwnedSemaphorePermit, watch},
+    time::timeout,
+};
+
+use super::{
+    Apps,
+    relay::{Party, Target, join},
+};
+
+/// How long to wait for a connection to finish its previous request before opening another.
+const REUSE_LIMIT: Duration = Duration::from_secs(1);
+
+/// The limit on buffered data in each direction, and therefore on the size of a response's headers.
+const MAX_BUFFER: usize = 64 << 10;
+
+/// The reason why an app did not respond.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WebError {
+    /// Its service is not running, or does not accept connections.
+    Unreachable,
+    /// It has too many connections through this node.
+    Busy,
+    /// The connection ended without a valid HTTP response.
+    NoResponse,
+}
+
+/// Sends the requests of one client connection, and keeps its connection to the app open between them.
+#[derive(Debug)]
+pub struct WebClient {
+    apps: Apps,
+    idle: Option<Upstream>,
+}
+
+#[derive(Debug)]
+struct Upstream {
+    target: Target,
+    sender: SendRequest<Body>,
+    /// Held until the connection closes, also after an upgrade.
+    permits: Arc<[OwnedSemaphorePermit; 2]>,
+}
+
+impl Apps {
+    /// Follows this node's orders, which include the routes to all apps. They are `None` until the leader has responded.
+    pub fn watch_orders(&self) -> watch::Receiver<Option<Arc<Orders>>> {
+        self.0.orders.subscribe()
+    }
+
+    /// Returns a client for the requests of one connection.
+    pub fn web_client(&self) -> WebClient {
+        WebClient {
+            apps: self.clone(),
+            idle: None,
+        }
+    }
+
+    fn web_target(&self, app: &str) -> Option<Target> {
+        let orders = self.0.orders();
+        let services = orders.routes.get(app)?.services.iter();
+        let (service, port) = web_port(app, services.map(|(name, service)| (name, &service.ports)))?;
+        Some(Target {
+            app: app.to_owned(),
+            service: service.to_owned(),
+            protocol: Protocol::Tcp,
+            port: port.target,
+        })
+    }
+
+    async fn open_web(&self, target: Target) -> Result<Upstream, WebError> {
+        let permits = self.0.limits.admit(Party::Clients(target.app.clone()));
+        let permits = Arc::new(permits.ok_or(WebError::Busy)?);
+        let stream = Box::pin(self.0.connect(&target)).await;
+        let stream = TokioIo::new(stream.ok_or(WebError::Unreachable)?);
+        let mut builder = Builder::new();
+        // Some servers match header names case-sensitively.
+        builder.title_case_headers(true).max_buf_size(MAX_BUFFER);
+        let (sender, connection) = builder
+            .handshake(stream)
+            .await
+            .map_err(|_| WebError::Unreachable)?;
+        let held = Arc::clone(&permits);
+        tokio::spawn(async move {
+            _ = connection.with_upgrades().await;
+            drop(held);
+        });
+        Ok(Upstream {
+            target,
+            sender,
+            permits,
+        })
+    }
+}
+
+/// Returns a copy of a request that is safe to send twice.
+fn repeatable(request: &Request<Body>) -> Option<Request<Body>> {
+    let is_safe = matches!(*request.method(), Method::GET | Method::HEAD) && request.body().is_end_stream();
+    is_safe.then(|| {
+        let mut copy = Request::new(Body::empty());
+        *copy.method_mut() = request.method().clone();
+        *copy.uri_mut() = request.uri().clone();
+        *copy.headers_mut() = request.headers().clone();
+        copy
+    })
+}
+
+impl WebClient {
+    /// Sends `request` to the app unchanged. If the app switches protocols, it is joined to the client's `upgrade`.
+    ///
+    /// # Errors
+    /// Fails if there is no valid response.
+    pub async fn send(
+        &mut self,
+        app: &str,
+        request: Request<Body>,
+        upgrade: Option<OnUpgrade>,
+    ) -> Result<Response<Body>, WebError> {
+        let target = self.apps.web_target(app).ok_or(WebError::Unreachable)?;
+        let (mut response, upstream) = self.exchange(target, request).await?;
+        if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+            let client = upgrade.ok_or(WebError::NoResponse)?;
+            let (service, permits) = (hyper::upgrade::on(&mut response), upstream.permits);
+            tokio::spawn(async move {
+                if let (Ok(client), Ok(service)) = (client.await, service.await) {
+                    join(TokioIo::new(client), Box::new(TokioIo::new(service))).await;
+                }
+                drop(permits);
+            });
+        } else {
+            self.idle = Some(upstream);
+        }
+        Ok(response.map(Body::from))
+    }
+
+    async fn exchange(
+        &mut self,
+        target: Target,
+        mut request: Request<Body>,
+    ) -> Result<(Response<Incoming>, Upstream), WebError> {
+        if let Some(mut idle) = self.idle.take().filter(|idle| idle.target == target)
+            && matches!(timeout(REUSE_LIMIT, idle.sender.ready()).await, Ok(Ok(())))
+        {
+            // The app may be closing this idle connection right now.
+            let copy = repeatable(&request);
+            let sent = idle.sender.try_send_request(request).await;
+            match sent {
+                Ok(response) => return Ok((response, idle)),
+                Err(mut error) => request = error.take_message().or(copy).ok_or(WebError::NoResponse)?,
+            }
+        }
+        let mut upstream = self.apps.open_web(target).await?;
+        let response = upstream.sender.send_request(request).await;
+        Ok((response.map_err(|_| WebError::NoResponse)?, upstream))
+    }
+}

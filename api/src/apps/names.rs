@@ -1,0 +1,100 @@
+//! Chooses an app's name on the local network, and the port that it leads to (docs/apps/names.md).
+//!
+//! Nothing is stored. Nodes derive the names from their orders, and the API derives the same ones from the state.
+
+use super::{Port, Protocol};
+use crate::{Message, message, settings::is_host_name};
+
+/// The container ports of common servers that do not speak plain HTTP.
+const NOT_HTTP: [u16; 42] = [
+    21, 22, 23, 25, 53, 110, 139, 143, 389, 443, 445, 465, 514, 554, 587, 636, 853, 993, 995, 1433, 1883,
+    1935, 2222, 3306, 3389, 4222, 5222, 5432, 5672, 5900, 6379, 6881, 8443, 8554, 8883, 9443, 10051, 11211,
+    22000, 25565, 27017, 51413,
+];
+
+/// The container ports, other than 80, that usually have a web interface.
+const USUAL_HTTP: [u16; 4] = [3000, 5000, 8000, 8080];
+
+/// Returns the service and the published port that most likely serve the app's web interface.
+pub fn web_port<'a>(
+    app: &str,
+    services: impl IntoIterator<Item = (&'a String, &'a Vec<Port>)>,
+) -> Option<(&'a str, Port)> {
+    let ports = services
+        .into_iter()
+        .flat_map(|(service, ports)| ports.iter().map(move |port| (service.as_str(), *port)));
+    ports
+        .filter(|(_, port)| port.protocol == Protocol::Tcp && !NOT_HTTP.contains(&port.target))
+        .min_by_key(|(service, port)| {
+            (
+                *service != app,
+                port.target != 80,
+                !USUAL_HTTP.contains(&port.target),
+            )
+        })
+}
+
+/// Returns the app's name without `.local`. It is a single label, because Windows and Linux resolve no others.
+///
+/// # Errors
+/// Returns a warning if the name would be too long, or belongs to a node.
+pub fn local_name(app: &str, bramble: &str, is_node: impl FnOnce(&str) -> bool) -> Result<String, Message> {
+    let name = format!("{app}-{bramble}");
+    if !is_host_name(&name) {
+        return Err(message!(
+            "apps.local-name-too-long",
+            "The app has no name on your network, because {name} is longer than 63 characters. Give the app or the bramble a shorter name.",
+            name
+        ));
+    }
+    if is_node(&name) {
+        return Err(message!(
+            "apps.local-name-taken",
+            "The app has no name on your network, because {name}.local belongs to a Pi. Rename that Pi.",
+            name
+        ));
+    }
+    Ok(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    /// Returns the choice for the app `shop`, whose services publish these container ports.
+    fn chosen(services: &[(&str, &[u16])]) -> Option<String> {
+        let port = |target: &u16| Port {
+            published: 30000,
+            target: *target,
+            protocol: if *target == 7 {
+                Protocol::Udp
+            } else {
+                Protocol::Tcp
+            },
+        };
+        let services: BTreeMap<String, Vec<Port>> = services
+            .iter()
+            .map(|(name, targets)| ((*name).to_owned(), targets.iter().map(port).collect()))
+            .collect();
+        web_port("shop", &services).map(|(service, port)| format!("{service}:{}", port.target))
+    }
+
+    #[test]
+    fn the_most_likely_web_port_is_chosen() {
+        assert_eq!(chosen(&[("db", &[5432, 7]), ("proxy", &[443])]), None);
+        assert_eq!(chosen(&[("a", &[22, 9001, 8384])]).unwrap(), "a:9001");
+        assert_eq!(chosen(&[("a", &[9090]), ("b", &[3000])]).unwrap(), "b:3000");
+        assert_eq!(chosen(&[("a", &[8080]), ("b", &[53, 80])]).unwrap(), "b:80");
+        assert_eq!(chosen(&[("a", &[80]), ("shop", &[8123])]).unwrap(), "shop:8123");
+    }
+
+    #[test]
+    fn a_name_is_one_valid_label_that_no_node_has() {
+        assert_eq!(local_name("grafana", "home", |_| false).unwrap(), "grafana-home");
+        assert!(local_name("grafana", "home", |name| name == "grafana-home").is_err());
+        assert!(local_name(&"a".repeat(58), "home", |_| false).is_ok());
+        assert!(local_name(&"a".repeat(59), "home", |_| false).is_err());
+    }
+}

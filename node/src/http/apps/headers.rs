@@ -1,0 +1,167 @@
+//! Adapts requests to apps and their responses, as a reverse proxy does. Pure.
+
+use std::net::IpAddr;
+
+use api::gateway::GatewaySettings;
+use gateway::{OverHttps, remove_hop_by_hop};
+use http::{
+    HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri, Version,
+    header::{CONNECTION, EXPECT, HOST, UPGRADE},
+};
+
+use crate::http::proxy::says_https;
+
+/// Whether the request opens a WebSocket. Other upgrades are ignored, because HTTP/2 would carry unchecked headers.
+pub(super) fn is_websocket<B>(request: &Request<B>) -> bool {
+    let has = |name: HeaderName, word: &str| {
+        let values = request.headers().get_all(name).into_iter();
+        let mut words = values.flat_map(|value| value.to_str().unwrap_or_default().split(','));
+        words.any(|found| found.trim().eq_ignore_ascii_case(word))
+    };
+    request.version() == Version::HTTP_11 && has(CONNECTION, "upgrade") && has(UPGRADE, "websocket")
+}
+
+fn keep_websocket(headers: &mut HeaderMap) {
+    headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
+    headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
+}
+
+/// Whether only a proxy may set this header. Many frameworks treat `_` like `-`.
+fn is_from_proxy(name: &HeaderName) -> bool {
+    let name = name.as_str().replace('_', "-");
+    name.starts_with("x-forwarded-")
+        || ["forwarded", "x-real-ip", "x-bramble-escapes"].contains(&name.as_str())
+}
+
+/// Converts the request of `client` into the one for the app. Only a trusted proxy can speak for another client.
+pub(super) fn prepare_request<B>(request: &mut Request<B>, client: IpAddr, settings: &GatewaySettings) {
+    let (wants_websocket, is_trusted) = (is_websocket(request), settings.trusts(client));
+    let headers = request.headers();
+    let in_target = request.uri().authority();
+    let in_target = in_target.and_then(|host| HeaderValue::from_str(host.as_str()).ok());
+    let host = in_target.or_else(|| headers.get(HOST).cloned());
+    let original_host = headers.get("x-forwarded-host").filter(|_| is_trusted).cloned();
+    let chain = headers.get_all("x-forwarded-for").into_iter();
+    let chain: Vec<_> = chain.filter_map(|value| value.to_str().ok()).collect();
+    let visitor = settings.visitor(client, &chain.join(",")).to_canonical();
+    let visitor = HeaderValue::try_from(visitor.to_string()).ok();
+    let is_https = match is_trusted && headers.contains_key("x-forwarded-proto") {
+        true => says_https(headers),
+        false => request.extensions().get::<OverHttps>().is_some(),
+    };
+    let scheme = HeaderValue::from_static(if is_https { "https" } else { "http" });
+
+    let path = request.uri().path_and_query().cloned();
+    *request.uri_mut() = path.map(Uri::from).unwrap_or_default();
+    *request.version_mut() = Version::HTTP_11;
+    let headers = request.headers_mut();
+    // This comes first, so that `Connection` cannot remove the headers that are added below.
+    remove_hop_by_hop(headers);
+    let claimed: Vec<_> = headers
+        .keys()
+        .filter(|name| is_from_proxy(name))
+        .cloned()
+        .collect();
+    // This node has already told the client to continue.
+    for name in claimed.into_iter().chain([EXPECT]) {
+        headers.remove(name);
+    }
+    for (name, value) in [
+        ("x-forwarded-host", original_host.or_else(|| host.clone())),
+        ("host", host),
+        ("x-forwarded-for", visitor.clone()),
+        ("x-real-ip", visitor),
+        ("x-forwarded-proto", Some(scheme)),
+    ] {
+        if let Some(value) = value {
+            headers.insert(name, value);
+        }
+    }
+    if wants_websocket {
+        keep_websocket(headers);
+    }
+}
+
+/// Converts the app's response into the one for the client.
+pub(super) fn prepare_response<B>(response: &mut Response<B>) {
+    *response.version_mut() = Version::HTTP_11;
+    remove_hop_by_hop(response.headers_mut());
+    if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+        keep_websocket(response.headers_mut());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the sorted headers that the app receives. The proxy at 10.0.0.1 is trusted.
+    fn received(client: &str, target: &str, headers: &[(&str, &str)]) -> Vec<String> {
+        let settings = GatewaySettings {
+            trusted_proxies: ["10.0.0.1".parse().unwrap()].into(),
+            ..GatewaySettings::default()
+        };
+        let request = headers
+            .iter()
+            .fold(Request::get(target), |request, (name, value)| {
+                request.header(*name, *value)
+            });
+        let mut request = request.body(()).unwrap();
+        prepare_request(&mut request, client.parse().unwrap(), &settings);
+        assert_eq!(request.uri(), "/a?b");
+        let lines = request.headers().iter();
+        let mut lines: Vec<_> = lines
+            .map(|(name, value)| format!("{name}: {}", value.to_str().unwrap()))
+            .collect();
+        lines.sort();
+        lines
+    }
+
+    const CLAIMS: [(&str, &str); 10] = [
+        ("host", "shop-home.local"),
+        ("connection", "upgrade, host, x-real-ip"),
+        ("upgrade", "h2c"),
+        ("forwarded", "for=203.0.113.7"),
+        ("x-forwarded-for", "203.0.113.7"),
+        ("x_forwarded_for", "203.0.113.7"),
+        ("x-forwarded-host", "shop.example"),
+        ("x-forwarded-proto", "https"),
+        ("x-forwarded-user", "admin"),
+        ("x-real-ip", "203.0.113.7"),
+    ];
+
+    #[test]
+    fn only_a_trusted_proxy_can_set_the_forwarded_headers_of_an_app() {
+        let expected = |address: &str, host: &str, scheme: &str| {
+            [
+                "host: shop-home.local".to_owned(),
+                format!("x-forwarded-for: {address}"),
+                format!("x-forwarded-host: {host}"),
+                format!("x-forwarded-proto: {scheme}"),
+                format!("x-real-ip: {address}"),
+            ]
+        };
+        let direct = expected("10.0.0.9", "shop-home.local", "http");
+        assert_eq!(received("::ffff:10.0.0.9", "/a?b", &CLAIMS), direct);
+        assert_eq!(
+            received("10.0.0.9", "http://shop-home.local/a?b", &[("host", "other")]),
+            direct
+        );
+        assert_eq!(
+            received("10.0.0.1", "/a?b", &CLAIMS),
+            expected("203.0.113.7", "shop.example", "https")
+        );
+    }
+
+    #[test]
+    fn a_websocket_keeps_its_upgrade() {
+        let headers = [
+            ("connection", "keep-alive, Upgrade"),
+            ("upgrade", "WebSocket, h2c"),
+        ];
+        assert_eq!(
+            received("10.0.0.9", "/a?b", &headers)[..2],
+            ["connection: Upgrade", "upgrade: websocket"]
+        );
+    }
+}

@@ -1,0 +1,123 @@
+//! Publishes apps' names on one network. Each name has its own publisher and conflicts, but they share one mDNS daemon.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    time::Duration,
+};
+
+use agent::discovery::{Network, name::Publication};
+use tracing::debug;
+
+use super::conflicts::{Conflict, NameState, Step};
+
+/// The apps' names on one network.
+#[derive(Default)]
+pub(super) struct AppLink {
+    states: BTreeMap<String, NameState>,
+    published: BTreeSet<String>,
+    publication: Option<Publication>,
+}
+
+impl AppLink {
+    /// Updates the state of the current `names`, and returns those that this node should publish.
+    pub(super) fn decide(
+        &mut self,
+        names: &BTreeSet<String>,
+        deferred: &BTreeSet<String>,
+        is_friend: impl Fn(IpAddr) -> bool,
+    ) -> BTreeSet<String> {
+        self.states.retain(|name, _| names.contains(name));
+        let mut wanted = BTreeSet::new();
+        for name in names {
+            let state = self.states.entry(name.clone()).or_default();
+            if state.decide(deferred.contains(name), &is_friend) == Step::Publish {
+                wanted.insert(name.clone());
+            }
+        }
+        wanted
+    }
+
+    /// Publishes exactly the `wanted` names. Returns whether they were announced, which `has_moved` forces.
+    pub(super) fn publish(
+        &mut self,
+        wanted: BTreeSet<String>,
+        network: &Network,
+        port: u16,
+        has_moved: bool,
+    ) -> bool {
+        if wanted == self.published && !has_moved {
+            return false;
+        }
+        let before = std::mem::take(&mut self.published);
+        if let Some(publication) = self.publication.take() {
+            for name in before.iter().filter(|name| !self.states.contains_key(*name)) {
+                publication.withdraw(name);
+            }
+            publication.hand_over();
+        }
+        if wanted.is_empty() {
+            return false;
+        }
+        match Publication::start(wanted.iter().map(String::as_str), network, port) {
+            Ok(publication) => (self.publication, self.published) = (Some(publication), wanted),
+            Err(error) => debug!(%error, "failed to publish the apps' names"),
+        }
+        self.publication.is_some()
+    }
+
+    /// Returns the names that this node publishes.
+    pub(super) fn published(&self) -> &BTreeSet<String> {
+        &self.published
+    }
+
+    /// Records the result of a lookup.
+    pub(super) fn looked_up(&mut self, name: &str, responders: BTreeSet<IpAddr>) {
+        if let Some(state) = self.states.get_mut(name) {
+            state.looked_up(responders);
+        }
+    }
+
+    /// Returns whether any name needs another lookup, if the last one ended this long ago.
+    pub(super) fn needs_lookup(&self, since_last: Duration) -> bool {
+        self.states.values().any(|state| state.needs_lookup(since_last))
+    }
+
+    /// Makes every name wait for a new lookup.
+    pub(super) fn check_again(&mut self) {
+        self.states
+            .values_mut()
+            .for_each(|state| *state = NameState::default());
+    }
+
+    /// Returns the first confirmed conflict.
+    pub(super) fn conflict(&mut self) -> Option<Conflict> {
+        let mut states = self.states.iter_mut();
+        states.find_map(|(name, state)| state.conflict(name, |_| false))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_free_names_that_no_superior_claims_are_published() {
+        let names: BTreeSet<String> = ["claimed", "free", "taken"].map(str::to_owned).into();
+        let deferred: BTreeSet<String> = ["claimed".to_owned()].into();
+        let mut link = AppLink::default();
+        assert!(link.decide(&names, &deferred, |_| false).is_empty());
+        assert!(link.needs_lookup(Duration::ZERO));
+        for _ in 0..2 {
+            link.looked_up("free", BTreeSet::new());
+            link.looked_up("taken", [IpAddr::from([10, 0, 0, 9])].into());
+            assert_eq!(
+                Vec::from_iter(link.decide(&names, &deferred, |_| false)),
+                ["free"]
+            );
+        }
+        assert_eq!(link.conflict().unwrap().name, "taken");
+        let alone = link.decide(&names, &BTreeSet::new(), |_| false);
+        assert_eq!(Vec::from_iter(alone), ["claimed", "free"]);
+    }
+}

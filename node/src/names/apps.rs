@@ -1,0 +1,210 @@
+//! Keeps the table of apps' names, which the publisher, the certificates and the HTTP listeners follow
+//! (docs/apps/names.md).
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+};
+
+use api::apps::{
+    MAX_APPS,
+    names::{local_name, web_port},
+    sync::Orders,
+};
+use gateway::Gateway;
+use tokio::sync::watch;
+
+use super::NameChannels;
+
+/// The number of former names that are remembered.
+const MAX_RETIRED: usize = 4 * MAX_APPS;
+
+/// What an app's name leads to. It never leads to the portal, because the app's scripts would share its origin.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Named {
+    /// This app.
+    App(String),
+    /// Nothing, because the app was removed or has another name now.
+    Retired,
+    /// Possibly an app. This node has not heard from a leader since it started.
+    Pending,
+}
+
+/// The names of apps, without `.local`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AppNames {
+    /// The app that has each name.
+    apps: BTreeMap<String, String>,
+    /// The names that apps have had since this node started, newest first. Browsers may still have them open.
+    retired: VecDeque<String>,
+    /// The ending of all apps' names, while the apps are unknown.
+    pending: Option<String>,
+    /// The names of the bramble and its nodes, which always lead to the portal.
+    reserved: BTreeSet<String>,
+}
+
+impl AppNames {
+    /// Returns the table of a node that has just started.
+    pub(super) fn new(bramble: &str) -> Self {
+        Self {
+            apps: BTreeMap::new(),
+            retired: VecDeque::new(),
+            pending: Some(format!("-{bramble}")),
+            reserved: BTreeSet::new(),
+        }
+    }
+
+    /// Returns the table that follows this one. `apps` are those with a web port, or `None` if they are unknown.
+    fn next(&self, bramble: &str, mut reserved: BTreeSet<String>, apps: Option<Vec<&str>>) -> Self {
+        reserved.insert(bramble.to_owned());
+        let pending = apps.is_none().then(|| format!("-{bramble}"));
+        let named = apps.into_iter().flatten().filter_map(|app| {
+            let name = local_name(app, bramble, |name| reserved.contains(name));
+            Some((name.ok()?, app.to_owned()))
+        });
+        let apps: BTreeMap<_, _> = named.collect();
+        let earlier = self.apps.keys().chain(&self.retired);
+        let retired = earlier.filter(|name| !apps.contains_key(*name));
+        Self {
+            retired: retired.take(MAX_RETIRED).cloned().collect(),
+            apps,
+            pending,
+            reserved,
+        }
+    }
+
+    /// Returns the current names.
+    pub(crate) fn current(&self) -> impl Iterator<Item = &String> {
+        self.apps.keys()
+    }
+
+    /// Looks up a name from [`label`]. Returns `None` if it is not an app's.
+    pub(crate) fn find(&self, label: &str) -> Option<Named> {
+        if self.reserved.contains(label) {
+            None
+        } else if let Some(app) = self.apps.get(label) {
+            Some(Named::App(app.clone()))
+        } else if self.retired.iter().any(|name| name == label) {
+            Some(Named::Retired)
+        } else {
+            let ending = self.pending.as_deref()?;
+            label.ends_with(ending).then_some(Named::Pending)
+        }
+    }
+}
+
+/// Returns the name in a `Host` header without `.local`, if it has the form of an app's name. It runs for every request.
+///
+/// The domain is optional, because Windows also looks up a bare name by mDNS.
+pub(crate) fn label(host: &[u8]) -> Option<String> {
+    let host = host.split(|byte| *byte == b':').next()?;
+    let host = host.strip_suffix(b".").unwrap_or(host);
+    let mut parts = host.splitn(2, |byte| *byte == b'.');
+    let label = parts.next()?;
+    let is_local = parts
+        .next()
+        .is_none_or(|domain| domain.eq_ignore_ascii_case(b"local"));
+    (is_local && label.contains(&b'-')).then(|| String::from_utf8_lossy(label).to_ascii_lowercase())
+}
+
+/// Returns the apps that have a web port.
+fn web_apps(orders: &Orders) -> Vec<&str> {
+    let with_port = orders.routes.iter().filter(|(app, route)| {
+        let services = route.services.iter();
+        web_port(app, services.map(|(name, service)| (name, &service.ports))).is_some()
+    });
+    with_port.map(|(app, _)| app.as_str()).collect()
+}
+
+/// Keeps the table in `channels` up to date.
+pub(crate) async fn follow(
+    channels: NameChannels,
+    mut orders: watch::Receiver<Option<Arc<Orders>>>,
+    gateway: Gateway,
+) {
+    let (mut bramble, mut changes) = (channels.current.subscribe(), gateway.changes());
+    loop {
+        let (routes, latest) = (gateway.routes(), orders.borrow_and_update().clone());
+        // A 0.7 leader lists the nodes' names only in the routes, where a new name can arrive late.
+        let mut nodes = match latest.as_deref().filter(|orders| !orders.node_names.is_empty()) {
+            Some(orders) => orders.node_names.clone(),
+            None => routes.names.values().cloned().collect(),
+        };
+        if latest.is_none() {
+            nodes.insert(gateway.name());
+        }
+        let has_no_apps = !routes.nodes.is_empty() && !routes.apps;
+        drop(routes);
+        let apps = latest.as_deref().map(web_apps).or(has_no_apps.then(Vec::new));
+        let name = bramble.borrow_and_update().clone();
+        channels.apps.send_if_modified(|table| {
+            let next = table.next(&name, nodes, apps);
+            let is_changed = next != *table;
+            *table = next;
+            is_changed
+        });
+        tokio::select! {
+            Ok(()) = orders.changed() => {}
+            Ok(()) = bramble.changed() => {}
+            Ok(()) = changes.changed() => {}
+            else => return,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn nodes() -> BTreeSet<String> {
+        ["pi-home".to_owned()].into()
+    }
+
+    #[test]
+    fn every_spelling_of_a_host_has_the_same_label() {
+        for host in [
+            "shop-home.local",
+            "shop-home",
+            "Shop-Home.LOCAL:8080",
+            "shop-home.local.:80",
+        ] {
+            assert_eq!(label(host.as_bytes()).as_deref(), Some("shop-home"), "{host}");
+        }
+        for host in [
+            "",
+            "home.local",
+            "a.shop-home.local",
+            "shop-home.example",
+            "[fe80::1]:80",
+        ] {
+            assert_eq!(label(host.as_bytes()), None, "{host}");
+        }
+    }
+
+    #[test]
+    fn an_apps_name_never_leads_to_the_portal_and_a_nodes_always_does() {
+        let shop = Some(Named::App("shop".to_owned()));
+        let starting = AppNames::new("home").next("home", nodes(), None);
+        assert_eq!(starting.find("shop-home"), Some(Named::Pending));
+        assert_eq!(starting.find("pi-home"), None);
+
+        let running = starting.next("home", nodes(), Some(vec!["shop", "pi"]));
+        assert_eq!(Vec::from_iter(running.current()), ["shop-home"]);
+        assert_eq!(running.find("shop-home"), shop);
+        assert_eq!((running.find("pi-home"), running.find("my-home")), (None, None));
+
+        let renamed = running.next("lab", nodes(), Some(vec!["shop"]));
+        assert_eq!(renamed.find("shop-lab"), shop);
+        let removed = renamed.next("lab", nodes(), Some(Vec::new()));
+        for name in ["shop-home", "shop-lab"] {
+            assert_eq!(removed.find(name), Some(Named::Retired), "{name}");
+        }
+        assert_eq!(removed.next("lab", nodes(), Some(Vec::new())), removed);
+        assert_eq!(
+            removed
+                .next("shop-lab", nodes(), Some(Vec::new()))
+                .find("shop-lab"),
+            None
+        );
+    }
+}
