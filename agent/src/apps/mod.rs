@@ -112,7 +112,7 @@ struct Shared {
     /// The addresses of the running services, by copy and service.
     addresses: Mutex<BTreeMap<Generation, BTreeMap<String, IpAddr>>>,
     limits: relay::Limits,
-    /// The clients of this node's UDP ports.
+    /// The clients of this node's UDP ports whose apps are on 0.7 nodes.
     udp_senders: udp::Clients,
     /// The clients of the UDP services that run here, through any node.
     udp_sockets: udp::Clients,

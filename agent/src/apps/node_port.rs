@@ -27,9 +27,9 @@ use tokio::time::sleep;
 
 use super::{
     Apps, access, exclusions, forbidden, lock,
-    relay::{Party, TUNNEL, Target, join},
+    relay::{Connection, Party, TUNNEL, Target, join},
     storage::Storage,
-    transfer, unused_volumes,
+    transfer, udp, unused_volumes,
 };
 use crate::engine::LogsWanted;
 
@@ -163,13 +163,17 @@ impl Apps {
         target: &str,
         request: Request<Incoming>,
     ) -> Result<Response<Body>, Message> {
-        let target = Target::parse(target).ok_or_else(forbidden)?;
+        let for_all = target.strip_suffix(udp::ALL_CLIENTS);
+        let target = Target::parse(for_all.unwrap_or(target)).ok_or_else(forbidden)?;
         let permits = match target.protocol {
             Protocol::Tcp => Some(self.0.limits.admit(Party::Node(peer)).ok_or_else(forbidden)?),
             // UDP clients have their own limit.
             Protocol::Udp => None,
         };
-        let service = self.0.connect_here(&target).await.ok_or_else(forbidden)?;
+        let service: Box<dyn Connection> = match for_all {
+            Some(_) => Box::new(udp::tunnel::accept(self.0.clone(), target)),
+            None => self.0.connect_here(&target).await.ok_or_else(forbidden)?,
+        };
         tokio::spawn(async move {
             if let Ok(tunnel) = hyper::upgrade::on(request).await {
                 join(TokioIo::new(tunnel), service).await;

@@ -60,6 +60,13 @@ impl Target {
     }
 }
 
+/// The reason why there is no tunnel to the app's node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TunnelError {
+    Unreachable,
+    Refused,
+}
+
 /// The party that a connection counts towards.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Party {
@@ -114,31 +121,55 @@ impl Shared {
         if node == self.config.node {
             return self.connect_here(target).await;
         }
+        self.open_tunnel(target, "").await.ok()
+    }
+
+    /// Opens a tunnel to a service on another node. `ending` is added to the tunnel's path.
+    pub(super) async fn open_tunnel(
+        &self,
+        target: &Target,
+        ending: &str,
+    ) -> Result<Box<dyn Connection>, TunnelError> {
         let Target {
             app,
             service,
             protocol,
             port,
         } = target;
-        let request = Request::get(format!("{TUNNEL_PREFIX}{app}/{service}/{protocol}/{port}"))
+        let ask = async {
+            let peer = self.peer(self.orders().routes.get(app)?.node)?;
+            let request = Request::get(format!(
+                "{TUNNEL_PREFIX}{app}/{service}/{protocol}/{port}{ending}"
+            ))
             .header(header::CONNECTION, "upgrade")
             .header(header::UPGRADE, TUNNEL);
-        let upgrade = self
-            .bulk
-            .upgrade(self.peer(node)?, request.body(Body::empty()).ok()?);
-        let response = timeout(2 * CONNECT_LIMIT, upgrade).await.ok()?.ok()?;
-        let tunnel =
-            (response.status() == StatusCode::SWITCHING_PROTOCOLS).then(|| hyper::upgrade::on(response))?;
-        Some(Box::new(TokioIo::new(tunnel.await.ok()?)))
+            let upgrade = self.bulk.upgrade(peer, request.body(Body::empty()).ok()?);
+            timeout(2 * CONNECT_LIMIT, upgrade).await.ok()?.ok()
+        };
+        let response = ask.await.ok_or(TunnelError::Unreachable)?;
+        match response.status() {
+            StatusCode::SWITCHING_PROTOCOLS => {}
+            StatusCode::CONFLICT => return Err(TunnelError::Refused),
+            _ => return Err(TunnelError::Unreachable),
+        }
+        let tunnel = hyper::upgrade::on(response).await;
+        Ok(Box::new(TokioIo::new(
+            tunnel.map_err(|_| TunnelError::Unreachable)?,
+        )))
     }
 
-    /// Connects to a service that runs on this node.
-    pub(super) async fn connect_here(&self, target: &Target) -> Option<Box<dyn Connection>> {
+    /// Returns the address of a service's port, if the service runs on this node.
+    pub(super) fn address_here(&self, target: &Target) -> Option<SocketAddr> {
         let orders = self.orders();
         let mut copies = orders.copies.iter().filter(|(_, order)| order.app == target.app);
         let address =
             copies.find_map(|(copy, _)| lock(&self.addresses).get(copy)?.get(&target.service).copied())?;
-        let address = SocketAddr::new(address, target.port);
+        Some(SocketAddr::new(address, target.port))
+    }
+
+    /// Connects to a service that runs on this node.
+    pub(super) async fn connect_here(&self, target: &Target) -> Option<Box<dyn Connection>> {
+        let address = self.address_here(target)?;
         if target.protocol == Protocol::Tcp {
             let stream = timeout(CONNECT_LIMIT, TcpStream::connect(address))
                 .await
@@ -147,7 +178,9 @@ impl Shared {
             tune(&stream);
             return Some(Box::new(stream));
         }
-        Some(Box::new(udp::connect(self, &target.app, address).await.ok()?))
+        Some(Box::new(
+            udp::legacy::connect(self, &target.app, address).await.ok()?,
+        ))
     }
 
     /// Forwards a TCP client's connection in the background, or closes it if the party has too many.

@@ -1,35 +1,41 @@
-//! Forwards published UDP ports. Each client's datagrams travel to the service as a stream, preceded by their lengths.
+//! Forwards published UDP ports. The app's node gives each client its own socket, and other nodes reach it through a `tunnel`.
 
 mod clients;
+pub(super) mod legacy;
 mod socket;
+pub(super) mod tunnel;
 
 use std::{
     collections::HashMap,
     io,
-    net::{Ipv4Addr, SocketAddr},
+    net::Ipv4Addr,
+    pin::{Pin, pin},
     sync::Arc,
+    task::{Context, Poll},
     time::Duration,
 };
 
 use bytes::Bytes;
-use futures_util::{SinkExt as _, StreamExt as _};
+use futures_util::{FutureExt as _, Stream, StreamExt as _};
 use tokio::{
-    io::{DuplexStream, duplex},
+    io::Interest,
     net::UdpSocket,
-    sync::mpsc,
-    task::JoinSet,
+    sync::mpsc::{self, error::TrySendError},
+    task::{JoinSet, yield_now},
     time::{sleep, timeout},
 };
-use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
 use super::{
     RETRY, Shared,
-    relay::{BUFFER, Connection, Target},
+    relay::{Target, TunnelError},
 };
 pub(super) use clients::Clients;
 use clients::Slot;
-use socket::Client;
+use socket::Key;
 pub(super) use socket::Socket;
+
+/// The ending of a tunnel's path that asks for one tunnel for all clients. A 0.7 node refuses it.
+pub(super) const ALL_CLIENTS: &str = "/all";
 
 /// A client is forgotten after this time without traffic.
 const IDLE: Duration = Duration::from_secs(120);
@@ -39,93 +45,200 @@ const QUEUE: usize = 32;
 
 const MAX_DATAGRAM: usize = u16::MAX as usize;
 
+/// How long to use a tunnel per client before checking whether the app's node has been updated.
+const LEGACY_PERIOD: Duration = Duration::from_secs(600);
+
+/// The most waiting datagrams that are discarded after an attempt to reach the app's node has failed.
+const MAX_STALE: usize = 1024;
+
+/// A datagram, with the client that sent it or is to receive it.
+type Datagram = (Key, Bytes);
+
+/// The datagrams that have arrived at a published port.
+struct Arrivals {
+    /// One that has already been taken from `rest`.
+    first: Option<Datagram>,
+    rest: mpsc::Receiver<Datagram>,
+}
+
+impl Stream for Arrivals {
+    type Item = Datagram;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Datagram>> {
+        match self.first.take() {
+            Some(first) => Poll::Ready(Some(first)),
+            None => self.rest.poll_recv(context),
+        }
+    }
+}
+
 /// Serves a published port.
 pub(super) async fn serve(shared: Arc<Shared>, socket: Socket, target: Target) {
-    let socket = Arc::new(socket);
-    let mut queues: HashMap<Client, mpsc::Sender<Bytes>> = HashMap::new();
-    let (mut sessions, mut buffer) = (JoinSet::new(), vec![0; MAX_DATAGRAM]);
-    loop {
-        let Ok((length, client)) = socket.receive(&mut buffer).await else {
-            sleep(RETRY / 10).await;
-            continue;
-        };
-        if queues.get(&client).is_none_or(mpsc::Sender::is_closed) {
-            queues.retain(|_, queue| !queue.is_closed());
-            while sessions.try_join_next().is_some() {}
-            let (queue, requests) = mpsc::channel(QUEUE);
-            let (shared, socket, target) = (shared.clone(), socket.clone(), target.clone());
-            let slot = shared.udp_senders.admit(&target.app);
-            sessions.spawn(async move {
-                let session = Box::pin(session(&shared, &socket, client, &target, requests, &slot));
-                slot.evicted.run_until_cancelled(session).await
-            });
-            queues.insert(client, queue);
-        }
-        _ = queues[&client].try_send(Bytes::copy_from_slice(&buffer[..length]));
-    }
-}
-
-/// Forwards one client's datagrams, until it is idle or the app moves.
-async fn session(
-    shared: &Shared,
-    socket: &Socket,
-    client: Client,
-    target: &Target,
-    mut requests: mpsc::Receiver<Bytes>,
-    slot: &Slot,
-) -> Option<()> {
-    let mut orders = shared.orders.subscribe();
-    let mut service = datagrams(shared.connect(target).await?);
-    loop {
-        let exchange = async {
-            tokio::select! {
-                request = requests.recv() => service.send(request?).await.ok(),
-                response = service.next() => socket.send(&response?.ok()?, &client).await.ok().map(drop),
-                _ = orders.changed() => None,
-            }
-        };
-        timeout(IDLE, exchange).await.ok()??;
-        slot.touch();
-    }
-}
-
-/// Returns a stream for one client's datagrams to a service on this node.
-pub(super) async fn connect(shared: &Shared, app: &str, service: SocketAddr) -> io::Result<DuplexStream> {
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?;
-    socket.connect(service).await?;
-    let (ours, theirs) = duplex(BUFFER);
-    tokio::spawn(deliver(ours, socket, shared.udp_sockets.admit(app)));
-    Ok(theirs)
-}
-
-async fn deliver(stream: DuplexStream, socket: UdpSocket, slot: Arc<Slot>) -> io::Result<()> {
-    let (mut responses, mut requests) = datagrams(stream).split();
-    let send = async {
-        while let Some(datagram) = requests.next().await {
-            slot.touch();
-            socket.send(&datagram?).await?;
-        }
-        Ok(())
-    };
-    let receive = async {
+    let (arrived, rest) = mpsc::channel(QUEUE);
+    let mut requests = Arrivals { first: None, rest };
+    let listen = async {
+        let mut buffer = vec![0; MAX_DATAGRAM];
         loop {
-            // Most clients are idle, and should not hold a buffer.
-            socket.peek_sender().await?;
-            let mut datagram = Vec::with_capacity(MAX_DATAGRAM);
-            socket.recv_buf(&mut datagram).await?;
-            slot.touch();
-            responses.send(Bytes::from(datagram)).await?;
+            match socket.receive(&mut buffer).await {
+                Ok((length, key)) => {
+                    _ = arrived
+                        .send((key, Bytes::copy_from_slice(&buffer[..length])))
+                        .await
+                }
+                Err(_) => sleep(RETRY / 10).await,
+            }
+        }
+    };
+    let (responses, mut waiting) = mpsc::channel::<Datagram>(QUEUE);
+    let respond = async {
+        while let Some((key, datagram)) = waiting.recv().await {
+            _ = socket.send(&datagram, &key).await;
+        }
+    };
+    let forward_all = async {
+        while let Some(first) = requests.next().await {
+            requests.first = Some(first);
+            Box::pin(forward(&shared, &target, &mut requests, &responses)).await;
         }
     };
     tokio::select! {
-        ended = send => ended,
-        ended = receive => ended,
-        () = slot.evicted.cancelled() => Ok(()),
+        () = listen => {}
+        () = respond => {}
+        () = forward_all => {}
     }
 }
 
-fn datagrams<C: Connection>(stream: C) -> Framed<C, LengthDelimitedCodec> {
-    LengthDelimitedCodec::builder()
-        .length_field_type::<u16>()
-        .new_framed(stream)
+/// Forwards `requests` until the app moves, or the way to it fails.
+async fn forward(
+    shared: &Arc<Shared>,
+    target: &Target,
+    requests: &mut Arrivals,
+    responses: &mpsc::Sender<Datagram>,
+) {
+    let mut orders = shared.orders.subscribe();
+    let home = || Some(shared.orders().routes.get(&target.app)?.node);
+    let node = home();
+    let moved = async { while orders.changed().await.is_ok() && home() == node {} };
+    let carry = async {
+        if node == Some(shared.config.node) {
+            return deliver(shared, target, requests, responses).await;
+        }
+        match shared.open_tunnel(target, ALL_CLIENTS).await {
+            Ok(stream) => tunnel::carry(stream, requests, responses).await,
+            Err(TunnelError::Refused) => {
+                let start = |session| legacy::carry(shared.clone(), target.clone(), session);
+                let all = dispatch(&shared.udp_senders, &target.app, requests, responses, start);
+                _ = timeout(LEGACY_PERIOD, all).await;
+            }
+            Err(TunnelError::Unreachable) => {
+                sleep(RETRY / 4).await;
+                for _ in 0..MAX_STALE {
+                    if requests.next().now_or_never().is_none() {
+                        break;
+                    }
+                }
+            }
+        }
+    };
+    tokio::select! {
+        () = moved => {}
+        () = carry => {}
+    }
+}
+
+/// One client's datagrams.
+struct Session {
+    key: Key,
+    requests: mpsc::Receiver<Bytes>,
+    responses: mpsc::Sender<Datagram>,
+    slot: Arc<Slot>,
+}
+
+/// Runs a session for each client in `requests`, within the limits of `clients`.
+async fn dispatch<F: Future<Output = Option<()>> + Send + 'static>(
+    clients: &Clients,
+    app: &str,
+    mut requests: impl Stream<Item = Datagram> + Unpin,
+    responses: &mpsc::Sender<Datagram>,
+    start: impl Fn(Session) -> F,
+) {
+    let mut queues: HashMap<Key, mpsc::Sender<Bytes>> = HashMap::new();
+    let mut sessions = JoinSet::new();
+    while let Some((key, datagram)) = requests.next().await {
+        while let Some(Ok(ended)) = sessions.try_join_next() {
+            if queues.get(&ended).is_some_and(mpsc::Sender::is_closed) {
+                queues.remove(&ended);
+            }
+        }
+        if queues.get(&key).is_none_or(mpsc::Sender::is_closed) {
+            let (queue, waiting) = mpsc::channel(QUEUE);
+            let slot = clients.admit(app);
+            let evicted = slot.evicted.clone();
+            let session = Box::pin(start(Session {
+                key,
+                requests: waiting,
+                responses: responses.clone(),
+                slot,
+            }));
+            sessions.spawn(async move {
+                evicted.run_until_cancelled(session).await;
+                key
+            });
+            queues.insert(key, queue);
+        }
+        // In a burst, the session may just not have had its turn.
+        if let Err(TrySendError::Full(datagram)) = queues[&key].try_send(datagram) {
+            yield_now().await;
+            _ = queues[&key].try_send(datagram);
+        }
+    }
+}
+
+/// Passes `requests` to a service on this node.
+async fn deliver(
+    shared: &Arc<Shared>,
+    target: &Target,
+    requests: impl Stream<Item = Datagram> + Unpin,
+    responses: &mpsc::Sender<Datagram>,
+) {
+    let start = |session| converse(shared.clone(), target.clone(), session);
+    dispatch(&shared.udp_sockets, &target.app, requests, responses, start).await;
+}
+
+/// Exchanges one client's datagrams with a service on this node, until the client is idle or the service may have changed.
+async fn converse(shared: Arc<Shared>, target: Target, mut session: Session) -> Option<()> {
+    let mut orders = shared.orders.subscribe();
+    let address = shared.address_here(&target)?;
+    let socket = std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
+    socket.connect(address).ok()?;
+    socket.set_nonblocking(true).ok()?;
+    // Sending the first datagram directly saves a turn of the event loop.
+    socket.send(&session.requests.recv().await?).ok()?;
+    let socket = UdpSocket::from_std(socket).ok()?;
+    let mut idle = pin!(sleep(IDLE));
+    loop {
+        tokio::select! {
+            request = session.requests.recv() => socket.send(&request?).await.ok().map(drop)?,
+            response = receive(&socket) => session.responses.send((session.key, response.ok()?)).await.ok()?,
+            _ = orders.changed() => return None,
+            () = &mut idle => return None,
+        }
+        idle.as_mut().reset(tokio::time::Instant::now() + IDLE);
+        session.slot.touch();
+    }
+}
+
+/// Receives a datagram. Most clients are idle, so none holds a buffer while it waits.
+async fn receive(socket: &UdpSocket) -> io::Result<Bytes> {
+    loop {
+        let ready = socket.ready(Interest::READABLE | Interest::ERROR).await?;
+        if ready.is_error() {
+            return Err(io::ErrorKind::ConnectionRefused.into());
+        }
+        let mut buffer = Vec::with_capacity(MAX_DATAGRAM);
+        match socket.try_recv_buf(&mut buffer) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            received => return received.map(|_| Bytes::copy_from_slice(&buffer)),
+        }
+    }
 }

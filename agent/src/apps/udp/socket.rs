@@ -2,12 +2,13 @@
 
 use std::{
     io::{self, IoSlice, IoSliceMut},
-    net::SocketAddr,
+    net::{IpAddr, Ipv6Addr, SocketAddr},
     os::fd::AsRawFd as _,
 };
 
+use bytes::{Buf as _, BufMut as _};
 use nix::{
-    libc::{in_pktinfo, in6_pktinfo},
+    libc::{in_addr, in_pktinfo, in6_addr, in6_pktinfo},
     sys::socket::{
         ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg, setsockopt, sockopt,
     },
@@ -17,12 +18,61 @@ use tokio::{io::Interest, net::UdpSocket};
 #[derive(Debug)]
 pub(in crate::apps) struct Socket(UdpSocket);
 
+/// An encoded [`Client`]. It travels with each datagram, so that only the app's node has to remember clients.
+pub(super) type Key = [u8; 40];
+
 /// A client's address, and the address of this node that it used.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Client {
-    address: SockaddrStorage,
-    local_v4: Option<in_pktinfo>,
-    local_v6: Option<in6_pktinfo>,
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Client {
+    address: SocketAddr,
+    local: Option<IpAddr>,
+}
+
+/// Encodes an address as its IP version, or 0 if there is none, and 16 bytes.
+fn put_ip(bytes: &mut &mut [u8], ip: Option<IpAddr>) {
+    let (version, bits) = match ip {
+        Some(IpAddr::V4(ip)) => (4, ip.to_ipv6_mapped().to_bits()),
+        Some(IpAddr::V6(ip)) => (6, ip.to_bits()),
+        None => (0, 0),
+    };
+    bytes.put_u8(version);
+    bytes.put_u128(bits);
+}
+
+fn get_ip(bytes: &mut &[u8]) -> Option<IpAddr> {
+    match (bytes.get_u8(), Ipv6Addr::from_bits(bytes.get_u128())) {
+        (4, ip) => Some(ip.to_canonical()),
+        (6, ip) => Some(ip.into()),
+        _ => None,
+    }
+}
+
+impl Client {
+    fn key(self) -> Key {
+        let mut key: Key = [0; size_of::<Key>()];
+        let mut bytes = &mut key[..];
+        put_ip(&mut bytes, Some(self.address.ip()));
+        bytes.put_u16(self.address.port());
+        bytes.put_u32(match self.address {
+            SocketAddr::V4(_) => 0,
+            SocketAddr::V6(address) => address.scope_id(),
+        });
+        put_ip(&mut bytes, self.local);
+        key
+    }
+
+    fn of(key: &Key) -> Option<Self> {
+        let mut bytes = &key[..];
+        let mut address = SocketAddr::new(get_ip(&mut bytes)?, bytes.get_u16());
+        let scope = bytes.get_u32();
+        if let SocketAddr::V6(address) = &mut address {
+            address.set_scope_id(scope);
+        }
+        Some(Self {
+            address,
+            local: get_ip(&mut bytes),
+        })
+    }
 }
 
 impl Socket {
@@ -35,7 +85,7 @@ impl Socket {
         Ok(Self(socket))
     }
 
-    pub(super) async fn receive(&self, buffer: &mut [u8]) -> io::Result<(usize, Client)> {
+    pub(super) async fn receive(&self, buffer: &mut [u8]) -> io::Result<(usize, Key)> {
         let receive = || {
             let (mut buffers, mut control) = (
                 [IoSliceMut::new(buffer)],
@@ -47,49 +97,88 @@ impl Socket {
                 Some(&mut control),
                 MsgFlags::empty(),
             )?;
+            let from: SockaddrStorage = received.address.ok_or(io::ErrorKind::InvalidData)?;
+            let v4 = from.as_sockaddr_in().map(|from| SocketAddr::V4((*from).into()));
+            let v6 = from.as_sockaddr_in6().map(|from| SocketAddr::V6((*from).into()));
             let mut client = Client {
-                address: received.address.ok_or(io::ErrorKind::InvalidData)?,
-                local_v4: None,
-                local_v6: None,
+                address: v4.or(v6).ok_or(io::ErrorKind::InvalidData)?,
+                local: None,
             };
-            // Index 0 leaves the choice of interface to the routing table.
             for message in received.cmsgs()? {
                 match message {
+                    // An IPv4 datagram on an IPv6 socket has both, but only this one is usable after a broadcast.
                     ControlMessageOwned::Ipv4PacketInfo(info) => {
-                        client.local_v4 = Some(in_pktinfo {
-                            ipi_ifindex: 0,
-                            ..info
-                        })
+                        client.local = Some(info.ipi_spec_dst.s_addr.to_ne_bytes().into());
                     }
                     // A multicast address cannot be a source.
                     ControlMessageOwned::Ipv6PacketInfo(info) if info.ipi6_addr.s6_addr[0] != 0xff => {
-                        client.local_v6 = Some(in6_pktinfo {
-                            ipi6_ifindex: 0,
-                            ..info
-                        });
+                        client.local = client.local.or(Some(info.ipi6_addr.s6_addr.into()));
                     }
                     _ => {}
                 }
             }
-            Ok((received.bytes, client))
+            Ok((received.bytes, client.key()))
         };
         self.0.async_io(Interest::READABLE, receive).await
     }
 
-    pub(super) async fn send(&self, datagram: &[u8], client: &Client) -> io::Result<usize> {
+    pub(super) async fn send(&self, datagram: &[u8], key: &Key) -> io::Result<usize> {
+        let client = Client::of(key).ok_or(io::ErrorKind::InvalidInput)?;
         let send = || {
-            // An IPv4 datagram on an IPv6 socket has both, but only the first is usable after a broadcast.
-            let source = client.local_v4.as_ref().map(ControlMessage::Ipv4PacketInfo);
-            let source = source.or(client.local_v6.as_ref().map(ControlMessage::Ipv6PacketInfo));
+            let (v4, v6);
+            // Index 0 leaves the choice of interface to the routing table.
+            let source = match client.local {
+                Some(IpAddr::V4(local)) => {
+                    v4 = in_pktinfo {
+                        ipi_ifindex: 0,
+                        ipi_spec_dst: in_addr {
+                            s_addr: u32::from_ne_bytes(local.octets()),
+                        },
+                        ipi_addr: in_addr { s_addr: 0 },
+                    };
+                    Some(ControlMessage::Ipv4PacketInfo(&v4))
+                }
+                Some(IpAddr::V6(local)) => {
+                    v6 = in6_pktinfo {
+                        ipi6_ifindex: 0,
+                        ipi6_addr: in6_addr {
+                            s6_addr: local.octets(),
+                        },
+                    };
+                    Some(ControlMessage::Ipv6PacketInfo(&v6))
+                }
+                None => None,
+            };
             let buffers = [IoSlice::new(datagram)];
             Ok(sendmsg(
                 self.0.as_raw_fd(),
                 &buffers,
                 source.as_slice(),
                 MsgFlags::empty(),
-                Some(&client.address),
+                Some(&SockaddrStorage::from(client.address)),
             )?)
         };
         self.0.async_io(Interest::WRITABLE, send).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_holds_everything_that_a_response_needs() {
+        for (address, local) in [
+            ("10.0.0.9:4711", Some("10.0.0.1")),
+            ("[::ffff:10.0.0.9]:4711", Some("10.0.0.1")),
+            ("[fe80::9%3]:53", Some("fe80::1")),
+            ("[fd00::9]:53", None),
+        ] {
+            let client = Client {
+                address: address.parse().unwrap(),
+                local: local.map(|local| local.parse().unwrap()),
+            };
+            assert_eq!(Client::of(&client.key()), Some(client));
+        }
     }
 }
