@@ -3,17 +3,16 @@
 use api::backup::EXCLUDE_HEADER;
 use http::HeaderMap;
 
-/// Returns the options of `tar` for the volumes that a request excludes, or `None` if a name is invalid.
-pub(super) fn tar_options(headers: &HeaderMap) -> Option<String> {
+/// Returns the volumes that a request excludes, or `None` if a name is invalid.
+pub(super) fn volumes(headers: &HeaderMap) -> Option<Vec<String>> {
     let Some(names) = headers.get(EXCLUDE_HEADER) else {
-        return Some(String::new());
+        return Some(Vec::new());
     };
-    let option = |name: &str| {
+    let checked = |name: &str| {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
-        (!name.is_empty() && name.chars().all(is_plain))
-            .then(|| format!("--anchored --exclude='volumes/{name}/*' "))
+        (!name.is_empty() && name.chars().all(is_plain)).then(|| name.to_owned())
     };
-    names.to_str().ok()?.split(',').map(option).collect()
+    names.to_str().ok()?.split(',').map(checked).collect()
 }
 
 #[cfg(test)]
@@ -21,19 +20,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_plain_volume_names_reach_the_shell() {
-        let options = |names: &str| {
+    fn only_plain_volume_names_are_accepted() {
+        let excluded = |names: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(EXCLUDE_HEADER, names.parse().unwrap());
-            tar_options(&headers)
+            volumes(&headers)
         };
-        assert_eq!(tar_options(&HeaderMap::new()).unwrap(), "");
-        assert_eq!(
-            options("media,a.b").unwrap(),
-            "--anchored --exclude='volumes/media/*' --anchored --exclude='volumes/a.b/*' "
-        );
+        assert_eq!(volumes(&HeaderMap::new()), Some(Vec::new()));
+        assert_eq!(excluded("media,a.b").unwrap(), ["media", "a.b"]);
         for names in ["", "a,", "*", "a/b", "it's", "a b"] {
-            assert_eq!(options(names), None, "{names}");
+            assert_eq!(excluded(names), None, "{names}");
         }
     }
 }

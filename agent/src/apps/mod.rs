@@ -1,16 +1,19 @@
 //! Runs this node's apps, keeps their volumes, and forwards connections to apps on any node.
 //!
 //! ```text
-//! leader ◄─► sync ── orders ──► one worker per copy ──► services, storage, transfer ──► Docker
+//! leader ◄─► sync ── orders ──► one worker per copy ──► services, storage, transfer ──► host ──► Docker, disks
 //!                      └──────► ports, links ──► relay ──► a container here, or the app's node
 //! ```
 //!
 //! | Module | Purpose |
 //! | --- | --- |
 //! | `sync` | exchanges reports and orders with the leader, and tracks the lease |
-//! | `worker` | carries out the task for one copy |
+//! | `worker`, `plan` | carries out the task for one copy; `plan` decides |
 //! | `services`, `steps` | starts and restarts containers; `steps` decides |
-//! | `storage`, `transfer`, `usage` | the copy's files: creating, sending, receiving and measuring them |
+//! | `storage`, `layout` | creates and deletes the copy's folder; `layout` decides |
+//! | `transfer`, `usage` | sends, receives and measures the copy's files |
+//! | `host`, `pi`, `tools` | the traits for all I/O on copies, and their implementation on a real node |
+//! | `simulation` | tests all of the above against the leader's decisions, on fake nodes that lose power |
 //! | `sent_files`, `file_ops` | the files that were sent with the Compose file, and the operations that copy them |
 //! | `unused_volumes` | the volumes that no service mounts any more |
 //! | `disks`, `reserve` | USB disks, and the space on the card that apps must leave free |
@@ -23,16 +26,23 @@ mod access;
 mod disks;
 mod exclusions;
 mod file_ops;
+mod host;
+mod layout;
 mod links;
 mod node_port;
+mod pi;
+mod plan;
 mod ports;
 mod relay;
 mod reserve;
 mod sent_files;
 mod services;
+#[cfg(test)]
+mod simulation;
 mod steps;
 mod storage;
 mod sync;
+mod tools;
 mod transfer;
 mod udp;
 mod unused_volumes;
@@ -43,6 +53,7 @@ mod worker;
 use std::{
     collections::BTreeMap,
     net::IpAddr,
+    ops::Deref,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
@@ -69,6 +80,7 @@ use crate::{
 };
 pub use access::file_tool;
 use disks::Disks;
+use host::{Containers as _, Host, Network as _};
 pub use relay::detect_vanished_peers;
 use reserve::Reserve;
 use storage::Storage;
@@ -87,18 +99,24 @@ const URGENT_GRACE: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug)]
 pub struct Apps(Arc<Shared>);
 
+/// The [`Host`] on a real node.
 #[derive(Debug)]
-struct Shared {
+struct Pi {
     config: Arc<AgentConfig>,
     members: Members,
     client: Client,
     /// The client for volumes and forwarded connections.
     bulk: Client,
-    /// Set once the agent runs, if it has Docker.
-    engine: OnceLock<Arc<DockerEngine>>,
     /// `None` on a virtual Pi, which must not touch the host's disks.
     disks: Option<Disks>,
-    reserve: Arc<Reserve>,
+    reserve: Reserve,
+}
+
+#[derive(Debug)]
+struct Shared<H: Host = Pi> {
+    host: Arc<H>,
+    /// Set once the agent runs, if it has Docker.
+    engine: OnceLock<Arc<H::Engine>>,
     /// Written by `sync`. `None` until the leader has responded.
     orders: watch::Sender<Option<Arc<Orders>>>,
     /// Whether the leader has responded within the lease.
@@ -108,7 +126,7 @@ struct Shared {
     /// Changes when a container exits or changes its health.
     events: watch::Sender<()>,
     /// The copies that have a worker.
-    copies: Mutex<BTreeMap<Generation, Arc<Storage>>>,
+    copies: Mutex<BTreeMap<Generation, Arc<Storage<H>>>>,
     /// The addresses of the running services, by copy and service.
     addresses: Mutex<BTreeMap<Generation, BTreeMap<String, IpAddr>>>,
     limits: relay::Limits,
@@ -116,6 +134,15 @@ struct Shared {
     udp_senders: udp::Clients,
     /// The clients of the UDP services that run here, through any node.
     udp_sockets: udp::Clients,
+}
+
+/// Code that only runs on a real node, such as port forwarding, uses the node's parts directly.
+impl Deref for Shared {
+    type Target = Pi;
+
+    fn deref(&self) -> &Pi {
+        &self.host
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -142,24 +169,14 @@ pub(crate) struct Surroundings {
 
 impl Apps {
     pub(crate) fn new(config: Arc<AgentConfig>, members: Members, client: Client, bulk: Client) -> Self {
-        Self(Arc::new(Shared {
+        Self(Arc::new(Shared::new(Pi {
             disks: config.is_its_own_machine().then(|| Disks::new(&config.root)),
-            reserve: Arc::new(Reserve::new(&config.state_dir)),
+            reserve: Reserve::new(&config.state_dir),
             config,
             members,
             client,
             bulk,
-            engine: OnceLock::new(),
-            orders: watch::Sender::default(),
-            has_lease: watch::Sender::default(),
-            report: watch::Sender::default(),
-            events: watch::Sender::default(),
-            copies: Mutex::default(),
-            addresses: Mutex::default(),
-            limits: relay::Limits::default(),
-            udp_senders: udp::Clients::default(),
-            udp_sockets: udp::Clients::default(),
-        }))
+        })))
     }
 
     /// Lets this node run apps. Without Docker, it only forwards connections to other nodes.
@@ -170,7 +187,7 @@ impl Apps {
     /// Runs until `stop` is cancelled. The containers keep running afterwards, unless the node has left its bramble.
     pub(crate) async fn run(self, around: Surroundings, stop: CancellationToken) {
         let (shared, mut notice) = (&self.0, around.notice);
-        let has_apps = || shared.members.gateway().routes().apps;
+        let has_apps = || shared.host.has_apps();
         // A disk must be listed before the first app can be deployed or restored to it.
         let has_disk = || {
             shared
@@ -207,16 +224,34 @@ impl Apps {
     }
 }
 
-impl Shared {
-    fn orders(&self) -> Arc<Orders> {
-        self.orders.borrow().clone().unwrap_or_default()
-    }
-
+impl Pi {
     fn peer(&self, id: NodeId) -> Option<Peer> {
         Some(Peer {
             id,
             address: self.members.address(id)?,
         })
+    }
+}
+
+impl<H: Host> Shared<H> {
+    fn new(host: H) -> Self {
+        Self {
+            host: Arc::new(host),
+            engine: OnceLock::new(),
+            orders: watch::Sender::default(),
+            has_lease: watch::Sender::default(),
+            report: watch::Sender::default(),
+            events: watch::Sender::default(),
+            copies: Mutex::default(),
+            addresses: Mutex::default(),
+            limits: relay::Limits::default(),
+            udp_senders: udp::Clients::default(),
+            udp_sockets: udp::Clients::default(),
+        }
+    }
+
+    fn orders(&self) -> Arc<Orders> {
+        self.orders.borrow().clone().unwrap_or_default()
     }
 
     /// Gives each ordered copy a worker, and removes the containers of all others.
@@ -253,12 +288,14 @@ impl Shared {
             if updates.borrow().is_some() {
                 engine.prune_saved_logs(&self.orders());
             }
-            if orders.copies.is_empty() {
-                self.reserve.release();
+            if orders.copies.is_empty()
+                && let Some(reserve) = self.host.reserve()
+            {
+                reserve.release();
             }
             for (copy, order) in &orders.copies {
                 running.entry(*copy).or_insert_with(|| {
-                    let storage = Arc::new(Storage::new(self, engine.clone(), *copy, order));
+                    let storage = Arc::new(Storage::new(self.host.clone(), engine.clone(), *copy, order));
                     lock(&self.copies).insert(*copy, storage.clone());
                     workers.spawn(worker::run(self.clone(), storage))
                 });
@@ -285,7 +322,9 @@ impl Shared {
         }
         Ok(())
     }
+}
 
+impl Shared {
     async fn forward_events(&self) {
         let Some(engine) = self.engine.get() else {
             return;

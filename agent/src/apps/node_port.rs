@@ -1,6 +1,6 @@
 //! Serves other nodes' requests about apps: tunnels, volumes, commands, files, logs and disks.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, sync::Arc};
 
 use api::{
     Generation, Message, NodeId, ToMessage,
@@ -23,18 +23,14 @@ use http_body::Frame;
 use http_body_util::{BodyExt as _, Limited, StreamBody};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
-use tokio::time::sleep;
 
 use super::{
-    Apps, access, exclusions, forbidden, lock,
+    Apps, access, exclusions, forbidden,
     relay::{Connection, Party, TUNNEL, Target, join},
     storage::Storage,
     transfer, udp, unused_volumes,
 };
 use crate::engine::LogsWanted;
-
-/// How often and how long to wait for this node's order, which can arrive just after another node's request.
-const ORDER_WAIT: (u32, Duration) = (300, Duration::from_millis(50));
 
 fn streamed(pieces: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Response<Body> {
     Response::new(Body::other(StreamBody::new(pieces.map_ok(Frame::data))))
@@ -56,12 +52,12 @@ impl Apps {
                     .uri()
                     .query()
                     .and_then(|copy| Some((peer, copy.parse().ok()?)));
-                match reader.is_some() || is_controller {
-                    true => {
-                        self.export(copy, reader, exclusions::tar_options(request.headers()))
-                            .await
-                    }
-                    false => Err(forbidden()),
+                let excluded = exclusions::volumes(request.headers());
+                match excluded.filter(|_| reader.is_some() || is_controller) {
+                    Some(excluded) => transfer::export(self.0.clone(), copy, reader, excluded)
+                        .await
+                        .map(streamed),
+                    None => Err(forbidden()),
                 }
             }
             (_, Some(target), _) => self.tunnel(peer, target, request).await,
@@ -94,48 +90,21 @@ impl Apps {
         copy: Generation,
         allows: impl Fn(&Order) -> bool,
     ) -> Result<(Arc<Storage>, Order), Message> {
-        for _ in 0..ORDER_WAIT.0 {
-            let storage = lock(&self.0.copies).get(&copy).cloned();
-            let order = self
-                .0
-                .orders()
-                .copies
-                .get(&copy)
-                .filter(|order| allows(order))
-                .cloned();
-            if let Some(found) = storage.zip(order) {
-                return Ok(found);
-            }
-            sleep(ORDER_WAIT.1).await;
-        }
-        Err(forbidden())
-    }
-
-    /// Sends a copy for a backup, or to the `reader` of a transfer. A reader must wait for the order that names it, because
-    /// only that order keeps a moving app from writing afterwards.
-    async fn export(
-        &self,
-        copy: Generation,
-        reader: Option<(NodeId, Generation)>,
-        exclusions: Option<String>,
-    ) -> Result<Response<Body>, Message> {
-        let exclusions = exclusions.ok_or_else(forbidden)?;
-        let allows = |order: &Order| {
-            matches!(order.task, Task::Keep | Task::Run { .. })
-                && (reader.is_none() || order.reader == reader)
-        };
-        let (storage, order) = self.ordered(copy, allows).await?;
-        transfer::export(self.0.clone(), storage, Order { reader, ..order }, exclusions).map(streamed)
+        self.0.ordered(copy, allows).await
     }
 
     async fn import(&self, copy: Generation, body: Incoming) -> Result<Response<Body>, Message> {
         let (storage, _) = self.ordered(copy, |order| order.task == Task::Await).await?;
         let _gate = storage.gate.lock().await;
         if storage.folder().is_err() {
+            let archive = Box::pin(
+                body.into_data_stream()
+                    .map(|piece| piece.map_err(io::Error::other)),
+            );
             tokio::select! {
                 biased;
                 () = self.0.until_order_changes(&storage, |order| order.task == Task::Await) => return Err(forbidden()),
-                imported = transfer::import(&self.0, &storage, body.into_data_stream()) => imported.map_err(|error| error.message())?,
+                imported = transfer::import(&self.0, &storage, archive) => imported.map_err(|error| error.message())?,
             }
         }
         self.0

@@ -17,17 +17,16 @@ use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
 use super::{
-    Shared, lock,
+    Shared,
+    host::{Containers, Host},
+    lock,
     steps::{History, Step, decide},
     storage::{Storage, fingerprint},
     worker::reason,
 };
 use crate::engine::{
     EngineError, Progress,
-    docker::{
-        DockerEngine,
-        apps::{AppContainer, ContainerState, NewContainer},
-    },
+    docker::apps::{AppContainer, ContainerState, NewContainer},
 };
 
 /// The longest time that a service has to stop. It is well below the time that a node has to power off.
@@ -35,7 +34,7 @@ const MAX_GRACE: Duration = Duration::from_secs(240);
 
 /// Stops containers, each before those that it depends on. With `grace`, they all stop at once within that time.
 pub(super) async fn stop(
-    engine: &DockerEngine,
+    engine: &Arc<impl Containers>,
     containers: &[AppContainer],
     grace: Option<Duration>,
 ) -> Result<(), EngineError> {
@@ -163,10 +162,10 @@ impl Default for Services {
 
 impl Services {
     /// Takes every step that is due, and returns the time until the next one.
-    pub(super) async fn pass(
+    pub(super) async fn pass<H: Host>(
         &mut self,
-        shared: &Arc<Shared>,
-        storage: &Arc<Storage>,
+        shared: &Arc<Shared<H>>,
+        storage: &Arc<Storage<H>>,
         order: &Order,
     ) -> Result<Option<Duration>, EngineError> {
         let engine = &storage.engine;
@@ -200,10 +199,10 @@ impl Services {
         pause
     }
 
-    async fn converge(
+    async fn converge<H: Host>(
         &mut self,
-        shared: &Shared,
-        storage: &Storage,
+        shared: &Shared<H>,
+        storage: &Storage<H>,
         order: &Order,
         resolved: &Resolved,
     ) -> Result<Option<Duration>, EngineError> {
@@ -298,9 +297,9 @@ impl Services {
 }
 
 /// Fetches the app's images, and reports the progress.
-async fn resolve(
-    shared: &Arc<Shared>,
-    storage: &Arc<Storage>,
+async fn resolve<H: Host>(
+    shared: &Arc<Shared<H>>,
+    storage: &Arc<Storage<H>>,
     order: &Order,
 ) -> Result<Resolved, EngineError> {
     let model = order.model.as_deref().cloned().unwrap_or_default();
@@ -335,14 +334,17 @@ async fn resolve(
     Ok(resolved)
 }
 
-async fn create(
-    storage: &Storage,
+async fn create<H: Host>(
+    storage: &Storage<H>,
     order: &Order,
     resolved: &Resolved,
     name: &str,
     containers: &[AppContainer],
 ) -> Result<String, EngineError> {
     let service = &resolved.model.services[name];
+    let binds = storage
+        .binds(name, &service.mounts, &resolved.model.volumes)
+        .await?;
     let writable = service.mounts.iter().filter_map(|mount| match &mount.source {
         MountSource::Volume {
             name,
@@ -362,7 +364,7 @@ async fn create(
         fingerprint: &resolved.fingerprint(name, service, containers),
         aliases: resolved.aliases(name),
         network_of: owner.map(|container| container.id.as_str()),
-        binds: storage.binds(name, &service.mounts, &resolved.model.volumes)?,
+        binds,
         volumes: writable.collect(),
     };
     storage.engine.create_service(&new).await

@@ -1,18 +1,9 @@
-//! The files of one copy.
-//!
-//! ```text
-//! DISK/apps/BRAMBLE/APP-GENERATION/volumes/NAME   a volume
-//! DISK/apps/BRAMBLE/APP-GENERATION/created/NAME   its marker, which proves that it was created (see `sent_files`)
-//! DISK/apps/BRAMBLE/APP-GENERATION.part/          a copy that is being received or deleted
-//! MEMORY/apps/GENERATION/                         read-only files of services, and the pipes of tools
-//! ```
+//! Checks and changes the files of one copy. `layout` describes them.
 
 use std::{
     collections::BTreeMap,
     ffi::OsString,
-    fs::{self, DirBuilder},
     io,
-    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -31,22 +22,12 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::{Mutex, Notify};
 
 use super::{
-    Shared,
-    disks::Disks,
+    Pi,
+    host::{Containers as _, Host, Kind},
+    layout::{DiskOperation, FOLDERS, Layout},
     reserve::{self, Reserve},
-    sent_files::{write_file, write_files},
 };
-use crate::{
-    engine::{
-        EngineError,
-        docker::{
-            DockerEngine,
-            apps::{Bind, Tool},
-        },
-        open_folder,
-    },
-    files::in_memory,
-};
+use crate::engine::{EngineError, docker::apps::Bind};
 
 /// Returns a short hash of `value`.
 pub(super) fn fingerprint(value: &impl Serialize) -> String {
@@ -62,48 +43,40 @@ pub(super) fn io_failed(error: io::Error) -> EngineError {
 
 /// One copy of an app's volumes.
 #[derive(Debug)]
-pub(super) struct Storage {
+pub(super) struct Storage<H: Host = Pi> {
     pub(super) copy: Generation,
-    pub(super) engine: Arc<DockerEngine>,
+    pub(super) host: Arc<H>,
+    pub(super) engine: Arc<H::Engine>,
     /// Held by whoever starts, stops or pauses the copy's containers, or fills the copy.
     pub(super) gate: Arc<Mutex<()>>,
     /// Requests a measurement of the volumes before the next regular one.
     pub(super) measure: Notify,
     disk: Option<String>,
-    disks: Option<Disks>,
-    state_dir: PathBuf,
     /// The copy's path on its disk.
     relative: PathBuf,
-    memory: PathBuf,
-    reserve: Arc<Reserve>,
+    pub(super) memory: PathBuf,
     was_card_full: AtomicBool,
 }
 
-impl Storage {
-    pub(super) fn new(shared: &Shared, engine: Arc<DockerEngine>, copy: Generation, order: &Order) -> Self {
-        let config = &shared.config;
+impl<H: Host> Storage<H> {
+    pub(super) fn new(host: Arc<H>, engine: Arc<H::Engine>, copy: Generation, order: &Order) -> Self {
         Self {
             copy,
             engine,
             gate: Arc::default(),
             measure: Notify::new(),
             disk: order.disk.clone(),
-            disks: shared.disks.clone(),
-            state_dir: config.state_dir.clone(),
-            relative: ["apps", &config.bramble, &format!("{}-{copy}", order.app)]
+            relative: ["apps", host.bramble(), &format!("{}-{copy}", order.app)]
                 .iter()
                 .collect(),
-            memory: in_memory(config.node).join("apps").join(copy.to_string()),
-            reserve: shared.reserve.clone(),
+            memory: host.memory().join("apps").join(copy.to_string()),
             was_card_full: AtomicBool::new(false),
+            host,
         }
     }
 
     fn disk(&self) -> Result<PathBuf, Message> {
-        let Some(id) = &self.disk else {
-            return Ok(self.state_dir.clone());
-        };
-        let path = self.disks.as_ref().and_then(|disks| disks.path(id));
+        let path = self.host.mount_point(self.disk.as_deref());
         path.ok_or_else(|| {
             message!(
                 "apps.disk-missing",
@@ -115,12 +88,9 @@ impl Storage {
     /// Returns the folder of the complete copy.
     pub(super) fn folder(&self) -> Result<PathBuf, Message> {
         let folder = self.disk()?.join(&self.relative);
-        let is_complete = ["volumes", "created"].iter().all(|name| {
-            folder
-                .join(name)
-                .symlink_metadata()
-                .is_ok_and(|found| found.is_dir())
-        });
+        let is_complete = FOLDERS
+            .iter()
+            .all(|name| self.host.kind(&folder.join(name)) == Some(Kind::Folder));
         is_complete.then_some(folder).ok_or_else(|| message!("apps.volumes-missing", "the app's volumes are missing from its Pi, so it was not started; remove it and restore a backup"))
     }
 
@@ -128,17 +98,11 @@ impl Storage {
     /// copy must not replace a standby copy or a backup.
     pub(super) fn intact_folder(&self) -> Result<PathBuf, Message> {
         let folder = self.folder()?;
-        let names = |list: &str| {
-            fs::read_dir(folder.join(list))
-                .into_iter()
-                .flatten()
-                .flatten()
-                .map(|entry| entry.file_name())
-        };
+        let names = |list: &str| self.host.list(&folder.join(list)).into_iter();
         // A link could make Docker mount any folder of the node.
         let is_missing = |name: &OsString| {
-            let found = folder.join("volumes").join(name).symlink_metadata();
-            !found.is_ok_and(|found| !found.is_symlink())
+            let found = self.host.kind(&folder.join("volumes").join(name));
+            matches!(found, None | Some(Kind::Link))
         };
         match names("created").chain(names("volumes")).find(is_missing) {
             Some(name) => Err(message!(
@@ -159,7 +123,7 @@ impl Storage {
     /// Whether the card is too full for the app to run.
     pub(super) fn is_card_full(&self) -> bool {
         let was_full = self.was_card_full.load(Ordering::Relaxed);
-        let room = self.reserve.room();
+        let room = self.host.reserve().and_then(Reserve::room);
         let is_full = room.is_some_and(|room| reserve::is_reached(room, self.disk.is_none(), was_full));
         self.was_card_full.store(is_full, Ordering::Relaxed);
         is_full
@@ -170,126 +134,50 @@ impl Storage {
         self.disk.is_none() && self.is_card_full()
     }
 
-    fn partial(&self) -> Result<PathBuf, EngineError> {
-        Ok(self
-            .disk()
-            .map_err(EngineError::Refused)?
-            .join(&self.relative)
-            .with_added_extension("part"))
-    }
-
-    /// Returns an empty folder to fill, and then to pass to [`Self::complete`].
-    pub(super) async fn begin(&self) -> Result<PathBuf, EngineError> {
-        let partial = self.partial()?;
-        self.remove(&partial).await?;
-        private_folder(&partial).map_err(io_failed)?;
-        Ok(partial)
-    }
-
-    /// Makes all changes to the copy's disk durable.
-    async fn sync(&self) -> Result<(), EngineError> {
+    fn layout(&self) -> Result<Layout, EngineError> {
         let disk = self.disk().map_err(EngineError::Refused)?;
-        let sync = tokio::task::spawn_blocking(move || Ok(rustix::fs::syncfs(fs::File::open(disk)?)?));
-        sync.await
-            .unwrap_or_else(|error| Err(io::Error::other(error)))
-            .map_err(io_failed)
+        Ok(Layout::new(disk, &self.relative))
     }
 
-    /// Makes a filled folder durable, and then makes it the copy.
-    pub(super) async fn complete(&self, partial: PathBuf) -> Result<(), EngineError> {
-        self.sync().await?;
-        fs::rename(&partial, partial.with_extension("")).map_err(io_failed)?;
-        self.sync().await?;
+    /// Applies the operations in order, and stops at the first error.
+    async fn apply(&self, operations: Vec<DiskOperation>) -> Result<(), EngineError> {
+        for operation in operations {
+            H::apply(self, &operation).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns an empty folder to fill before calling [`Self::complete`].
+    pub(super) async fn begin(&self) -> Result<PathBuf, EngineError> {
+        let layout = self.layout()?;
+        self.apply(layout.begin()).await?;
+        Ok(layout.partial)
+    }
+
+    /// Makes the filled folder durable, and then makes it the copy.
+    pub(super) async fn complete(&self) -> Result<(), EngineError> {
+        self.apply(self.layout()?.complete()).await?;
         self.folder().map(drop).map_err(EngineError::Refused)
     }
 
-    /// Creates the copy without any volumes, unless it exists.
+    /// Makes an existing copy durable.
+    pub(super) async fn sync(&self) -> Result<(), EngineError> {
+        self.apply(self.layout()?.confirm()).await
+    }
+
+    /// Creates the copy without any volumes.
     pub(super) async fn create(&self) -> Result<(), EngineError> {
-        if self.folder().is_ok() {
-            return Ok(());
-        }
-        let partial = self.begin().await?;
-        for name in ["volumes", "created"] {
-            open_folder(&partial.join(name)).map_err(io_failed)?;
-        }
-        self.complete(partial).await
+        self.apply(self.layout()?.create()).await
     }
 
     /// Deletes the copy.
     pub(super) async fn delete(&self) -> Result<(), EngineError> {
         self.engine.remove_tools(Some(self.copy)).await?;
         self.engine.remove_app_resources(Some(self.copy)).await?;
-        let partial = self.partial()?;
-        self.remove(&partial).await?;
-        // A half-deleted copy must not look complete.
-        let complete = partial.with_extension("");
-        if complete.exists() {
-            fs::rename(complete, &partial).map_err(io_failed)?;
-            self.sync().await?;
-            self.remove(&partial).await?;
-        }
-        _ = fs::remove_dir_all(&self.memory);
-        self.sync().await
-    }
-
-    async fn remove(&self, folder: &Path) -> Result<(), EngineError> {
-        if !folder.exists() {
-            return Ok(());
-        }
-        self.run_tool(
-            "write",
-            folder,
-            "find . -mindepth 1 -delete",
-            &self.scratch("write")?,
-        )
-        .await?;
-        fs::remove_dir(folder).map_err(io_failed)
-    }
-
-    /// Returns an empty folder in memory, which the tool `name` sees as `/io`.
-    pub(super) fn scratch(&self, name: &str) -> Result<PathBuf, EngineError> {
-        self.renew(&self.memory.join(name))
-    }
-
-    fn renew(&self, folder: &Path) -> Result<PathBuf, EngineError> {
-        _ = fs::remove_dir_all(folder);
-        private_folder(&self.memory)
-            .and_then(|()| private_folder(folder))
-            .map_err(io_failed)?;
-        Ok(folder.to_owned())
-    }
-
-    /// Runs a shell script in `folder`. Only the tool `write` can change it.
-    pub(super) async fn run_tool(
-        &self,
-        name: &str,
-        folder: &Path,
-        script: &str,
-        scratch: &Path,
-    ) -> Result<(), EngineError> {
-        let tool = Tool {
-            copy: self.copy,
-            name,
-            script: &format!("exec 2>/io/errors; umask 022; cd /data; {script}"),
-            binds: vec![
-                Bind::new(folder, "/data", name != "write"),
-                Bind::new(scratch, "/io", false),
-            ],
-        };
-        if Box::pin(self.engine.run_tool(tool)).await? {
-            return Ok(());
-        }
-        let errors = fs::read(scratch.join("errors")).unwrap_or_default();
-        let error = String::from_utf8_lossy(&errors)
-            .lines()
-            .next()
-            .unwrap_or("killed")
-            .to_owned();
-        Err(EngineError::Refused(message!(
-            "apps.tool-failed",
-            "failed to read or write the volumes: {error}",
-            error
-        )))
+        let layout = self.layout()?;
+        let mut operations = layout.delete(self.host.kind(&layout.folder).is_some());
+        operations.push(DiskOperation::Forget(self.memory.clone()));
+        self.apply(operations).await
     }
 
     fn service_files(&self, service: &str) -> PathBuf {
@@ -298,52 +186,53 @@ impl Storage {
 
     /// Whether [`Self::binds`] was called for the service since the machine or the app was started.
     pub(super) fn has_service_files(&self, service: &str) -> bool {
-        self.service_files(service).exists()
+        self.host.kind(&self.service_files(service)).is_some()
     }
 
-    pub(super) fn remove_service_files(&self) {
-        _ = fs::remove_dir_all(self.memory.join("services"));
+    pub(super) async fn remove_service_files(&self) -> Result<(), EngineError> {
+        self.apply(vec![DiskOperation::Forget(self.memory.join("services"))])
+            .await
     }
 
     /// Writes a service's read-only files, and returns everything that it mounts.
-    pub(super) fn binds(
+    pub(super) async fn binds(
         &self,
         service: &str,
         mounts: &[Mount],
         volumes: &BTreeMap<String, Volume>,
     ) -> Result<Vec<Bind>, EngineError> {
         let folder = self.folder().map_err(EngineError::Refused)?;
-        let files = self.renew(&self.service_files(service))?;
+        let files = self.service_files(service);
+        let mut operations = vec![
+            DiskOperation::Forget(files.clone()),
+            DiskOperation::CreatePrivateFolder(files.clone()),
+        ];
         let bind = |(index, Mount { target, source }): (usize, &Mount)| {
             let path = files.join(index.to_string());
             match source {
-                MountSource::Volume { name, read_only } => Ok(Bind {
+                MountSource::Volume { name, read_only } => Bind {
                     copies_image: volumes
                         .get(name)
                         .is_some_and(|volume| !volume.no_copy && volume.file.is_none()),
                     ..Bind::new(folder.join("volumes").join(name), target, *read_only)
-                }),
-                MountSource::File(file) => write_file(&path, file).map(|()| Bind::new(path, target, true)),
-                MountSource::Folder(files) => {
-                    write_files(&path, files).map(|()| Bind::new(path, target, true))
+                },
+                MountSource::File(file) => {
+                    operations.push(DiskOperation::WriteFile(path.clone(), file.clone()));
+                    Bind::new(path, target, true)
                 }
-                MountSource::LocalTime => Ok(Bind::new("/etc/localtime", target, true)),
+                MountSource::Folder(files) => {
+                    operations.push(DiskOperation::WriteFolder(path.clone(), files.clone()));
+                    Bind::new(path, target, true)
+                }
+                MountSource::LocalTime => Bind::new("/etc/localtime", target, true),
             }
         };
-        let binds: Vec<_> = mounts
-            .iter()
-            .enumerate()
-            .map(bind)
-            .collect::<io::Result<_>>()
-            .map_err(io_failed)?;
+        let binds: Vec<_> = mounts.iter().enumerate().map(bind).collect();
+        self.apply(operations).await?;
         // A node without a time zone uses UTC, as containers do.
         Ok(binds
             .into_iter()
             .filter(|bind| bind.source != Path::new("/etc/localtime") || bind.source.exists())
             .collect())
     }
-}
-
-fn private_folder(path: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path)
 }

@@ -1,42 +1,26 @@
-//! Sends and receives a copy as a tar archive, in constant memory. `tar` runs as a tool, and is connected by a named pipe.
+//! Sends and receives a copy as an archive, in constant memory.
 
-use std::{
-    io,
-    path::{Path, PathBuf},
-    pin::pin,
-    sync::Arc,
-    time::Duration,
-};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
 use api::{
     Generation, Message, NodeId, ToMessage,
-    apps::sync::{COPY_PREFIX, Order, Reason, Task},
+    apps::sync::{Order, Task},
     message,
 };
-use bytes::{Bytes, BytesMut};
-use futures_util::{Stream, StreamExt as _, stream};
-use http::Request;
-use http_body_util::{BodyExt as _, Limited};
-use rustix::fs::{CWD, FileType, Mode};
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::unix::pipe,
     sync::mpsc,
-    time::{Instant, sleep, timeout},
+    time::{Instant, timeout},
 };
-use transport::Body;
 
 use super::{
-    Shared, services,
-    storage::{Storage, io_failed},
+    Shared,
+    host::{Archive, Containers as _, Host},
+    services,
+    storage::Storage,
 };
 use crate::engine::{EngineError, docker::apps::ContainerState};
-
-/// The options that preserve everything about the files.
-const TAR: &str = "tar --numeric-owner --xattrs --xattrs-include='*' --blocking-factor=256 --file=/io/pipe";
-
-/// The size of the pipe, and of the pieces that are sent.
-const PIECE: usize = 256 << 10;
 
 /// The time limit for one piece. An app is paused while it is sent, so a stalled reader must not hold it up for long.
 const STALL: Duration = Duration::from_secs(120);
@@ -44,28 +28,41 @@ const STALL: Duration = Duration::from_secs(120);
 /// The time between reports of progress.
 const PROGRESS: Duration = Duration::from_millis(500);
 
-fn interrupted() -> EngineError {
+pub(super) fn interrupted() -> EngineError {
     EngineError::Refused(message!(
         "apps.transfer-interrupted",
         "the transfer of the volumes was interrupted"
     ))
 }
 
-fn make_pipe(scratch: &Path) -> Result<PathBuf, EngineError> {
-    let path = scratch.join("pipe");
-    rustix::fs::mknodat(CWD, &path, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)
-        .map_err(|error| io_failed(error.into()))?;
-    Ok(path)
+/// Passes on a piece of an archive, unless the reader has stalled.
+pub(super) async fn send_piece(pieces: &mpsc::Sender<Bytes>, piece: Bytes) -> Result<(), EngineError> {
+    pieces.send_timeout(piece, STALL).await.map_err(|_| interrupted())
 }
 
-/// Streams the copy. A running app is paused meanwhile, so the archive holds what a power cut would leave. The stream ends
-/// with an error unless the archive is complete.
-pub(super) fn export(
-    shared: Arc<Shared>,
-    storage: Arc<Storage>,
+/// Streams the copy for a backup, or to the `reader` of a transfer. A reader must wait for the order that names it, because
+/// only that order keeps a moving app from writing afterwards.
+///
+/// A running app is paused meanwhile, so the archive holds what a power cut would leave.
+pub(super) async fn export<H: Host>(
+    shared: Arc<Shared<H>>,
+    copy: Generation,
+    reader: Option<(NodeId, Generation)>,
+    excluded: Vec<String>,
+) -> Result<Archive, Message> {
+    let allows = |order: &Order| {
+        matches!(order.task, Task::Keep | Task::Run { .. }) && (reader.is_none() || order.reader == reader)
+    };
+    let (storage, order) = shared.ordered(copy, allows).await?;
+    start_export(shared, storage, Order { reader, ..order }, excluded)
+}
+
+fn start_export<H: Host>(
+    shared: Arc<Shared<H>>,
+    storage: Arc<Storage<H>>,
     order: Order,
-    exclusions: String,
-) -> Result<impl Stream<Item = io::Result<Bytes>>, Message> {
+    excluded: Vec<String>,
+) -> Result<Archive, Message> {
     let folder = storage.intact_folder()?;
     let (pieces, receiver) = mpsc::channel(2);
     let sender = tokio::spawn(async move {
@@ -82,7 +79,7 @@ pub(super) fn export(
             _ = lease_ends, if order.task == (Task::Run { leased: true }) => Err(interrupted()),
             () = shared.until_order_changes(&storage, is_same) => Err(interrupted()),
             () = pieces.closed() => Err(interrupted()),
-            sent = Box::pin(send(&storage, &folder, order.task, &exclusions, &pieces)) => sent,
+            sent = Box::pin(send(&storage, &folder, order.task, &excluded, &pieces)) => sent,
         };
         if let Err(error) = &sent {
             tracing::warn!(app = order.app, error = %error.message(), "failed to send the volumes");
@@ -93,21 +90,24 @@ pub(super) fn export(
         shared.events.send_replace(());
         sent.is_ok()
     });
-    Ok(stream::unfold(Some((receiver, sender)), |state| async move {
-        let (mut receiver, sender) = state?;
-        match receiver.recv().await {
-            Some(piece) => Some((Ok(piece), Some((receiver, sender)))),
-            None if sender.await.unwrap_or(false) => None,
-            None => Some((Err(io::ErrorKind::BrokenPipe.into()), None)),
-        }
-    }))
+    Ok(Box::pin(stream::unfold(
+        Some((receiver, sender)),
+        |state| async move {
+            let (mut receiver, sender) = state?;
+            match receiver.recv().await {
+                Some(piece) => Some((Ok(piece), Some((receiver, sender)))),
+                None if sender.await.unwrap_or(false) => None,
+                None => Some((Err(io::Error::from(io::ErrorKind::BrokenPipe)), None)),
+            }
+        },
+    )))
 }
 
-async fn send(
-    storage: &Storage,
+async fn send<H: Host>(
+    storage: &Storage<H>,
     folder: &Path,
     task: Task,
-    exclusions: &str,
+    excluded: &[String],
     pieces: &mpsc::Sender<Bytes>,
 ) -> Result<(), EngineError> {
     let engine = &storage.engine;
@@ -122,81 +122,35 @@ async fn send(
     } else {
         services::stop(engine, &containers, None).await?;
     }
-    let scratch = storage.scratch("read")?;
-    let mut pipe = pipe::OpenOptions::new()
-        .open_receiver(make_pipe(&scratch)?)
-        .map_err(io_failed)?;
-    _ = rustix::pipe::fcntl_setpipe_size(&pipe, PIECE);
-    let forward = async {
-        loop {
-            let mut piece = BytesMut::with_capacity(PIECE);
-            if pipe.read_buf(&mut piece).await.map_err(io_failed)? == 0 {
-                return Ok(());
-            }
-            pieces
-                .send_timeout(piece.freeze(), STALL)
-                .await
-                .map_err(|_| interrupted())?;
-        }
-    };
-    let script =
-        format!("{TAR} --create --format=pax --sparse --warning=no-file-ignored {exclusions}created volumes");
-    tokio::try_join!(storage.run_tool("read", folder, &script, &scratch), forward).map(drop)
+    H::pack(storage, folder, excluded, pieces).await
 }
 
-/// Fills the copy from the copy `source` on the node `from`, unless it is complete.
-pub(super) async fn fetch(
-    shared: &Shared,
-    storage: &Storage,
+/// Fills the copy from the copy `source` on the node `from`.
+pub(super) async fn fetch<H: Host>(
+    shared: &Shared<H>,
+    storage: &Storage<H>,
     from: NodeId,
     source: Generation,
 ) -> Result<(), EngineError> {
-    if storage.folder().is_ok() {
-        return Ok(());
-    }
-    let request = Request::get(format!("{COPY_PREFIX}{source}?{}", storage.copy))
-        .body(Body::empty())
-        .map_err(|_| interrupted())?;
-    let response = shared
-        .bulk
-        .request(shared.peer(from).ok_or_else(interrupted)?, request)
-        .await;
-    let response = response.map_err(|error| EngineError::Refused(error.message()))?;
-    if response.status().is_success() {
-        return import(shared, storage, response.into_body().into_data_stream()).await;
-    }
-    let body = Limited::new(response.into_body(), 16 << 10)
-        .collect()
-        .await
-        .map_err(|_| interrupted())?;
-    let reason: Reason = serde_json::from_slice(&body.to_bytes()).map_err(|_| interrupted())?;
-    Err(EngineError::Refused(reason.message()))
+    let archive = shared.host.download(from, source, storage.copy).await?;
+    import(shared, storage, archive).await
 }
 
 /// Fills the copy from an archive. The copy appears only if the stream ends without an error.
-pub(super) async fn import<E>(
-    shared: &Shared,
-    storage: &Storage,
-    archive: impl Stream<Item = Result<Bytes, E>>,
+pub(super) async fn import<H: Host>(
+    shared: &Shared<H>,
+    storage: &Storage<H>,
+    mut archive: Archive,
 ) -> Result<(), EngineError> {
     let partial = storage.begin().await?;
-    let scratch = storage.scratch("write")?;
-    let path = make_pipe(&scratch)?;
-    let forward = async {
-        // This fails until the tool has opened its end.
-        let mut pipe = loop {
-            match pipe::OpenOptions::new().open_sender(&path) {
-                Ok(pipe) => break pipe,
-                Err(_) => sleep(Duration::from_millis(5)).await,
-            }
-        };
-        _ = rustix::pipe::fcntl_setpipe_size(&pipe, PIECE);
-        let (mut archive, mut received, mut reported) = (pin!(archive), 0, Instant::now());
+    let (pieces, receiver) = mpsc::channel(2);
+    let forward = async move {
+        let (mut received, mut reported) = (0, Instant::now());
         while let Some(piece) = timeout(STALL, archive.next()).await.map_err(|_| interrupted())? {
             let piece = piece.map_err(|_| interrupted())?;
-            // If tar has exited, its result says whether it was finished.
-            _ = pipe.write_all(&piece).await;
             received += piece.len() as u64;
+            // If the unpacking has ended, its result says whether it was finished.
+            _ = pieces.send(piece).await;
             if reported.elapsed() >= PROGRESS {
                 if storage.is_full() {
                     return Err(EngineError::Refused(message!(
@@ -210,13 +164,10 @@ pub(super) async fn import<E>(
         }
         Ok(())
     };
-    let script = format!(
-        "{TAR} --extract --read-full-records --same-permissions --same-owner --warning=no-timestamp created volumes"
-    );
-    if let Err(error) = tokio::try_join!(storage.run_tool("write", &partial, &script, &scratch), forward) {
+    if let Err(error) = tokio::try_join!(H::unpack(storage, &partial, receiver), forward) {
         // This frees the space.
         _ = storage.begin().await;
         return Err(error);
     }
-    storage.complete(partial).await
+    storage.complete().await
 }

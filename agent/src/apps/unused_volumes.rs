@@ -1,6 +1,6 @@
 //! Finds and deletes the volumes that an app no longer mounts.
 
-use std::{collections::BTreeSet, fs};
+use std::collections::BTreeSet;
 
 use api::{Message, ToMessage, apps::Model};
 
@@ -8,15 +8,16 @@ use super::{
     Shared,
     file_ops::{Operation, STAGING},
     forbidden,
+    host::Host,
     sent_files::is_safe,
     storage::Storage,
 };
 
-impl Storage {
+impl<H: Host> Storage<H> {
     /// Returns the volumes that are not in `model`, which must include those of the images.
     pub(super) fn unused_volumes(&self, model: &Model) -> Option<BTreeSet<String>> {
-        let entries = fs::read_dir(self.folder().ok()?.join("volumes")).ok()?.flatten();
-        let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+        let entries = self.host.list(&self.folder().ok()?.join("volumes"));
+        let names = entries.into_iter().filter_map(|name| name.into_string().ok());
         Some(
             names
                 .filter(|name| is_safe(name) && !model.volumes.contains_key(name))

@@ -1,19 +1,21 @@
-//! Carries out the leader's task for one copy, and reports on it.
+//! Carries out the leader's task for one copy, and reports on it. `plan` decides each step.
 
 use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 
 use api::{
-    Message, ToMessage,
+    Generation, Message, ToMessage,
     apps::sync::{CopyPhase, CopyReport, Order, Reason, ServicePhase, ServiceReport, Task},
-    message,
 };
 use tokio::time::{sleep, timeout};
 
 use super::{
-    RETRY, Shared, URGENT_GRACE, lock,
+    RETRY, Shared, URGENT_GRACE, forbidden,
+    host::{Containers as _, Host},
+    lock,
+    plan::{self, Facts, Obstacle, Role, State, Step},
     services::{self, Services},
     storage::Storage,
-    transfer, usage,
+    transfer,
 };
 use crate::{
     bounded,
@@ -26,8 +28,11 @@ const CHECK: Duration = Duration::from_secs(20);
 /// The time between checks of the disk.
 const DISK_CHECK: Duration = Duration::from_secs(1);
 
-/// The number of attempts to fetch the images or the volumes before a transfer is given up.
-const ATTEMPTS: u32 = 5;
+/// How often and how long to wait for this node's order, which can arrive just after another node's request.
+const ORDER_WAIT: (u32, Duration) = (300, Duration::from_millis(50));
+
+/// Is reported in place of the services while they cannot be listed. Without any, the leader would take the app as stopped.
+const UNLISTED_SERVICES: &str = "";
 
 /// Shortens a message for a report.
 pub(super) fn reason(message: &impl ToMessage) -> Reason {
@@ -35,9 +40,9 @@ pub(super) fn reason(message: &impl ToMessage) -> Reason {
     Reason { text, text_i18n }
 }
 
-impl Shared {
+impl<H: Host> Shared<H> {
     /// Changes the report on a copy. The leader is told at once if anything differs.
-    pub(super) fn update(&self, storage: &Storage, change: impl FnOnce(&mut CopyReport)) {
+    pub(super) fn update(&self, storage: &Storage<H>, change: impl FnOnce(&mut CopyReport)) {
         self.report.send_if_modified(|report| {
             let before = report.copies.get(&storage.copy).cloned();
             let copy = report.copies.entry(storage.copy).or_default();
@@ -46,12 +51,34 @@ impl Shared {
         });
     }
 
-    pub(super) fn order(&self, storage: &Storage) -> Option<Order> {
+    pub(super) fn order(&self, storage: &Storage<H>) -> Option<Order> {
         self.orders().copies.get(&storage.copy).cloned()
     }
 
+    /// Waits briefly for an order for `copy` that satisfies `allows`.
+    pub(super) async fn ordered(
+        &self,
+        copy: Generation,
+        allows: impl Fn(&Order) -> bool,
+    ) -> Result<(Arc<Storage<H>>, Order), Message> {
+        for _ in 0..ORDER_WAIT.0 {
+            let storage = lock(&self.copies).get(&copy).cloned();
+            let order = self
+                .orders()
+                .copies
+                .get(&copy)
+                .filter(|order| allows(order))
+                .cloned();
+            if let Some(found) = storage.zip(order) {
+                return Ok(found);
+            }
+            sleep(ORDER_WAIT.1).await;
+        }
+        Err(forbidden())
+    }
+
     /// Completes when the order for the copy no longer satisfies `holds`.
-    pub(super) async fn until_order_changes(&self, storage: &Storage, holds: impl Fn(&Order) -> bool) {
+    pub(super) async fn until_order_changes(&self, storage: &Storage<H>, holds: impl Fn(&Order) -> bool) {
         let mut orders = self.orders.subscribe();
         _ = orders
             .wait_for(|orders| {
@@ -64,61 +91,36 @@ impl Shared {
     }
 }
 
-pub(super) async fn run(shared: Arc<Shared>, storage: Arc<Storage>) {
+pub(super) async fn run<H: Host>(shared: Arc<Shared<H>>, storage: Arc<Storage<H>>) {
     let worker = Worker {
         shared: &shared,
         storage: &storage,
         services: Services::default(),
         attempts: 0,
     };
-    tokio::join!(Box::pin(worker.run()), Box::pin(usage::run(&shared, &storage)));
+    tokio::join!(Box::pin(worker.run()), H::measure(&shared, &storage));
 }
 
-struct Worker<'a> {
-    shared: &'a Arc<Shared>,
-    storage: &'a Arc<Storage>,
+struct Worker<'a, H: Host> {
+    shared: &'a Arc<Shared<H>>,
+    storage: &'a Arc<Storage<H>>,
     services: Services,
     /// The number of failed passes for the current order.
     attempts: u32,
 }
 
-/// The reason why a copy cannot be used.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Obstacle {
-    Missing(Message),
-    Blocked(Message),
+/// Observes the node, and returns what keeps the task from being done.
+fn obstacle<H: Host>(shared: &Shared<H>, storage: &Storage<H>, order: &Order) -> Option<Obstacle> {
+    let facts = Facts {
+        damage: storage.intact_folder().err(),
+        has_lease: *shared.has_lease.borrow(),
+        // The check remembers its result, so that only an app that it has stopped needs a margin to start again.
+        is_card_full: matches!(order.task, Task::Run { .. }) && storage.is_card_full(),
+    };
+    plan::obstacle(order, facts)
 }
 
-/// Returns what keeps the task from being done, if anything.
-fn obstacle(shared: &Shared, storage: &Storage, order: &Order) -> Option<Obstacle> {
-    let task = order.task;
-    if matches!(task, Task::Keep | Task::Run { .. })
-        && let Err(message) = storage.intact_folder()
-    {
-        return Some(Obstacle::Missing(message));
-    }
-    if task == (Task::Run { leased: true }) && !*shared.has_lease.borrow() {
-        return Some(Obstacle::Blocked(message!(
-            "apps.lease-ended",
-            "the app was stopped because its Pi lost contact with the leader"
-        )));
-    }
-    let services = order.model.iter().flat_map(|model| model.services.values());
-    let mut refused = services.map(|service| service.devices.without(&order.devices));
-    if matches!(task, Task::Run { .. })
-        && let Some(devices) = refused.find(|devices| !devices.is_empty())
-    {
-        return Some(Obstacle::Blocked(message!(
-            "apps.devices-revoked",
-            "the app was stopped because its Pi no longer allows {devices}; allow that again, or change the app",
-            devices
-        )));
-    }
-    let is_full = matches!(task, Task::Run { .. }) && storage.is_card_full();
-    is_full.then(|| Obstacle::Blocked(message!("apps.card-full", "the app was stopped because its Pi's card is almost full; move apps from the card to a USB disk or another Pi, or free some space")))
-}
-
-impl Worker<'_> {
+impl<H: Host> Worker<'_, H> {
     async fn run(mut self) {
         let (shared, storage) = (self.shared, self.storage);
         while let Some(order) = shared.order(storage) {
@@ -163,10 +165,8 @@ impl Worker<'_> {
             Err(error) => error,
         };
         self.attempts += 1;
-        let is_transfer = matches!(order.task, Task::Prepare | Task::Receive { .. });
-        let gives_up = is_transfer
-            && (self.attempts >= ATTEMPTS
-                || matches!(error, EngineError::Refused(_)) && self.storage.is_full());
+        let is_out_of_space = matches!(error, EngineError::Refused(_)) && self.storage.is_full();
+        let retry = plan::retry(order.task, self.attempts, is_out_of_space);
         let is_listed = self
             .shared
             .report
@@ -175,59 +175,65 @@ impl Worker<'_> {
             .contains_key(&self.storage.copy);
         self.shared.update(self.storage, |report| {
             report.reason = Some(reason(&error));
-            if gives_up {
+            if retry.is_none() {
                 report.phase = CopyPhase::Failed;
-            } else if !is_listed && order.version > 0 {
-                // No services would tell the leader that the app has stopped.
-                report.services.insert(String::new(), ServiceReport::default());
+            } else if !is_listed && Role::of(order) == Role::Home {
+                report
+                    .services
+                    .insert(UNLISTED_SERVICES.to_owned(), ServiceReport::default());
             }
         });
-        if gives_up {
-            return None;
-        }
+        let pause = retry?;
         sleep(RETRY).await;
-        Some(RETRY * self.attempts.min(10))
+        Some(pause)
     }
 
+    /// Takes steps until there is nothing left to do, and returns the pause before the next pass, if any.
     async fn pass(
         &mut self,
         order: &Order,
         obstacle: Option<&Obstacle>,
     ) -> Result<Option<Duration>, EngineError> {
-        let (shared, storage) = (self.shared, self.storage);
-        if matches!(order.task, Task::Run { .. }) && obstacle.is_none() {
-            shared.update(storage, |report| report.phase = CopyPhase::Present);
-            shared.reserve.hold();
-            let pause = self.services.pass(shared, storage, order).await?;
-            shared.update(storage, |report| report.reason = None);
-            return Ok(Some(pause.unwrap_or(CHECK).min(CHECK)));
+        let (shared, storage, mut state) = (self.shared, self.storage, State::Unknown);
+        loop {
+            let step = plan::step(order, obstacle, storage.folder().is_ok(), state);
+            state = step.leads_to(state);
+            match step {
+                Step::Serve => return self.serve(order).await.map(Some),
+                Step::Stop { is_urgent } => self.stop(is_urgent).await?,
+                Step::RemoveContainers => self.remove_containers().await?,
+                Step::Create => storage.create().await?,
+                Step::FetchImages => self.fetch_images(order).await?,
+                Step::Receive { from, source } => transfer::fetch(shared, storage, from, source).await?,
+                Step::Sync => storage.sync().await?,
+                Step::Delete => storage.delete().await?,
+                Step::Rest(phase, problem) => {
+                    // The owner needs to see which volume has filled the card.
+                    if problem.is_some() && storage.is_full() {
+                        storage.measure.notify_one();
+                    }
+                    shared.update(storage, |report| {
+                        (report.phase, report.reason) = (phase, problem.as_ref().map(reason))
+                    });
+                    return Ok(None);
+                }
+            }
         }
-        self.stop(order, obstacle.is_some()).await?;
-        // The owner needs to see which volume has filled the card.
-        if obstacle.is_some() && storage.is_full() {
-            storage.measure.notify_one();
-        }
-        let (phase, problem) = match (order.task, obstacle) {
-            (_, Some(Obstacle::Missing(message))) => (CopyPhase::Missing, Some(message)),
-            (_, Some(Obstacle::Blocked(message))) => (CopyPhase::Present, Some(message)),
-            (Task::Keep | Task::Run { .. }, None) => (CopyPhase::Present, None),
-            (Task::Create, None) => storage.create().await.map(|()| (CopyPhase::Present, None))?,
-            (Task::Await, None) if storage.folder().is_ok() => (CopyPhase::Present, None),
-            (Task::Await, None) => (CopyPhase::Pending, None),
-            (Task::Prepare, None) => self.prepare(order).await.map(|()| (CopyPhase::Prepared, None))?,
-            (Task::Receive { from, source }, None) => transfer::fetch(shared, storage, from, source)
-                .await
-                .map(|()| (CopyPhase::Present, None))?,
-            (Task::Discard, None) => storage.delete().await.map(|()| (CopyPhase::Gone, None))?,
-        };
-        shared.update(storage, |report| {
-            (report.phase, report.reason) = (phase, problem.map(reason))
-        });
-        Ok(None)
     }
 
-    /// Stops the copy's containers. Those of a home copy are kept for their logs.
-    async fn stop(&mut self, order: &Order, is_urgent: bool) -> Result<(), EngineError> {
+    /// Starts the services that are due, and returns the time until the next check.
+    async fn serve(&mut self, order: &Order) -> Result<Duration, EngineError> {
+        let (shared, storage) = (self.shared, self.storage);
+        shared.update(storage, |report| report.phase = CopyPhase::Present);
+        if let Some(reserve) = shared.host.reserve() {
+            reserve.hold();
+        }
+        let pause = self.services.pass(shared, storage, order).await?;
+        shared.update(storage, |report| report.reason = None);
+        Ok(pause.unwrap_or(CHECK).min(CHECK))
+    }
+
+    async fn stop(&mut self, is_urgent: bool) -> Result<(), EngineError> {
         let (shared, storage, engine) = (self.shared, self.storage, &self.storage.engine);
         let containers = engine.app_containers(Some(storage.copy)).await?;
         let live = containers.iter().filter(|container| container.state.is_live());
@@ -242,17 +248,26 @@ impl Worker<'_> {
         lock(&shared.addresses).remove(&storage.copy);
         services::stop(engine, &containers, is_urgent.then_some(URGENT_GRACE)).await?;
         self.services = Services::default();
-        if shared.reserve.is_needed() && !self.is_any_app_running().await? {
-            shared.reserve.release();
+        if let Some(reserve) = shared.host.reserve()
+            && reserve.is_needed()
+            && !self.is_any_app_running().await?
+        {
+            reserve.release();
         }
-        storage.remove_service_files();
-        if order.version == 0 && !containers.is_empty() {
-            for container in &containers {
-                engine.remove_service(&container.id).await?;
-            }
-            engine.remove_app_resources(Some(storage.copy)).await?;
-        }
+        storage.remove_service_files().await?;
         shared.update(storage, |report| report.services.clear());
+        Ok(())
+    }
+
+    async fn remove_containers(&self) -> Result<(), EngineError> {
+        let (engine, copy) = (&self.storage.engine, Some(self.storage.copy));
+        let containers = engine.app_containers(copy).await?;
+        for container in &containers {
+            engine.remove_service(&container.id).await?;
+        }
+        if !containers.is_empty() {
+            engine.remove_app_resources(copy).await?;
+        }
         Ok(())
     }
 
@@ -261,7 +276,7 @@ impl Worker<'_> {
         Ok(containers.iter().any(|container| container.state.is_live()))
     }
 
-    async fn prepare(&self, order: &Order) -> Result<(), EngineError> {
+    async fn fetch_images(&self, order: &Order) -> Result<(), EngineError> {
         let progress: Progress = Arc::new(|_| {});
         for service in order.model.iter().flat_map(|model| model.services.values()) {
             self.storage

@@ -16,21 +16,22 @@ use std::{
 use api::apps::{File, Files, Model, Mount, MountSource, Volume};
 
 use super::{
-    file_ops::STAGING,
+    file_ops::{Entries, STAGING},
+    host::Host,
     storage::{Storage, io_failed},
 };
 use crate::engine::{EngineError, open_folder};
 use marker::Marker;
 use plan::Update;
 
-fn read_marker(folder: &Path, name: &str) -> io::Result<Option<Marker>> {
-    match fs::read_to_string(folder.join("created").join(name)) {
+fn read_marker(host: &impl Host, folder: &Path, name: &str) -> io::Result<Option<Marker>> {
+    match host.read(&folder.join("created").join(name)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         text => Ok(Some(Marker::parse(&text?))),
     }
 }
 
-impl Storage {
+impl<H: Host> Storage<H> {
     /// Creates the volumes that never existed, and copies changed files into the others.
     ///
     /// # Errors
@@ -64,15 +65,18 @@ impl Storage {
             if name.contains('/') || !volume.files.keys().chain([name]).all(|path| is_safe(path)) {
                 return Err(io_failed(io::ErrorKind::InvalidFilename.into()));
             }
-            let marker = read_marker(&folder, name).map_err(io_failed)?;
+            let marker = read_marker(&*self.host, &folder, name).map_err(io_failed)?;
             updates.extend(Some(Update { name, volume, marker }).filter(is_due));
         }
         // The operations also remove what a power cut has left behind.
-        if updates.is_empty() && !folder.join(STAGING).exists() {
+        if updates.is_empty() && self.host.kind(&folder.join(STAGING)).is_none() {
             return Ok(());
         }
-        let paths = updates.iter().flat_map(Update::paths_to_inspect).collect();
-        let entries = self.inspect(&folder, paths).await?;
+        let paths: BTreeSet<_> = updates.iter().flat_map(Update::paths_to_inspect).collect();
+        let entries = match paths.is_empty() {
+            true => Entries::new(),
+            false => H::inspect(self, &folder, paths).await?,
+        };
         self.execute(&folder, &plan::operations(&updates, &entries)).await
     }
 
@@ -81,7 +85,7 @@ impl Storage {
         let (folder, mut files) = (self.folder(), BTreeSet::new());
         for Mount { target, source } in model.services.values().flat_map(|service| &service.mounts) {
             if let (MountSource::Volume { name, .. }, Ok(folder)) = (source, &folder)
-                && let Ok(Some(marker)) = read_marker(folder, name)
+                && let Ok(Some(marker)) = read_marker(&*self.host, folder, name)
             {
                 files.extend(marker.skipped.iter().map(|path| format!("{target}{path}")));
             }

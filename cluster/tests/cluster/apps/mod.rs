@@ -1,9 +1,8 @@
-//! Apps: single decisions, and simulated histories.
+//! Single decisions about apps. The agent has the simulated histories, in `agent/src/apps/simulation`.
 
 mod decisions;
 mod names;
 mod obedient;
-mod simulation;
 mod updates;
 
 use std::time::Duration;
@@ -56,8 +55,6 @@ struct Leader {
     memory: LeaderMemory,
     /// The time in seconds.
     second: u64,
-    /// How far the wall clock is ahead, in seconds.
-    skew: u64,
 }
 
 impl Leader {
@@ -68,7 +65,6 @@ impl Leader {
             state,
             memory,
             second: 0,
-            skew: 0,
         };
         leader.does(NodeAction::Found {
             name: "bramble".to_owned(),
@@ -82,7 +78,7 @@ impl Leader {
     }
 
     fn wall(&self) -> Timestamp {
-        Timestamp::from_millis((self.second + self.skew) * 1000)
+        Timestamp::from_millis(self.second * 1000)
     }
 
     fn nodes(&self) -> Nodes<'_> {

@@ -11,21 +11,16 @@ use cluster::{
 
 use super::History;
 
-/// The content of a complete copy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Data {
-    /// The empty copy that it descends from.
-    pub(super) origin: Generation,
-    /// The second of its latest write. Each write builds on all earlier ones.
-    pub(super) last_write: u64,
-}
-
 /// The data that the bramble has promised to keep.
 #[derive(Default)]
 pub(super) struct Ledger {
-    /// The origin of each app's data, until an admin deletes it.
+    /// The empty copy that each app's data descends from, until an admin deletes it.
     origins: BTreeMap<String, Generation>,
-    /// The last acknowledged write, by origin.
+    /// The origin of every copy that was ordered.
+    lineage: BTreeMap<Generation, Generation>,
+    /// The number of writes by all apps.
+    count: u64,
+    /// The number of the last acknowledged write, by origin. Each write builds on all earlier ones.
     writes: BTreeMap<Generation, u64>,
     /// The copies that recoveries left behind, until an admin deletes them.
     left_behind: Vec<Location>,
@@ -42,31 +37,31 @@ fn home<'a>(state: &'a State, name: &str) -> Option<&'a Location> {
 }
 
 impl History {
-    fn data(&self, location: &Location) -> Option<Data> {
-        self.pis[&location.node].copies.get(&location.generation).copied()
+    fn data(&self, location: &Location) -> Option<u64> {
+        self.nodes[&location.node]
+            .machine()
+            .last_write(location.generation)
     }
 
     /// Lets every running app acknowledge a write. An app has only one home, so it cannot run twice without failing this
     /// check. One whose volumes an admin has deleted can keep running on a Pi that is cut off.
     pub(super) fn write(&mut self) -> Result<(), String> {
-        for (id, pi) in &mut self.pis {
-            for copy in &pi.running {
-                let data = pi.copies.get_mut(copy).ok_or("an app runs without its volumes")?;
-                if let Some((name, _)) = self
-                    .ledger
-                    .origins
-                    .iter()
-                    .find(|(_, origin)| **origin == data.origin)
-                {
-                    let is_home = home(&self.leader.state, name).is_some_and(|home| home.generation == *copy);
+        let ledger = &mut self.ledger;
+        for (id, node) in &self.nodes {
+            let mut machine = node.machine();
+            machine.violation.take().map_or(Ok(()), Err)?;
+            for copy in machine.running() {
+                let origin = ledger
+                    .lineage
+                    .get(&copy)
+                    .ok_or("an app runs before its copy is recorded")?;
+                if let Some((name, _)) = ledger.origins.iter().find(|(_, other)| *other == origin) {
+                    let is_home = home(&self.leader.state, name).is_some_and(|home| home.generation == copy);
                     require(is_home, || format!("{name} runs outside its home, on {id}"))?;
                 }
-                let known = self
-                    .ledger
-                    .writes
-                    .get_mut(&data.origin)
-                    .ok_or("an app runs before its copy is recorded")?;
-                (*known, data.last_write) = (self.leader.second, self.leader.second);
+                ledger.count += 1;
+                machine.write(copy, ledger.count)?;
+                ledger.writes.insert(*origin, ledger.count);
             }
         }
         Ok(())
@@ -77,10 +72,7 @@ impl History {
         let state = &self.leader.state;
         for (name, &origin) in &self.ledger.origins {
             let found = home(state, name).and_then(|home| self.data(home));
-            let expected = Data {
-                origin,
-                last_write: self.ledger.writes[&origin],
-            };
+            let expected = self.ledger.writes[&origin];
             require(found == Some(expected), || {
                 format!("{name} lacks acknowledged writes: {found:?} instead of {expected:?}")
             })?;
@@ -88,9 +80,8 @@ impl History {
                 .apps()
                 .get(name)
                 .and_then(|app| app.standby.as_ref()?.copy.as_ref());
-            let is_usable = |(copy, _): &(Location, _)| {
-                state.node(copy.node).is_some() && self.data(copy).is_some_and(|data| data.origin == origin)
-            };
+            let is_usable =
+                |(copy, _): &(Location, _)| state.node(copy.node).is_some() && self.data(copy).is_some();
             require(standby.is_none_or(is_usable), || {
                 format!("the standby copy of {name} lacks acknowledged writes")
             })?;
@@ -140,13 +131,20 @@ impl History {
                         let data = self
                             .data(home(state, name).unwrap())
                             .ok_or("a recovery has no data")?;
-                        self.ledger.writes.insert(data.origin, data.last_write);
+                        self.ledger.writes.insert(self.ledger.origins[name], data);
                         self.ledger.left_behind.push(old.home.clone());
                     }
                     _ => {}
                 }
             }
             _ => {}
+        }
+        for (name, origin) in &self.ledger.origins {
+            let transfer = state.apps().get(name).and_then(|app| app.transfer.as_ref());
+            let target = transfer.map(|transfer| transfer.to.generation);
+            for copy in target.into_iter().chain([*origin]) {
+                self.ledger.lineage.insert(copy, *origin);
+            }
         }
         Ok(())
     }
@@ -160,22 +158,28 @@ impl History {
             let is_placed = state
                 .node(app.home.node)
                 .is_some_and(|node| !node.drained || app.home.disk.is_some());
-            let runs = self.pis[&app.home.node].running.contains(&app.home.generation);
+            let runs = self.nodes[&app.home.node]
+                .machine()
+                .running()
+                .contains(&app.home.generation);
             let is_copied = app.standby.as_ref().is_none_or(|standby| standby.copy.is_some());
             require(is_placed && runs && is_copied && app.transfer.is_none(), || {
                 format!("{name} has not settled: {app:?}")
             })?;
         }
-        for (id, pi) in &self.pis {
+        for (id, node) in &self.nodes {
+            let machine = node.machine();
             let orders = orders(state, *id).copies;
             let to_run = orders
                 .iter()
                 .filter(|(_, order)| matches!(order.task, Task::Run { .. }));
             let to_run: BTreeSet<_> = to_run.map(|(copy, _)| *copy).collect();
+            let has_ordered_copies = machine.folders().len() == orders.len()
+                && orders.keys().all(|copy| machine.folder(*copy).is_some());
             let is_tidy = orders.values().all(|order| order.task != Task::Discard)
-                && (state.is_removed(*id) || pi.copies.keys().eq(orders.keys()));
-            require(is_tidy && pi.running == to_run, || {
-                format!("{id} has {:?}, but its orders are {orders:?}", pi.copies)
+                && (state.is_removed(*id) || has_ordered_copies);
+            require(is_tidy && machine.running() == to_run, || {
+                format!("{id} has {:?}, but its orders are {orders:?}", machine.folders())
             })?;
         }
         Ok(())

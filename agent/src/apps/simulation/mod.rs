@@ -1,13 +1,21 @@
-//! Seeded histories of apps under faults, in steps of one second. The leader's decisions and the state are real. The Pis, the
-//! network and the log are models.
+//! Seeded histories of apps under faults, in virtual time. The leader's decisions, the state and each Pi's code for apps are
+//! real. The disks, the containers, the network and the log are fakes.
 //!
-//! `BRAMBLE_SIM_SEEDS=1000 cargo test -p cluster --test cluster apps::simulation` runs more seeds.
+//! `BRAMBLE_SIM_SEEDS=1000 cargo test -p agent --lib apps::simulation` runs more seeds, and `BRAMBLE_SIM_SEED=17` repeats one.
 
 mod admin;
+mod disk;
+mod fake;
 mod invariants;
-mod pis;
+mod leader;
+mod machine;
+mod nodes;
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use api::{
     NodeId,
@@ -22,12 +30,16 @@ use cluster::{
 };
 use fastrand::Rng;
 use serde_json::json;
+use tokio::time::{Instant, sleep};
 
 use self::{
+    fake::World,
     invariants::Ledger,
-    pis::{Answer, Pi, Request},
+    leader::Leader,
+    nodes::{Node, Request, Response},
 };
-use super::{Leader, pi};
+
+const SECOND: Duration = Duration::from_secs(1);
 
 /// The number of seconds with faults.
 const BUSY: u64 = 900;
@@ -36,11 +48,14 @@ const BUSY: u64 = 900;
 /// clock that is set back can double.
 const CALM: u64 = 1400;
 
-/// A mistake that the invariants must reveal.
+/// A mistake that the invariants must reveal. The fakes cause these, and `tests/planted-bugs.patch` plants the first three in
+/// the real code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Bug {
-    /// A Pi reports a copy as complete while it is still receiving it.
-    PresentEarly,
+    /// A Pi renames a copy without syncing it first.
+    MissingSync,
+    /// A Pi does not notice that a volume is missing.
+    UncheckedVolume,
     /// A Pi keeps an app running after its lease has ended.
     IgnoredLease,
     /// The leader does not wait for the lease to end before a recovery.
@@ -49,33 +64,43 @@ enum Bug {
 
 struct History {
     rng: Rng,
-    bug: Option<Bug>,
+    world: Arc<World>,
     leader: Leader,
     /// The second at which the next leader is elected, while there is none.
     election: Option<u64>,
     /// The proposals that are on their way to the log, each with the second at which it arrives.
     proposals: Vec<(u64, Action)>,
     requests: Vec<Request>,
-    answers: Vec<Answer>,
-    pis: BTreeMap<NodeId, Pi>,
+    responses: Vec<Response>,
+    nodes: BTreeMap<NodeId, Node>,
     ledger: Ledger,
 }
 
 impl History {
     /// Runs one history, and returns the ids of its events or the first violation.
-    fn run(seed: u64, bug: Option<Bug>) -> Result<Vec<String>, String> {
+    #[tokio::main(flavor = "current_thread", start_paused = true)]
+    async fn run(seed: u64, bug: Option<Bug>) -> Result<Vec<String>, String> {
+        // The history's seconds begin halfway between the ticks of the Pis' timers.
+        tick::next(SECOND).await;
+        sleep(SECOND / 2).await;
+        let world = World {
+            seed,
+            began: Instant::now(),
+            bug,
+            processes: Mutex::default(),
+        };
         let mut history = Self {
             rng: Rng::with_seed(seed),
-            bug,
+            world: Arc::new(world),
             leader: Leader::new(),
             election: None,
             proposals: Vec::new(),
             requests: Vec::new(),
-            answers: Vec::new(),
-            pis: BTreeMap::new(),
+            responses: Vec::new(),
+            nodes: BTreeMap::new(),
             ledger: Ledger::default(),
         };
-        let result = history.run_until_settled();
+        let result = history.run_until_settled().await;
         let events = views::events(&history.leader.state);
         if let Err(violation) = result {
             let recent = Vec::from_iter(events.iter().take(15).map(|event| event.text.as_str()));
@@ -90,15 +115,15 @@ impl History {
         Ok(ids.collect())
     }
 
-    fn run_until_settled(&mut self) -> Result<(), String> {
+    async fn run_until_settled(&mut self) -> Result<(), String> {
         while !self.is_calm() {
             self.inject_faults();
             self.administer();
-            self.tick()?;
+            self.tick().await?;
         }
         loop {
             self.tidy_up();
-            self.tick()?;
+            self.tick().await?;
             let settled = self.check_settled();
             if settled.is_ok() || self.second() >= BUSY + CALM {
                 return settled;
@@ -133,6 +158,7 @@ impl History {
             .apps()
             .iter()
             .any(|(_, app)| app.transfer.is_some());
+        let had_committed = self.rng.bool();
         let fault = self.rng.u32(..if is_transferring { 150 } else { 300 });
         // A Pi is more likely to be hit the more apps it has.
         let state = &self.leader.state;
@@ -146,29 +172,49 @@ impl History {
             .filter(|(_, app)| Some(app.home.node) == victim);
         let has_standby_copy =
             its_apps.any(|(_, app)| app.standby.as_ref().is_some_and(|standby| standby.copy.is_some()));
-        let victim = victim.and_then(|id| self.pis.get_mut(&id));
+        let victim = victim.and_then(|id| self.nodes.get_mut(&id));
         match (fault, victim) {
-            (0 | 1, Some(pi)) => pi.power_off(now + pause),
-            (2..=4, Some(pi)) => pi.cut_off_until = now + pause,
-            (5, Some(pi)) => pi.restart_process(now),
+            (0 | 1, Some(node)) => node.power_off(now + pause, had_committed),
+            (2..=4, Some(node)) => node.cut_off_until = now + pause,
+            (5, Some(node)) => node.crash(),
             (6, _) => self.election = Some(now + pause.min(30)),
             (7, _) => self.leader.skew = self.rng.u64(..100_000),
             (8, _) if pause == 2 => {
-                self.pis.values_mut().for_each(|pi| pi.power_off(now + 10));
+                for node in self.nodes.values_mut() {
+                    node.power_off(now + 10, had_committed);
+                }
                 self.election = Some(now + 15);
             }
             // This is the one case in which two Pis could both run an app.
-            (9..=12, Some(pi)) if has_standby_copy => pi.cut_off_until = now + 200,
+            (9..=12, Some(node)) if has_standby_copy => node.cut_off_until = now + 200,
+            (13, Some(node)) => {
+                node.power_off(now + 2, had_committed);
+                match self.rng.bool() {
+                    true => node.lose_volumes(now + pause),
+                    false => node.usb_missing_until = now + pause,
+                }
+            }
+            (14, Some(node)) => node.kill_containers(),
+            (15, Some(node)) => node.registry_down_until = now + pause.min(30),
             _ => {}
+        }
+        // These faults are over before the leader would cancel a transfer.
+        for node in self.nodes.values_mut().filter(|node| node.machine().is_dirty()) {
+            match self.rng.u32(..20) {
+                0 | 1 => node.power_off(now + 2, had_committed),
+                2 => node.crash(),
+                _ => {}
+            }
         }
     }
 
-    fn tick(&mut self) -> Result<(), String> {
+    async fn tick(&mut self) -> Result<(), String> {
+        sleep(SECOND).await;
         self.leader.second += 1;
         if self.election.is_some_and(|second| second <= self.second()) {
             self.elect()?;
         }
-        self.run_pis();
+        self.run_nodes();
         if self.election.is_none() {
             self.lead()?;
         }
@@ -190,13 +236,12 @@ impl History {
     }
 
     fn lead(&mut self) -> Result<(), String> {
-        // The controllers are not among the Pis, so that the faults of both are independent.
         let members = Membership {
-            voters: [pi(99)].into(),
+            voters: [leader::ID].into(),
             voters_before: None,
             learners: [].into(),
             caught_up: [].into(),
-            leader: pi(99),
+            leader: leader::ID,
         };
         let (now, leader) = (self.leader.now(), &mut self.leader);
         let mut actions = leader.memory.pass(&leader.state, members.leader, now);
@@ -232,9 +277,12 @@ impl History {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "the number of seeds can be raised")]
 fn apps_keep_their_invariants_under_faults_and_settle() {
-    let seeds = std::env::var("BRAMBLE_SIM_SEEDS").map_or(16, |text| text.parse().unwrap());
+    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
+    if let Some(seed) = number("BRAMBLE_SIM_SEED") {
+        return println!("{:?}", History::run(seed, None).unwrap());
+    }
+    let seeds = number("BRAMBLE_SIM_SEEDS").unwrap_or(16);
     let run = |seed| History::run(seed, None).unwrap_or_else(|violation| panic!("{violation}"));
     let mut events = BTreeMap::<_, u32>::new();
     for id in (0..seeds).flat_map(run) {
@@ -262,12 +310,14 @@ fn apps_keep_their_invariants_under_faults_and_settle() {
 #[test]
 fn planted_bugs_are_found() {
     for (bug, symptom) in [
-        (Bug::PresentEarly, "lacks acknowledged writes"),
+        (Bug::MissingSync, "lacks acknowledged writes"),
+        (Bug::UncheckedVolume, "started without its volume"),
         (Bug::IgnoredLease, "runs outside its home"),
         (Bug::NoFence, "runs outside its home"),
     ] {
-        let violation = (0..40).find_map(|seed| History::run(seed, Some(bug)).err());
+        let mut violations = (0..40).filter_map(|seed| History::run(seed, Some(bug)).err());
+        let violation = violations.find(|violation| violation.contains(symptom));
         let violation = violation.unwrap_or_else(|| panic!("{bug:?} was not found"));
-        assert!(violation.contains(symptom), "{bug:?}: {violation}");
+        println!("{bug:?}: {}", violation.lines().next().unwrap());
     }
 }

@@ -10,8 +10,7 @@ use cluster::{
     updates::UpdateChange,
 };
 
-use super::{Bug, History, pis::DISK};
-use crate::apps::outline;
+use super::{Bug, History, nodes::DISK};
 
 const NAMES: [&str; 3] = ["broker", "guestbook", "shop"];
 
@@ -28,8 +27,8 @@ impl History {
             (0..4, Some(app)) => self
                 .change(app, place, roll)
                 .map(|change| AppAction::change(name, change).into()),
-            (4, Some(app)) if roll < 10 => Some(self.leader.put(name, outline(64), app.home.place()).into()),
-            (4, None) => Some(self.leader.put(name, outline(64), place).into()),
+            (4, Some(app)) if roll < 10 => Some(self.leader.put(name, app.home.place()).into()),
+            (4, None) => Some(self.leader.put(name, place).into()),
             (5, _) => self.change_bramble(node, roll),
             _ => None,
         };
@@ -58,7 +57,7 @@ impl History {
     }
 
     fn recover(&self, app: &App) -> Option<AppChange> {
-        let skipped = if self.bug == Some(Bug::NoFence) {
+        let skipped = if self.world.bug == Some(Bug::NoFence) {
             plan::FENCE
         } else {
             Duration::ZERO

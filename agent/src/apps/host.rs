@@ -1,0 +1,129 @@
+//! Everything that running apps requires of a node: containers, disks and the network.
+//!
+//! These traits make no decisions. `pi` implements them for a real node, and the simulation has a fake that can lose power.
+//! Any future may be dropped, and its operation may then still take effect.
+
+use std::{
+    collections::BTreeSet,
+    ffi::OsString,
+    fmt::Debug,
+    io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use api::{
+    Generation, NodeId,
+    apps::sync::{Answer, Order, Orders, Report},
+};
+use bytes::Bytes;
+use futures_util::{future::BoxFuture, stream::BoxStream};
+use tokio::sync::mpsc;
+
+use super::{
+    Shared,
+    file_ops::{Entries, Operation},
+    layout::DiskOperation,
+    reserve::Reserve,
+    storage::Storage,
+};
+use crate::engine::{
+    EngineError, Progress,
+    docker::apps::{AppContainer, NewContainer},
+};
+
+/// An operation in progress.
+pub(super) type Io<'a, T = ()> = BoxFuture<'a, Result<T, EngineError>>;
+
+/// A copy on its way to another disk. The stream ends with an error unless it is complete.
+pub(super) type Archive = BoxStream<'static, io::Result<Bytes>>;
+
+/// The type of a directory entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Folder,
+    File,
+    Link,
+}
+
+/// A node's disks, together with its containers and its network.
+pub(super) trait Host: Network + Debug + Sized + Send + Sync + 'static {
+    type Engine: Containers;
+
+    /// Returns the id of the node's bramble.
+    fn bramble(&self) -> &str;
+
+    /// Returns a folder whose content is lost when the power goes off.
+    fn memory(&self) -> PathBuf;
+
+    /// Returns the folder of a USB disk while it is mounted, or that of the card.
+    fn mount_point(&self, disk: Option<&str>) -> Option<PathBuf>;
+
+    /// Returns the reserve on the card, if the card can fill up.
+    fn reserve(&self) -> Option<&Reserve>;
+
+    /// Returns the type of the entry at `path`, without following a link.
+    fn kind(&self, path: &Path) -> Option<Kind>;
+
+    /// Returns the names in a folder, or none if it cannot be read.
+    fn list(&self, folder: &Path) -> Vec<OsString>;
+
+    fn read(&self, file: &Path) -> io::Result<String>;
+
+    /// Changes a folder or file that belongs to the node.
+    fn apply<'a>(storage: &'a Storage<Self>, operation: &'a DiskOperation) -> Io<'a>;
+
+    /// Changes the files in a copy, which belong to its services. Stops at the first error.
+    fn execute<'a>(storage: &'a Storage<Self>, folder: &'a Path, operations: &'a [Operation]) -> Io<'a>;
+
+    /// Describes those of the paths in a copy that exist.
+    fn inspect<'a>(storage: &'a Storage<Self>, folder: &'a Path, paths: BTreeSet<String>) -> Io<'a, Entries>;
+
+    /// Writes the volumes and markers in `folder` to an archive. The `excluded` volumes are empty in it.
+    fn pack<'a>(
+        storage: &'a Storage<Self>,
+        folder: &'a Path,
+        excluded: &'a [String],
+        pieces: &'a mpsc::Sender<Bytes>,
+    ) -> Io<'a>;
+
+    /// Extracts an archive into `folder`, without syncing it.
+    fn unpack<'a>(storage: &'a Storage<Self>, folder: &'a Path, pieces: mpsc::Receiver<Bytes>) -> Io<'a>;
+
+    /// Keeps the sizes of the volumes in the copy's report up to date.
+    fn measure<'a>(shared: &'a Shared<Self>, storage: &'a Storage<Self>) -> BoxFuture<'a, ()>;
+}
+
+/// The containers of apps. The methods of the same names in `engine::docker::apps` describe each operation.
+pub(super) trait Containers: Debug + Send + Sync + 'static {
+    fn app_containers(&self, copy: Option<Generation>) -> Io<'_, Vec<AppContainer>>;
+    fn app_image<'a>(
+        &'a self,
+        order: &'a Order,
+        image: &'a str,
+        progress: &'a Progress,
+    ) -> Io<'a, (String, Vec<String>)>;
+    fn create_service<'a>(&'a self, new: &'a NewContainer<'a>) -> Io<'a, String>;
+    fn start_service<'a>(&'a self, id: &'a str, image: &'a str) -> Io<'a>;
+    fn pause_service<'a>(&'a self, id: &'a str, paused: bool) -> Io<'a>;
+    fn stop_service<'a>(&'a self, id: &'a str, grace: Duration) -> Io<'a>;
+    fn remove_service<'a>(&'a self, id: &'a str) -> Io<'a>;
+    fn remove_app_resources(&self, copy: Option<Generation>) -> Io<'_>;
+    fn remove_tool<'a>(&'a self, copy: Generation, name: &'a str) -> Io<'a>;
+    fn remove_tools(&self, copy: Option<Generation>) -> Io<'_>;
+    fn prune_saved_logs(&self, orders: &Orders);
+}
+
+/// A node's requests to the leader and to other nodes.
+pub(super) trait Network {
+    fn leader(&self) -> Option<NodeId>;
+
+    /// Whether the bramble has ever had an app.
+    fn has_apps(&self) -> bool;
+
+    /// Adds the node's USB disks to the report, sends it to the leader, and returns the response.
+    fn ask(&self, report: Report) -> BoxFuture<'_, Option<Answer>>;
+
+    /// Requests the copy `source` from the node `from`, in order to fill `copy`.
+    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, Archive>;
+}

@@ -1,0 +1,250 @@
+//! Implements the traits in `host` for a real node, with Docker, the file system and the node port.
+
+use std::{
+    collections::BTreeSet,
+    ffi::OsString,
+    fs, io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use api::{
+    Generation, NodeId, ToMessage,
+    apps::sync::{Answer, COPY_PREFIX, Order, Orders, Reason, Report, SYNC_PATH},
+    versioned::{decode, encode},
+};
+use bytes::Bytes;
+use futures_util::{StreamExt as _, future::BoxFuture};
+use http::Request;
+use http_body_util::{BodyExt as _, Limited};
+use tokio::sync::mpsc;
+use transport::Body;
+
+use super::{
+    Pi, Shared,
+    disks::Disks,
+    file_ops::{Entries, Operation},
+    host::{Archive, Containers, Host, Io, Kind, Network},
+    layout::DiskOperation,
+    reserve::Reserve,
+    sent_files::{write_file, write_files},
+    storage::{Storage, io_failed},
+    tools::{self, private_folder},
+    transfer::interrupted,
+    usage,
+};
+use crate::{
+    engine::{
+        EngineError, Progress,
+        docker::{
+            DockerEngine,
+            apps::{AppContainer, NewContainer},
+        },
+        open_folder,
+    },
+    files::in_memory,
+};
+
+/// The maximum size of the leader's response.
+const MAX_ANSWER_BYTES: usize = 64 << 20;
+
+impl Host for Pi {
+    type Engine = DockerEngine;
+
+    fn bramble(&self) -> &str {
+        &self.config.bramble
+    }
+
+    fn memory(&self) -> PathBuf {
+        in_memory(self.config.node)
+    }
+
+    fn mount_point(&self, disk: Option<&str>) -> Option<PathBuf> {
+        match disk {
+            Some(id) => self.disks.as_ref()?.path(id),
+            None => Some(self.config.state_dir.clone()),
+        }
+    }
+
+    fn reserve(&self) -> Option<&Reserve> {
+        Some(&self.reserve)
+    }
+
+    fn kind(&self, path: &Path) -> Option<Kind> {
+        Some(match path.symlink_metadata().ok()? {
+            found if found.is_symlink() => Kind::Link,
+            found if found.is_dir() => Kind::Folder,
+            _ => Kind::File,
+        })
+    }
+
+    fn list(&self, folder: &Path) -> Vec<OsString> {
+        let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+        entries.map(|entry| entry.file_name()).collect()
+    }
+
+    fn read(&self, file: &Path) -> io::Result<String> {
+        fs::read_to_string(file)
+    }
+
+    fn apply<'a>(storage: &'a Storage, operation: &'a DiskOperation) -> Io<'a> {
+        Box::pin(apply(storage, operation))
+    }
+
+    fn execute<'a>(storage: &'a Storage, folder: &'a Path, operations: &'a [Operation]) -> Io<'a> {
+        Box::pin(tools::execute(storage, folder, operations))
+    }
+
+    fn inspect<'a>(storage: &'a Storage, folder: &'a Path, paths: BTreeSet<String>) -> Io<'a, Entries> {
+        Box::pin(tools::inspect(storage, folder, paths))
+    }
+
+    fn pack<'a>(
+        storage: &'a Storage,
+        folder: &'a Path,
+        excluded: &'a [String],
+        pieces: &'a mpsc::Sender<Bytes>,
+    ) -> Io<'a> {
+        Box::pin(tools::pack(storage, folder, excluded, pieces))
+    }
+
+    fn unpack<'a>(storage: &'a Storage, folder: &'a Path, pieces: mpsc::Receiver<Bytes>) -> Io<'a> {
+        Box::pin(tools::unpack(storage, folder, pieces))
+    }
+
+    fn measure<'a>(shared: &'a Shared, storage: &'a Storage) -> BoxFuture<'a, ()> {
+        Box::pin(usage::run(shared, storage))
+    }
+}
+
+async fn apply(storage: &Storage, operation: &DiskOperation) -> Result<(), EngineError> {
+    let result = match operation {
+        DiskOperation::CreatePrivateFolder(folder) => private_folder(folder),
+        DiskOperation::CreateFolder(folder) => open_folder(folder),
+        DiskOperation::WriteFile(path, file) => write_file(path, file),
+        DiskOperation::WriteFolder(folder, files) => write_files(folder, files),
+        DiskOperation::Rename { from, to } => fs::rename(from, to),
+        DiskOperation::Remove(folder) if !folder.exists() => Ok(()),
+        DiskOperation::Remove(folder) => {
+            tools::empty(storage, folder).await?;
+            fs::remove_dir(folder)
+        }
+        DiskOperation::Forget(folder) => {
+            _ = fs::remove_dir_all(folder);
+            Ok(())
+        }
+        DiskOperation::Sync(disk) => {
+            let disk = disk.clone();
+            let sync = tokio::task::spawn_blocking(move || Ok(rustix::fs::syncfs(fs::File::open(disk)?)?));
+            sync.await.unwrap_or_else(|error| Err(io::Error::other(error)))
+        }
+    };
+    result.map_err(io_failed)
+}
+
+impl Containers for DockerEngine {
+    fn app_containers(&self, copy: Option<Generation>) -> Io<'_, Vec<AppContainer>> {
+        Box::pin(self.app_containers(copy))
+    }
+
+    fn app_image<'a>(
+        &'a self,
+        order: &'a Order,
+        image: &'a str,
+        progress: &'a Progress,
+    ) -> Io<'a, (String, Vec<String>)> {
+        Box::pin(self.app_image(order, image, progress))
+    }
+
+    fn create_service<'a>(&'a self, new: &'a NewContainer<'a>) -> Io<'a, String> {
+        Box::pin(self.create_service(new))
+    }
+
+    fn start_service<'a>(&'a self, id: &'a str, image: &'a str) -> Io<'a> {
+        Box::pin(self.start_service(id, image))
+    }
+
+    fn pause_service<'a>(&'a self, id: &'a str, paused: bool) -> Io<'a> {
+        Box::pin(self.pause_service(id, paused))
+    }
+
+    fn stop_service<'a>(&'a self, id: &'a str, grace: Duration) -> Io<'a> {
+        Box::pin(self.stop_service(id, grace))
+    }
+
+    fn remove_service<'a>(&'a self, id: &'a str) -> Io<'a> {
+        Box::pin(self.remove_service(id))
+    }
+
+    fn remove_app_resources(&self, copy: Option<Generation>) -> Io<'_> {
+        Box::pin(self.remove_app_resources(copy))
+    }
+
+    fn remove_tool<'a>(&'a self, copy: Generation, name: &'a str) -> Io<'a> {
+        Box::pin(self.remove_tool(copy, name))
+    }
+
+    fn remove_tools(&self, copy: Option<Generation>) -> Io<'_> {
+        Box::pin(self.remove_tools(copy))
+    }
+
+    fn prune_saved_logs(&self, orders: &Orders) {
+        self.prune_saved_logs(orders);
+    }
+}
+
+impl Network for Pi {
+    fn leader(&self) -> Option<NodeId> {
+        self.members.leader()
+    }
+
+    fn has_apps(&self) -> bool {
+        self.members.gateway().routes().apps
+    }
+
+    fn ask(&self, report: Report) -> BoxFuture<'_, Option<Answer>> {
+        Box::pin(ask(self, report))
+    }
+
+    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, Archive> {
+        Box::pin(download(self, from, source, copy))
+    }
+}
+
+async fn ask(pi: &Pi, mut report: Report) -> Option<Answer> {
+    let leader = pi.peer(pi.members.leader()?)?;
+    report.disks = pi.disks.as_ref().map(Disks::list).unwrap_or_default();
+    let request = Request::post(SYNC_PATH).body(Body::from(Bytes::from(encode(&report))));
+    let response = pi.client.request(leader, request.ok()?).await.ok()?;
+    let body = response
+        .status()
+        .is_success()
+        .then(|| Limited::new(response.into_body(), MAX_ANSWER_BYTES))?;
+    decode(&body.collect().await.ok()?.to_bytes()).ok()
+}
+
+async fn download(
+    pi: &Pi,
+    from: NodeId,
+    source: Generation,
+    copy: Generation,
+) -> Result<Archive, EngineError> {
+    let request = Request::get(format!("{COPY_PREFIX}{source}?{copy}"))
+        .body(Body::empty())
+        .map_err(|_| interrupted())?;
+    let response = pi
+        .bulk
+        .request(pi.peer(from).ok_or_else(interrupted)?, request)
+        .await;
+    let response = response.map_err(|error| EngineError::Refused(error.message()))?;
+    if response.status().is_success() {
+        let pieces = response.into_body().into_data_stream();
+        return Ok(Box::pin(pieces.map(|piece| piece.map_err(io::Error::other))));
+    }
+    let body = Limited::new(response.into_body(), 16 << 10)
+        .collect()
+        .await
+        .map_err(|_| interrupted())?;
+    let reason: Reason = serde_json::from_slice(&body.to_bytes()).map_err(|_| interrupted())?;
+    Err(EngineError::Refused(reason.message()))
+}

@@ -1,0 +1,256 @@
+//! Decides the next step for a copy, without I/O. `worker` executes it.
+//!
+//! ```text
+//! Unknown ── Stop ──► Stopped ── RemoveContainers ──► Empty
+//!    │                   └──────────────┬───────────────┘
+//!  Serve             Create, FetchImages, Receive, Sync or Delete ──► Done
+//! ```
+//!
+//! A worker returns to `Unknown` after a failure, and whenever its order or its obstacle changes.
+
+use std::time::Duration;
+
+use api::{
+    Generation, Message, NodeId,
+    apps::sync::{CopyPhase, Order, Task},
+    message,
+};
+
+use super::RETRY;
+
+/// The number of attempts to fetch the images or the volumes before a transfer is given up.
+const ATTEMPTS: u32 = 5;
+
+/// The conditions on a node that can keep an app from running.
+#[derive(Clone, Debug)]
+pub(super) struct Facts {
+    /// Explains why the copy is unusable, if it or one of its volumes is missing.
+    pub(super) damage: Option<Message>,
+    pub(super) has_lease: bool,
+    pub(super) is_card_full: bool,
+}
+
+/// The reason why a copy cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Obstacle {
+    Missing(Message),
+    Blocked(Message),
+}
+
+/// The purpose of a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    /// The app runs on it. Its stopped containers are kept for their logs.
+    Home,
+    /// A standby copy, the target of a transfer, or unused volumes.
+    Spare,
+}
+
+impl Role {
+    pub(super) fn of(order: &Order) -> Self {
+        match order.version {
+            0 => Self::Spare,
+            _ => Self::Home,
+        }
+    }
+}
+
+/// A worker's progress with its order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum State {
+    /// Containers may be running on the copy.
+    Unknown,
+    /// None of its containers is running.
+    Stopped,
+    /// It has no containers.
+    Empty,
+    /// The task is complete, and its result is durable.
+    Done,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    /// Keep the services running, as `steps` decides.
+    Serve,
+    Stop {
+        is_urgent: bool,
+    },
+    RemoveContainers,
+    /// Create the copy without any volumes.
+    Create,
+    FetchImages,
+    Receive {
+        from: NodeId,
+        source: Generation,
+    },
+    /// Make the copy durable.
+    Sync,
+    Delete,
+    /// Report this phase and problem, and wait for a change.
+    Rest(CopyPhase, Option<Message>),
+}
+
+impl Step {
+    /// Returns the state after this step has succeeded in `state`.
+    pub(super) fn leads_to(&self, state: State) -> State {
+        match self {
+            Self::Serve => State::Unknown,
+            Self::Stop { .. } => State::Stopped,
+            Self::RemoveContainers => State::Empty,
+            Self::Create | Self::FetchImages | Self::Receive { .. } | Self::Sync | Self::Delete => {
+                State::Done
+            }
+            Self::Rest(..) => state,
+        }
+    }
+}
+
+/// Returns what keeps the task from being done, if anything.
+pub(super) fn obstacle(order: &Order, facts: Facts) -> Option<Obstacle> {
+    let leased = match (order.task, facts.damage) {
+        (Task::Keep | Task::Run { .. }, Some(damage)) => return Some(Obstacle::Missing(damage)),
+        (Task::Run { leased }, None) => leased,
+        _ => return None,
+    };
+    if leased && !facts.has_lease {
+        return Some(Obstacle::Blocked(message!(
+            "apps.lease-ended",
+            "the app was stopped because its Pi lost contact with the leader"
+        )));
+    }
+    let services = order.model.iter().flat_map(|model| model.services.values());
+    let mut refused = services.map(|service| service.devices.without(&order.devices));
+    if let Some(devices) = refused.find(|devices| !devices.is_empty()) {
+        return Some(Obstacle::Blocked(message!(
+            "apps.devices-revoked",
+            "the app was stopped because its Pi no longer allows {devices}; allow that again, or change the app",
+            devices
+        )));
+    }
+    facts.is_card_full.then(|| Obstacle::Blocked(message!("apps.card-full", "the app was stopped because its Pi's card is almost full; move apps from the card to a USB disk or another Pi, or free some space")))
+}
+
+/// Returns the next step. `exists` says whether the copy has its final name.
+pub(super) fn step(order: &Order, obstacle: Option<&Obstacle>, exists: bool, state: State) -> Step {
+    let rest = |phase| Step::Rest(phase, None);
+    match (state, order.task, obstacle) {
+        (_, Task::Run { .. }, None) => Step::Serve,
+        (State::Unknown, ..) => Step::Stop {
+            is_urgent: obstacle.is_some(),
+        },
+        (State::Stopped, ..) if Role::of(order) == Role::Spare => Step::RemoveContainers,
+        (.., Some(Obstacle::Missing(reason))) => Step::Rest(CopyPhase::Missing, Some(reason.clone())),
+        (.., Some(Obstacle::Blocked(reason))) => Step::Rest(CopyPhase::Present, Some(reason.clone())),
+        (State::Done, Task::Prepare, None) => rest(CopyPhase::Prepared),
+        (State::Done, Task::Discard, None) => rest(CopyPhase::Gone),
+        (State::Done, _, None) | (_, Task::Keep, None) => rest(CopyPhase::Present),
+        (_, Task::Prepare, None) => Step::FetchImages,
+        (_, Task::Discard, None) => Step::Delete,
+        // An earlier attempt may have ended between its rename and its last sync.
+        (_, Task::Create | Task::Await | Task::Receive { .. }, None) if exists => Step::Sync,
+        (_, Task::Create, None) => Step::Create,
+        (_, Task::Await, None) => rest(CopyPhase::Pending),
+        (_, Task::Receive { from, source }, None) => Step::Receive { from, source },
+    }
+}
+
+/// Returns the pause after this many failures, or `None` to give up. Only transfers are given up, because the app still has
+/// its old copy.
+pub(super) fn retry(task: Task, failures: u32, is_out_of_space: bool) -> Option<Duration> {
+    let is_transfer = matches!(task, Task::Prepare | Task::Receive { .. });
+    let gives_up = is_transfer && (failures >= ATTEMPTS || is_out_of_space);
+    (!gives_up).then(|| RETRY * failures.min(10))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FINE: Facts = Facts {
+        damage: None,
+        has_lease: true,
+        is_card_full: false,
+    };
+    const STOP: Step = Step::Stop { is_urgent: false };
+
+    /// Returns the steps up to the first one that lasts, if they all succeed.
+    fn steps(task: Task, version: u64, facts: Facts, exists: bool) -> Vec<Step> {
+        let order = Order {
+            task,
+            version,
+            ..Order::default()
+        };
+        let (obstacle, mut state, mut steps) = (obstacle(&order, facts), State::Unknown, Vec::new());
+        while !matches!(steps.last(), Some(Step::Serve | Step::Rest(..))) {
+            let next = step(&order, obstacle.as_ref(), exists, state);
+            state = next.leads_to(state);
+            steps.push(next);
+        }
+        steps
+    }
+
+    #[test]
+    fn an_obstacle_stops_the_app_at_once_and_is_reported() {
+        let damaged = Facts {
+            damage: Some("a volume is missing".into()),
+            ..FINE
+        };
+        let cut_off = Facts {
+            has_lease: false,
+            ..FINE
+        };
+        let full = Facts {
+            is_card_full: true,
+            ..FINE
+        };
+        assert_eq!(
+            steps(Task::Run { leased: false }, 1, cut_off.clone(), true),
+            [Step::Serve]
+        );
+        for (facts, expected, words) in [
+            (damaged, CopyPhase::Missing, "a volume is missing"),
+            (cut_off, CopyPhase::Present, "lost contact"),
+            (full, CopyPhase::Present, "almost full"),
+        ] {
+            let steps = steps(Task::Run { leased: true }, 1, facts, true);
+            let [Step::Stop { is_urgent: true }, Step::Rest(phase, Some(reason))] = &steps[..] else {
+                panic!("{steps:?}");
+            };
+            assert_eq!(*phase, expected);
+            assert!(reason.to_string().contains(words), "{reason}");
+        }
+    }
+
+    #[test]
+    fn only_a_home_copy_keeps_its_stopped_containers() {
+        let present = || Step::Rest(CopyPhase::Present, None);
+        assert_eq!(steps(Task::Keep, 1, FINE, true), [STOP, present()]);
+        assert_eq!(
+            steps(Task::Keep, 0, FINE, true),
+            [STOP, Step::RemoveContainers, present()]
+        );
+    }
+
+    #[test]
+    fn an_existing_copy_is_synced_and_never_filled_again() {
+        let (from, source) = (NodeId::from_number(1), Generation::default());
+        for task in [Task::Create, Task::Await, Task::Receive { from, source }] {
+            assert_eq!(
+                steps(task, 1, FINE, true),
+                [STOP, Step::Sync, Step::Rest(CopyPhase::Present, None)]
+            );
+        }
+        assert_eq!(
+            steps(Task::Await, 1, FINE, false),
+            [STOP, Step::Rest(CopyPhase::Pending, None)]
+        );
+    }
+
+    #[test]
+    fn only_transfers_are_given_up() {
+        assert_eq!(retry(Task::Prepare, 4, false), Some(RETRY * 4));
+        assert_eq!(retry(Task::Prepare, 5, false), None);
+        assert_eq!(retry(Task::Prepare, 1, true), None);
+        assert_eq!(retry(Task::Discard, 99, true), Some(RETRY * 10));
+    }
+}

@@ -1,0 +1,431 @@
+//! Implements the traits in `host` for a [`Machine`]. Operations take time, so that faults can interrupt them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ffi::OsString,
+    io,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, Weak},
+    time::Duration,
+};
+
+use api::{
+    Generation, NodeId,
+    apps::sync::{Answer, Order, Orders, Report},
+    text::hex,
+};
+use bytes::Bytes;
+use fastrand::Rng;
+use futures_util::{StreamExt as _, future::BoxFuture};
+use sha2::{Digest as _, Sha256};
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::{Instant, sleep},
+};
+
+use super::{
+    Bug,
+    disk::Item,
+    machine::{BRAMBLE, CARD, MEMORY, Machine, USB, exited},
+};
+use crate::{
+    apps::{
+        Shared,
+        file_ops::{Entries, Entry, Operation},
+        host::{Archive, Containers, Host, Io, Kind, Network},
+        layout::{DiskOperation, FOLDERS},
+        lock,
+        reserve::Reserve,
+        storage::{Storage, io_failed},
+        transfer::{self, interrupted, send_piece},
+    },
+    engine::{
+        EngineError, Progress,
+        docker::apps::{AppContainer, ContainerState, Health, NewContainer},
+    },
+};
+
+/// The longest times for most operations, and for a sync or a download of an image.
+const QUICK: Duration = Duration::from_millis(400);
+const SLOW: Duration = Duration::from_secs(3);
+
+/// What the Pis of one history have in common.
+#[derive(Debug)]
+pub(super) struct World {
+    pub(super) seed: u64,
+    pub(super) began: Instant,
+    pub(super) bug: Option<Bug>,
+    pub(super) processes: Mutex<BTreeMap<NodeId, Weak<Shared<Fake>>>>,
+}
+
+/// One process's access to its machine.
+#[derive(Clone, Debug)]
+pub(super) struct Fake {
+    pub(super) world: Arc<World>,
+    pub(super) machine: Arc<Mutex<Machine>>,
+    /// The value of [`Machine::process`] while this process lives.
+    pub(super) process: u64,
+}
+
+impl Fake {
+    /// Fails once the process has ended, because a task that it spawned may outlive it here.
+    fn machine(&self) -> Result<MutexGuard<'_, Machine>, EngineError> {
+        let machine = lock(&self.machine);
+        (machine.process == self.process)
+            .then_some(machine)
+            .ok_or_else(interrupted)
+    }
+
+    fn is_reachable(&self) -> bool {
+        self.machine().is_ok_and(|machine| machine.is_reachable)
+    }
+
+    /// Waits for up to `limit`. The duration depends only on the time, because tasks that wake together run in any order.
+    async fn delay(&self, limit: Duration) {
+        let now = u64::try_from(self.world.began.elapsed().as_millis()).unwrap();
+        let mut rng = Rng::with_seed(self.world.seed.rotate_left(32) ^ now);
+        sleep(limit * rng.u32(1..=100) / 100).await;
+    }
+
+    /// Has an effect after a delay.
+    fn act<'a, T: 'a>(
+        &'a self,
+        limit: Duration,
+        effect: impl FnOnce(&mut Machine) -> Result<T, EngineError> + Send + 'a,
+    ) -> Io<'a, T> {
+        Box::pin(async move {
+            self.delay(limit).await;
+            effect(&mut *self.machine()?)
+        })
+    }
+
+    /// Changes the state of a live container after a delay.
+    fn set_state<'a>(&'a self, limit: Duration, id: &'a str, state: ContainerState) -> Io<'a> {
+        self.act(limit, move |machine| {
+            if let Some(container) = machine.containers.get_mut(id)
+                && container.state.is_live()
+            {
+                container.state = state;
+            }
+            Ok(())
+        })
+    }
+
+    fn start(&self, id: &str) -> Result<(), EngineError> {
+        let mut machine = self.machine()?;
+        for folder in machine.mounts.get(id).cloned().unwrap_or_default() {
+            if machine.disk(&folder).get(&folder).is_none() {
+                machine.violation = Some(format!("{id} was started without its volume"));
+            }
+        }
+        let container = machine.containers.get_mut(id).ok_or_else(interrupted)?;
+        container.state = ContainerState::Running(Health::Unchecked);
+        Ok(())
+    }
+
+    /// Returns the archive of a copy, with one piece for each item.
+    fn archive(&self, folder: &Path) -> Result<Vec<Bytes>, EngineError> {
+        let (mut machine, mut pieces) = (self.machine()?, Vec::new());
+        for name in FOLDERS {
+            for (path, item) in machine.disk(folder).tree(&folder.join(name)) {
+                let entry = (path.strip_prefix(folder).unwrap(), item);
+                pieces.push(Bytes::from(serde_json::to_vec(&entry).unwrap()));
+            }
+        }
+        Ok(pieces)
+    }
+
+    /// Whether the planted bug skips a sync, because a partial folder is about to be renamed.
+    fn skips_sync(&self, machine: &Machine) -> bool {
+        let is_partial = |folder: &PathBuf| folder.extension().is_some_and(|ending| ending == "part");
+        self.world.bug == Some(Bug::MissingSync) && machine.folders().iter().any(is_partial)
+    }
+}
+
+impl Host for Fake {
+    type Engine = Self;
+
+    fn bramble(&self) -> &str {
+        BRAMBLE
+    }
+
+    fn memory(&self) -> PathBuf {
+        MEMORY.into()
+    }
+
+    fn mount_point(&self, disk: Option<&str>) -> Option<PathBuf> {
+        match disk {
+            Some(_) => lock(&self.machine).has_usb.then(|| USB.into()),
+            None => Some(CARD.into()),
+        }
+    }
+
+    fn reserve(&self) -> Option<&Reserve> {
+        None
+    }
+
+    fn kind(&self, path: &Path) -> Option<Kind> {
+        if self.world.bug == Some(Bug::UncheckedVolume) && path.parent()?.ends_with("volumes") {
+            return Some(Kind::Folder);
+        }
+        lock(&self.machine).disk(path).get(path).map(|item| match item {
+            Item::Folder => Kind::Folder,
+            Item::File { .. } => Kind::File,
+        })
+    }
+
+    fn list(&self, folder: &Path) -> Vec<OsString> {
+        let paths = lock(&self.machine).disk(folder).children(folder);
+        paths
+            .iter()
+            .map(|path| path.file_name().unwrap().to_owned())
+            .collect()
+    }
+
+    fn read(&self, file: &Path) -> io::Result<String> {
+        let text = lock(&self.machine).disk(file).read(file).map(str::to_owned);
+        text.ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+
+    fn apply<'a>(storage: &'a Storage<Self>, operation: &'a DiskOperation) -> Io<'a> {
+        let host = &*storage.host;
+        let is_sync = matches!(operation, DiskOperation::Sync(_));
+        host.act(if is_sync { SLOW } else { QUICK }, move |machine| {
+            match operation {
+                DiskOperation::CreatePrivateFolder(path)
+                | DiskOperation::CreateFolder(path)
+                | DiskOperation::WriteFolder(path, _) => machine.disk(path).put(path, Item::Folder),
+                DiskOperation::WriteFile(path, file) => {
+                    machine.disk(path).put(path, Item::file(file.content.clone()))
+                }
+                DiskOperation::Rename { from, to } => {
+                    machine.disk(from).rename(from, to).map_err(io_failed)?
+                }
+                DiskOperation::Remove(path) | DiskOperation::Forget(path) => machine.disk(path).remove(path),
+                DiskOperation::Sync(_) if host.skips_sync(machine) => {}
+                DiskOperation::Sync(path) => machine.disk(path).sync(),
+            }
+            Ok(())
+        })
+    }
+
+    fn execute<'a>(storage: &'a Storage<Self>, folder: &'a Path, operations: &'a [Operation]) -> Io<'a> {
+        Box::pin(async move {
+            for operation in operations {
+                let is_sync = matches!(operation, Operation::Sync);
+                let step = storage
+                    .host
+                    .act(if is_sync { SLOW } else { QUICK }, move |machine| {
+                        let disk = machine.disk(folder);
+                        match operation {
+                            Operation::CreateFolder(path, _) => disk.put(&folder.join(path), Item::Folder),
+                            Operation::Write(path, file) => {
+                                disk.put(&folder.join(path), Item::file(file.content.clone()))
+                            }
+                            Operation::Rename { from, to } => disk
+                                .rename(&folder.join(from), &folder.join(to))
+                                .map_err(io_failed)?,
+                            Operation::Remove(path) => disk.remove(&folder.join(path)),
+                            Operation::Sync => disk.sync(),
+                        }
+                        Ok(())
+                    });
+                step.await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn inspect<'a>(storage: &'a Storage<Self>, folder: &'a Path, paths: BTreeSet<String>) -> Io<'a, Entries> {
+        storage.host.act(QUICK, move |machine| {
+            let disk = machine.disk(folder);
+            let entries = paths.into_iter().filter_map(|path| {
+                let entry = match disk.get(&folder.join(&path))? {
+                    Item::Folder => Entry::Folder,
+                    Item::File { content, .. } => Entry::File {
+                        hash: hex(&Sha256::digest(content)),
+                        owner: (0, 0),
+                        mode: 0o644,
+                    },
+                };
+                Some((path, entry))
+            });
+            Ok(entries.collect())
+        })
+    }
+
+    fn pack<'a>(
+        storage: &'a Storage<Self>,
+        folder: &'a Path,
+        _: &'a [String],
+        pieces: &'a mpsc::Sender<Bytes>,
+    ) -> Io<'a> {
+        Box::pin(async move {
+            let archive = storage.host.archive(folder)?;
+            for piece in archive {
+                storage.host.act(QUICK, |_| Ok(())).await?;
+                send_piece(pieces, piece).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn unpack<'a>(storage: &'a Storage<Self>, folder: &'a Path, mut pieces: mpsc::Receiver<Bytes>) -> Io<'a> {
+        Box::pin(async move {
+            while let Some(piece) = pieces.recv().await {
+                let step = storage.host.act(QUICK, move |machine| {
+                    let item = match serde_json::from_slice::<(PathBuf, Item)>(&piece).unwrap() {
+                        (path, Item::File { content, .. }) => (path, Item::file(content)),
+                        other => other,
+                    };
+                    machine.disk(folder).put(&folder.join(item.0), item.1);
+                    Ok(())
+                });
+                step.await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn measure<'a>(_: &'a Shared<Self>, _: &'a Storage<Self>) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
+}
+
+impl Containers for Fake {
+    fn app_containers(&self, copy: Option<Generation>) -> Io<'_, Vec<AppContainer>> {
+        self.act(QUICK, move |machine| {
+            let containers = machine.containers.values();
+            let wanted = containers.filter(|container| copy.is_none() || container.copy == copy);
+            Ok(wanted.cloned().collect())
+        })
+    }
+
+    fn app_image<'a>(
+        &'a self,
+        _: &'a Order,
+        image: &'a str,
+        _: &'a Progress,
+    ) -> Io<'a, (String, Vec<String>)> {
+        self.act(SLOW, move |machine| match machine.has_registry {
+            true => Ok((image.to_owned(), Vec::new())),
+            false => Err(EngineError::Refused("the registry is down".into())),
+        })
+    }
+
+    fn create_service<'a>(&'a self, new: &'a NewContainer<'a>) -> Io<'a, String> {
+        self.act(QUICK, move |machine| {
+            let id = format!("{}-{}-{}", new.order.app, new.copy, new.name);
+            let container = AppContainer {
+                id: id.clone(),
+                copy: Some(new.copy),
+                service: new.name.to_owned(),
+                fingerprint: new.fingerprint.to_owned(),
+                grace: Duration::from_secs(10),
+                ..AppContainer::default()
+            };
+            machine.containers.insert(id.clone(), container);
+            let mounts = new.binds.iter().map(|bind| bind.source.clone());
+            machine.mounts.insert(id.clone(), mounts.collect());
+            Ok(id)
+        })
+    }
+
+    /// A container starts at once and stops late, which is the worst case for its data.
+    fn start_service<'a>(&'a self, id: &'a str, _: &'a str) -> Io<'a> {
+        let started = self.start(id);
+        self.act(SLOW, move |_| started)
+    }
+
+    fn pause_service<'a>(&'a self, id: &'a str, paused: bool) -> Io<'a> {
+        let state = match paused {
+            true => ContainerState::Paused,
+            false => ContainerState::Running(Health::Unchecked),
+        };
+        self.set_state(QUICK, id, state)
+    }
+
+    fn stop_service<'a>(&'a self, id: &'a str, grace: Duration) -> Io<'a> {
+        self.set_state(grace, id, exited(0))
+    }
+
+    fn remove_service<'a>(&'a self, id: &'a str) -> Io<'a> {
+        self.act(QUICK, move |machine| {
+            machine.containers.remove(id);
+            Ok(())
+        })
+    }
+
+    fn remove_app_resources(&self, _: Option<Generation>) -> Io<'_> {
+        self.act(QUICK, |_| Ok(()))
+    }
+
+    fn remove_tool<'a>(&'a self, _: Generation, _: &'a str) -> Io<'a> {
+        self.act(QUICK, |_| Ok(()))
+    }
+
+    fn remove_tools(&self, _: Option<Generation>) -> Io<'_> {
+        self.act(QUICK, |_| Ok(()))
+    }
+
+    fn prune_saved_logs(&self, _: &Orders) {}
+}
+
+impl Network for Fake {
+    fn leader(&self) -> Option<NodeId> {
+        Some(super::leader::ID)
+    }
+
+    fn has_apps(&self) -> bool {
+        true
+    }
+
+    fn ask(&self, report: Report) -> BoxFuture<'_, Option<Answer>> {
+        let (reply, answer) = oneshot::channel();
+        lock(&self.machine).request = Some((report, reply));
+        Box::pin(async move { answer.await.ok() })
+    }
+
+    fn download(&self, from: NodeId, source: Generation, copy: Generation) -> Io<'_, Archive> {
+        Box::pin(download(self.clone(), from, source, copy))
+    }
+}
+
+/// Connects to the other Pi's process. The connection stalls while a living process at either end is cut off.
+async fn download(
+    host: Fake,
+    from: NodeId,
+    source: Generation,
+    copy: Generation,
+) -> Result<Archive, EngineError> {
+    host.delay(QUICK).await;
+    let (id, sender) = {
+        let processes = lock(&host.world.processes);
+        let is_own = |shared: Arc<Shared<Fake>>| Arc::ptr_eq(&shared.host.machine, &host.machine);
+        let own = processes
+            .iter()
+            .find(|(_, shared)| shared.upgrade().is_some_and(is_own));
+        (
+            own.map(|(id, _)| *id),
+            processes.get(&from).and_then(Weak::upgrade),
+        )
+    };
+    let sender = sender.filter(|sender| sender.host.is_reachable() && host.is_reachable());
+    let (id, sender) = id.zip(sender).ok_or_else(interrupted)?;
+    let ends = [host, Fake::clone(&sender.host)];
+    let archive = transfer::export(sender, source, Some((id, copy)), Vec::new()).await;
+    let pieces = archive.map_err(EngineError::Refused)?.then(move |piece| {
+        let ends = ends.clone();
+        async move {
+            while ends.iter().any(is_cut_off) {
+                sleep(SLOW).await;
+            }
+            piece
+        }
+    });
+    Ok(Box::pin(pieces))
+}
+
+fn is_cut_off(end: &Fake) -> bool {
+    end.machine().is_ok_and(|machine| !machine.is_reachable)
+}

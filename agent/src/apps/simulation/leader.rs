@@ -1,0 +1,115 @@
+//! The replicated state with the leader's memory and clocks, and the app that is deployed.
+
+use std::time::Duration;
+
+use api::{
+    NodeId, Timestamp,
+    apps::{File, MOSQUITTO_IMAGE, Model, Mount, MountSource, Restart, Service, Volume},
+};
+use cluster::{
+    Action, AppAction, Command, LeaderMemory, Moment, NodeAction, Outcome, State,
+    apps::{Outline, Place, ServiceOutline, place::Nodes},
+    sealed::Sealed,
+};
+
+use super::machine::{SETTINGS, VOLUME};
+
+/// The controller is not among the Pis, so that the faults of both are independent.
+pub(super) const ID: NodeId = NodeId::from_number(99);
+
+const SERVICE: &str = "db";
+
+/// Returns an app with one service and one volume. Each version sends another file for that volume.
+pub(super) fn model(version: u64) -> Model {
+    let mount = Mount {
+        target: "/data".to_owned(),
+        source: MountSource::Volume {
+            name: VOLUME.to_owned(),
+            read_only: false,
+        },
+    };
+    let service = Service {
+        image: MOSQUITTO_IMAGE.to_owned(),
+        mounts: vec![mount],
+        restart: Restart::Always,
+        ..Service::default()
+    };
+    let settings = File {
+        content: version.to_string().into_bytes(),
+        ..File::default()
+    };
+    let volume = Volume {
+        files: [(SETTINGS.to_owned(), settings)].into(),
+        ..Volume::default()
+    };
+    Model {
+        services: [(SERVICE.to_owned(), service)].into(),
+        volumes: [(VOLUME.to_owned(), volume)].into(),
+    }
+}
+
+pub(super) struct Leader {
+    pub(super) state: State,
+    pub(super) memory: LeaderMemory,
+    /// The time in seconds.
+    pub(super) second: u64,
+    /// How far the wall clock is ahead, in seconds.
+    pub(super) skew: u64,
+}
+
+impl Leader {
+    pub(super) fn new() -> Self {
+        let state = State::default();
+        let mut leader = Self {
+            memory: LeaderMemory::new(&state, Moment::default()),
+            state,
+            second: 0,
+            skew: 0,
+        };
+        let found = NodeAction::Found {
+            name: "bramble".to_owned(),
+            may_rename: false,
+        };
+        leader.apply(found.into()).into_result().unwrap();
+        leader
+    }
+
+    pub(super) fn now(&self) -> Moment {
+        Moment::new(Duration::from_secs(self.second))
+    }
+
+    pub(super) fn wall(&self) -> Timestamp {
+        Timestamp::from_millis((self.second + self.skew) * 1000)
+    }
+
+    pub(super) fn nodes(&self) -> Nodes<'_> {
+        self.memory.nodes(&self.state)
+    }
+
+    pub(super) fn apply(&mut self, action: Action) -> Outcome {
+        self.state.apply(Command::by_bramble(self.wall(), action))
+    }
+
+    /// Returns the action that creates or redeploys an app. Its built-in image suits every Pi.
+    pub(super) fn put(&self, name: &str, place: Place) -> AppAction {
+        let service = ServiceOutline {
+            image: MOSQUITTO_IMAGE.to_owned(),
+            ..ServiceOutline::default()
+        };
+        AppAction::PutApp {
+            name: name.to_owned(),
+            replaces: self.state.apps().get(name).map(|app| app.version),
+            definition: Sealed(String::new()),
+            outline: Outline {
+                services: [(SERVICE.to_owned(), service)].into(),
+                memory: api::Memory::from_mib(64),
+                ..Outline::default()
+            },
+            images: [].into(),
+            namespaces: [].into(),
+            place,
+            restoring: false,
+            stopped: false,
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! The hardware and the containers of a fake Pi, which outlive its process.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+use api::{
+    Generation,
+    apps::sync::{Answer, Report},
+};
+use tokio::sync::oneshot;
+
+use super::disk::Disk;
+use crate::engine::docker::apps::{AppContainer, ContainerState};
+
+pub(super) const CARD: &str = "/card";
+pub(super) const USB: &str = "/usb";
+pub(super) const MEMORY: &str = "/memory";
+pub(super) const BRAMBLE: &str = "bramble";
+
+/// The one volume of each app, and the file that is sent for it.
+pub(super) const VOLUME: &str = "data";
+pub(super) const SETTINGS: &str = "settings";
+
+/// The file in the volume with the number of the app's latest write.
+const DATABASE: &str = "database";
+
+/// Where a file system check puts a volume, within its copy.
+const LOST: &str = "lost+found";
+
+#[derive(Debug, Default)]
+pub(super) struct Machine {
+    card: Disk,
+    usb: Disk,
+    memory: Disk,
+    pub(super) containers: BTreeMap<String, AppContainer>,
+    /// The folders that each container mounts.
+    pub(super) mounts: BTreeMap<String, Vec<PathBuf>>,
+    /// Counts the processes that have ended.
+    pub(super) process: u64,
+    pub(super) is_reachable: bool,
+    pub(super) has_usb: bool,
+    pub(super) has_registry: bool,
+    /// The report that is waiting to be sent, and the way back.
+    pub(super) request: Option<(Report, oneshot::Sender<Answer>)>,
+    /// Something that the process must never have asked for.
+    pub(super) violation: Option<String>,
+}
+
+fn volume(folder: &Path) -> PathBuf {
+    folder.join("volumes").join(VOLUME)
+}
+
+impl Machine {
+    /// Returns the disk that `path` is on.
+    pub(super) fn disk(&mut self, path: &Path) -> &mut Disk {
+        if path.starts_with(CARD) {
+            &mut self.card
+        } else if path.starts_with(USB) {
+            &mut self.usb
+        } else {
+            &mut self.memory
+        }
+    }
+
+    pub(super) fn is_dirty(&self) -> bool {
+        self.card.is_dirty() || self.usb.is_dirty()
+    }
+
+    pub(super) fn lose_power(&mut self, had_committed: bool) {
+        self.card.lose_power(had_committed);
+        self.usb.lose_power(had_committed);
+        self.memory = Disk::default();
+        self.is_reachable = false;
+        self.kill_containers();
+    }
+
+    pub(super) fn kill_containers(&mut self) {
+        let containers = self.containers.values_mut();
+        for container in containers.filter(|container| container.state.is_live()) {
+            container.state = exited(137);
+        }
+    }
+
+    /// Returns the folders of all copies, including partial ones.
+    pub(super) fn folders(&self) -> Vec<PathBuf> {
+        let list = |disk: &Disk, root: &str| disk.children(&Path::new(root).join("apps").join(BRAMBLE));
+        [list(&self.card, CARD), list(&self.usb, USB)].concat()
+    }
+
+    pub(super) fn folder(&self, copy: Generation) -> Option<PathBuf> {
+        let ending = format!("-{copy}");
+        let mut folders = self.folders().into_iter();
+        folders.find(|folder| folder.to_string_lossy().ends_with(&ending))
+    }
+
+    /// Returns the copies on which a container is running and not paused.
+    pub(super) fn running(&self) -> BTreeSet<Generation> {
+        let containers = self.containers.values();
+        let running = containers.filter(|container| matches!(container.state, ContainerState::Running(_)));
+        running.filter_map(|container| container.copy).collect()
+    }
+
+    /// Returns the number of the latest write in a copy, unless the copy is absent or corrupt.
+    pub(super) fn last_write(&mut self, copy: Generation) -> Option<u64> {
+        let folder = self.folder(copy)?;
+        let disk = self.disk(&folder);
+        let volume = [volume(&folder), folder.join(LOST)]
+            .into_iter()
+            .find(|volume| disk.get(volume).is_some());
+        match volume.and_then(|volume| disk.read(&volume.join(DATABASE))) {
+            Some(text) => text.parse().ok(),
+            None => Some(0),
+        }
+    }
+
+    /// Stores a write as the app would.
+    pub(super) fn write(&mut self, copy: Generation, number: u64) -> Result<(), String> {
+        let volume = volume(&self.folder(copy).ok_or("an app runs without its copy")?);
+        let disk = self.disk(&volume);
+        if disk.read(&volume.join(SETTINGS)).is_none_or(str::is_empty) {
+            return Err("an app runs without the file that was sent for it".to_owned());
+        }
+        disk.write_durably(volume.join(DATABASE), number.to_string());
+        Ok(())
+    }
+
+    /// Moves every volume that was created out of its place, or back again.
+    pub(super) fn set_volumes_lost(&mut self, are_lost: bool) {
+        for folder in self.folders() {
+            let (disk, volume, lost) = (self.disk(&folder), volume(&folder), folder.join(LOST));
+            let (from, to) = if are_lost { (volume, lost) } else { (lost, volume) };
+            if disk.get(&folder.join("created").join(VOLUME)).is_some() && disk.rename(&from, &to).is_ok() {
+                disk.sync();
+            }
+        }
+    }
+}
+
+pub(super) fn exited(code: i64) -> ContainerState {
+    ContainerState::Exited {
+        code,
+        out_of_memory: false,
+    }
+}

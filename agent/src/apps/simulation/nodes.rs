@@ -1,0 +1,308 @@
+//! Starts and ends the processes of the Pis, and carries their messages.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use api::{
+    NodeFacts, NodeId,
+    apps::sync::{Answer, Disk, Orders, Report, Task},
+    sync::SyncRequest,
+    updates::{SystemFacts, UpdateReport},
+};
+use cluster::{
+    apps::orders::{digest, orders},
+    leader::sync::receive,
+    nodes::NodePhase,
+};
+use tokio::{sync::oneshot, task::AbortHandle};
+
+use super::{
+    Bug, History,
+    fake::{Fake, World},
+    leader::model,
+    machine::Machine,
+};
+use crate::apps::{Shared, lock, sync};
+
+/// The id of each Pi's USB disk.
+pub(super) const DISK: &str = "usb";
+
+/// A Pi. Its times are seconds of the history.
+pub(super) struct Node {
+    facts: NodeFacts,
+    /// The system that it has written, and will start next.
+    next_system: Option<SystemFacts>,
+    machine: Arc<Mutex<Machine>>,
+    process: Option<Process>,
+    has_left: bool,
+    off_until: u64,
+    pub(super) cut_off_until: u64,
+    pub(super) registry_down_until: u64,
+    pub(super) usb_missing_until: u64,
+    volumes_lost_until: Option<u64>,
+}
+
+struct Process {
+    /// The second at which it started.
+    incarnation: u64,
+    shared: Arc<Shared<Fake>>,
+    task: AbortHandle,
+}
+
+pub(super) struct Request {
+    from: NodeId,
+    arrival: u64,
+    report: Report,
+    reply: oneshot::Sender<Answer>,
+}
+
+pub(super) struct Response {
+    to: NodeId,
+    arrival: u64,
+    answer: Answer,
+    reply: oneshot::Sender<Answer>,
+}
+
+impl Node {
+    fn new(number: u128) -> Self {
+        let facts = NodeFacts {
+            name: format!("pi-{number}"),
+            address: format!("10.0.0.{number}:7443").parse().unwrap(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            system: Some(SystemFacts {
+                version: "0.7.0".to_owned(),
+                architecture: "arm64".to_owned(),
+            }),
+            ..fixtures::facts()
+        };
+        Self {
+            facts,
+            next_system: None,
+            machine: Arc::default(),
+            process: None,
+            has_left: false,
+            off_until: 0,
+            cut_off_until: 0,
+            registry_down_until: 0,
+            usb_missing_until: 0,
+            volumes_lost_until: None,
+        }
+    }
+
+    pub(super) fn machine(&self) -> MutexGuard<'_, Machine> {
+        lock(&self.machine)
+    }
+
+    /// Runs the same loops as `Apps::run`, without the ports.
+    fn start_process(&mut self, id: NodeId, world: &Arc<World>, now: u64) {
+        let shared = Arc::new(Shared::new(Fake {
+            world: world.clone(),
+            machine: self.machine.clone(),
+            process: self.machine().process,
+        }));
+        _ = shared.engine.set(shared.host.clone());
+        lock(&world.processes).insert(id, Arc::downgrade(&shared));
+        let task = tokio::spawn(run(shared.clone(), self.has_left)).abort_handle();
+        self.process = Some(Process {
+            incarnation: now,
+            shared,
+            task,
+        });
+    }
+
+    /// Ends the process, which leaves the containers running.
+    fn end_process(&mut self) {
+        if let Some(process) = self.process.take() {
+            process.task.abort();
+            let mut machine = self.machine();
+            machine.process += 1;
+            machine.request = None;
+        }
+    }
+
+    /// A crash loop is not simulated, because the process is what enforces the lease.
+    pub(super) fn crash(&mut self) {
+        let has_orders = |process: &Process| process.shared.orders.borrow().is_some();
+        if self.process.as_ref().is_some_and(has_orders) {
+            self.end_process();
+        }
+    }
+
+    pub(super) fn kill_containers(&self) {
+        self.machine().kill_containers();
+        if let Some(process) = &self.process {
+            process.shared.events.send_replace(());
+        }
+    }
+
+    pub(super) fn power_off(&mut self, until: u64, had_committed: bool) {
+        self.end_process();
+        self.machine().lose_power(had_committed);
+        self.off_until = until;
+        self.facts.system = self.next_system.take().or(self.facts.system.take());
+    }
+
+    /// Lets a file system check remove the volumes, until an admin puts them back.
+    pub(super) fn lose_volumes(&mut self, until: u64) {
+        self.machine().set_volumes_lost(true);
+        self.volumes_lost_until = Some(until);
+    }
+
+    /// Ends the faults whose time is up, and returns whether the Pi is reachable.
+    fn recover(&mut self, id: NodeId, world: &Arc<World>, now: u64) -> bool {
+        if self.volumes_lost_until.take_if(|until| *until <= now).is_some() {
+            self.machine().set_volumes_lost(false);
+        }
+        if self.process.is_none() && self.off_until <= now {
+            self.start_process(id, world, now);
+        }
+        let mut machine = self.machine();
+        machine.has_usb = self.usb_missing_until <= now;
+        machine.has_registry = self.registry_down_until <= now;
+        machine.is_reachable = self.process.is_some() && self.cut_off_until <= now;
+        machine.is_reachable
+    }
+}
+
+async fn run(shared: Arc<Shared<Fake>>, has_left: bool) {
+    if has_left {
+        shared.remove_strays(&Orders::default()).await.unwrap();
+    } else {
+        tokio::join!(biased; sync::run(&shared), shared.supervise());
+    }
+}
+
+impl History {
+    pub(super) fn run_nodes(&mut self) {
+        // A new Pi takes the place of each removed one.
+        let members = self.nodes.keys().filter(|id| !self.leader.state.is_removed(**id));
+        if members.count() < 4 {
+            let number = self.nodes.len() as u128 + 1;
+            self.nodes.insert(NodeId::from_number(number), Node::new(number));
+        }
+        let now = self.second();
+        for id in Vec::from_iter(self.nodes.keys().copied()) {
+            let node = self.nodes.get_mut(&id).unwrap();
+            if node.recover(id, &self.world, now) && !node.has_left && self.election.is_none() {
+                self.send_heartbeat(id);
+                self.send_report(id);
+            }
+        }
+        self.deliver();
+    }
+
+    /// Sends the agent's regular report, and follows the leader's orders to power off, to update or to leave.
+    fn send_heartbeat(&mut self, id: NodeId) {
+        let (now, moment) = (self.second(), self.leader.now());
+        let (state, node) = (&self.leader.state, self.nodes.get_mut(&id).unwrap());
+        let incarnation = node.process.as_ref().unwrap().incarnation;
+        let turn = state.node(id).filter(|node| node.phase == NodePhase::Down);
+        if turn
+            .and_then(|node| node.power)
+            .is_some_and(|order| order.incarnation == incarnation)
+        {
+            return node.power_off(now + 20, true);
+        }
+        let mut request = SyncRequest {
+            incarnation,
+            ..fixtures::report(node.facts.clone())
+        };
+        if let Some(update) = state
+            .updates()
+            .latest
+            .as_ref()
+            .filter(|update| update.turn == Some(id))
+            && let Some(system) = node.facts.system.clone()
+            && system.version != update.version.to_string()
+        {
+            node.next_system = Some(SystemFacts {
+                version: update.version.to_string(),
+                ..system
+            });
+            request.update = Some(UpdateReport {
+                number: update.number,
+                words: String::new(),
+                words_i18n: None,
+                failed: false,
+                needs_reboot: true,
+            });
+        }
+        let is_member = state.node(id).is_some();
+        let Ok(actions) = receive(state, &mut self.leader.memory, id, &request, moment) else {
+            node.has_left = true;
+            return node.end_process();
+        };
+        for action in actions {
+            match is_member {
+                true => self.propose(action),
+                false => _ = self.leader.apply(action).into_result().unwrap(),
+            }
+        }
+    }
+
+    fn send_report(&mut self, from: NodeId) {
+        let arrival = self.arrival();
+        let mut machine = self.nodes[&from].machine();
+        if let Some((mut report, reply)) = machine.request.take() {
+            report.disks.extend(machine.has_usb.then(|| Disk {
+                id: DISK.to_owned(),
+                free_bytes: Some(1 << 30),
+                ..Disk::default()
+            }));
+            self.requests.push(Request {
+                from,
+                arrival,
+                report,
+                reply,
+            });
+        }
+    }
+
+    /// Delivers the messages that are due. The leader also gets requests that their senders have given up.
+    fn deliver(&mut self) {
+        let now = self.second();
+        for request in Vec::from_iter(self.requests.extract_if(.., |request| request.arrival <= now)) {
+            let arrival = self.arrival();
+            if self.election.is_none()
+                && let Some(answer) = self.answer(request.from, request.report)
+            {
+                self.responses.push(Response {
+                    to: request.from,
+                    arrival,
+                    answer,
+                    reply: request.reply,
+                });
+            }
+        }
+        for response in self.responses.extract_if(.., |response| response.arrival <= now) {
+            if self.nodes[&response.to].machine().is_reachable {
+                _ = response.reply.send(response.answer);
+            }
+        }
+    }
+
+    /// Responds as `controller::apps::orders` does, but without holding the request.
+    fn answer(&mut self, from: NodeId, report: Report) -> Option<Answer> {
+        let (moment, known) = (self.leader.now(), report.digest.clone());
+        let (state, apps) = (&self.leader.state, &mut self.leader.memory.apps);
+        apps.record(state, from, report);
+        state.node(from).filter(|node| node.phase != NodePhase::Down)?;
+        apps.note_lease(from, moment);
+        let mut orders = orders(state, from);
+        let digest = digest(&orders);
+        if digest == known {
+            return Some(Answer { digest, orders: None });
+        }
+        for order in orders.copies.values_mut() {
+            order.model = order.task.needs_model().then(|| Arc::new(model(order.version)));
+            if self.world.bug == Some(Bug::IgnoredLease)
+                && let Task::Run { leased } = &mut order.task
+            {
+                *leased = false;
+            }
+        }
+        Some(Answer {
+            digest,
+            orders: Some(orders),
+        })
+    }
+}

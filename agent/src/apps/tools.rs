@@ -1,0 +1,231 @@
+//! Accesses the files in a copy on a real node. They belong to many users, so fixed scripts do this in a restricted container
+//! (`engine::docker::apps::tool`). Their input and output pass through a folder in memory, and never become part of a script.
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, DirBuilder},
+    io,
+    os::unix::fs::DirBuilderExt as _,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use api::{apps::MAX_PROJECT_BYTES, message};
+use bytes::{Bytes, BytesMut};
+use rustix::fs::{CWD, FileType, Mode};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::unix::pipe,
+    sync::mpsc,
+    time::sleep,
+};
+
+use super::{
+    file_ops::{Entries, Entry, Operation},
+    storage::{Storage, io_failed},
+    transfer::send_piece,
+};
+use crate::engine::{
+    EngineError,
+    docker::apps::{Bind, Tool},
+};
+
+/// Runs each line as a command whose arguments are separated by tabs.
+const EXECUTE: &str = "set -f; IFS='\t'; while read -r command; do $command; done </io/commands";
+
+/// Describes each path in one line.
+const INSPECT: &str = r#"{ read -r limit; while IFS= read -r path; do
+    if [ -L "$path" ]; then echo other
+    elif [ -d "$path" ]; then echo folder
+    elif ! [ -e "$path" ]; then echo absent
+    elif [ -f "$path" ] && set -- $(stat -c '%s %u %g %a' "$path") && [ $1 -le $limit ]; then echo $2 $3 $4 $(sha256sum <"$path")
+    else echo other; fi
+done; } </io/paths >/io/entries"#;
+
+const EMPTY: &str = "find . -mindepth 1 -delete";
+
+/// These two preserve everything about the files.
+const PACK: &str = "tar --numeric-owner --xattrs --xattrs-include='*' --blocking-factor=256 --file=/io/pipe \
+    --create --format=pax --sparse --warning=no-file-ignored --anchored --exclude-from=/io/excluded created volumes";
+const UNPACK: &str = "tar --numeric-owner --xattrs --xattrs-include='*' --blocking-factor=256 --file=/io/pipe \
+    --extract --read-full-records --same-permissions --same-owner --warning=no-timestamp created volumes";
+
+/// The size of the pipe, and of the pieces that are sent.
+const PIECE: usize = 256 << 10;
+
+pub(super) fn private_folder(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
+impl Storage {
+    /// Returns an empty folder in memory, which the tool `name` sees as `/io`.
+    pub(super) fn scratch(&self, name: &str) -> Result<PathBuf, EngineError> {
+        let folder = self.memory.join(name);
+        _ = fs::remove_dir_all(&folder);
+        private_folder(&folder).map_err(io_failed)?;
+        Ok(folder)
+    }
+
+    /// Runs a shell script in `folder`. Only the tool `write` can change it.
+    pub(super) async fn run_tool(
+        &self,
+        name: &str,
+        folder: &Path,
+        script: &str,
+        scratch: &Path,
+    ) -> Result<(), EngineError> {
+        let tool = Tool {
+            copy: self.copy,
+            name,
+            script: &format!("exec 2>/io/errors; umask 022; cd /data; {script}"),
+            binds: vec![
+                Bind::new(folder, "/data", name != "write"),
+                Bind::new(scratch, "/io", false),
+            ],
+        };
+        if Box::pin(self.engine.run_tool(tool)).await? {
+            return Ok(());
+        }
+        let errors = fs::read(scratch.join("errors")).unwrap_or_default();
+        let error = String::from_utf8_lossy(&errors)
+            .lines()
+            .next()
+            .unwrap_or("killed")
+            .to_owned();
+        Err(EngineError::Refused(message!(
+            "apps.tool-failed",
+            "failed to read or write the volumes: {error}",
+            error
+        )))
+    }
+}
+
+/// Deletes everything in `folder`.
+pub(super) async fn empty(storage: &Storage, folder: &Path) -> Result<(), EngineError> {
+    let scratch = storage.scratch("write")?;
+    storage.run_tool("write", folder, EMPTY, &scratch).await
+}
+
+/// Writes the input for [`EXECUTE`].
+fn write_commands(operations: &[Operation], scratch: &Path) -> io::Result<()> {
+    let mut commands = String::new();
+    for (index, operation) in operations.iter().enumerate() {
+        commands += &match operation {
+            Operation::CreateFolder(path, (user, group)) => {
+                format!("install\t-d\t-o{user}\t-g{group}\t{path}\n")
+            }
+            Operation::Write(path, file) => {
+                fs::write(scratch.join(index.to_string()), &file.content)?;
+                let ((user, group), mode) = (file.owner, file.mode);
+                format!("install\t-m{mode:o}\t-o{user}\t-g{group}\t/io/{index}\t{path}\n")
+            }
+            Operation::Rename { from, to } => format!("mv\t-fT\t{from}\t{to}\n"),
+            Operation::Remove(path) => format!("rm\t-rf\t{path}\n"),
+            Operation::Sync => "sync\t-f\t.\n".to_owned(),
+        };
+    }
+    fs::write(scratch.join("commands"), commands)
+}
+
+pub(super) async fn execute(
+    storage: &Storage,
+    folder: &Path,
+    operations: &[Operation],
+) -> Result<(), EngineError> {
+    let scratch = storage.scratch("write")?;
+    write_commands(operations, &scratch).map_err(io_failed)?;
+    storage.run_tool("write", folder, EXECUTE, &scratch).await
+}
+
+/// Parses a line from [`INSPECT`].
+fn parse_entry(line: &str) -> Option<Entry> {
+    match Vec::from_iter(line.split(' '))[..] {
+        ["folder"] => Some(Entry::Folder),
+        [user, group, mode, hash, _] => Some(Entry::File {
+            hash: hash.to_owned(),
+            owner: (user.parse().ok()?, group.parse().ok()?),
+            mode: u32::from_str_radix(mode, 8).ok()? & 0o777,
+        }),
+        _ => None,
+    }
+}
+
+pub(super) async fn inspect(
+    storage: &Storage,
+    folder: &Path,
+    paths: BTreeSet<String>,
+) -> Result<Entries, EngineError> {
+    // Using the same name as `execute` ends an abandoned tool that is still writing.
+    let scratch = storage.scratch("write")?;
+    let list: String = paths.iter().flat_map(|path| [path.as_str(), "\n"]).collect();
+    fs::write(scratch.join("paths"), format!("{MAX_PROJECT_BYTES}\n{list}")).map_err(io_failed)?;
+    storage.run_tool("write", folder, INSPECT, &scratch).await?;
+    let lines = fs::read_to_string(scratch.join("entries")).map_err(io_failed)?;
+    let present = paths
+        .into_iter()
+        .zip(lines.lines())
+        .filter(|(_, line)| *line != "absent");
+    Ok(present
+        .map(|(path, line)| (path, parse_entry(line).unwrap_or(Entry::Other)))
+        .collect())
+}
+
+fn make_pipe(scratch: &Path) -> Result<PathBuf, EngineError> {
+    let path = scratch.join("pipe");
+    rustix::fs::mknodat(CWD, &path, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)
+        .map_err(|error| io_failed(error.into()))?;
+    Ok(path)
+}
+
+pub(super) async fn pack(
+    storage: &Storage,
+    folder: &Path,
+    excluded: &[String],
+    pieces: &mpsc::Sender<Bytes>,
+) -> Result<(), EngineError> {
+    let scratch = storage.scratch("read")?;
+    let patterns: String = excluded
+        .iter()
+        .flat_map(|name| ["volumes/", name.as_str(), "/*\n"])
+        .collect();
+    fs::write(scratch.join("excluded"), patterns).map_err(io_failed)?;
+    let mut pipe = pipe::OpenOptions::new()
+        .open_receiver(make_pipe(&scratch)?)
+        .map_err(io_failed)?;
+    _ = rustix::pipe::fcntl_setpipe_size(&pipe, PIECE);
+    let forward = async {
+        loop {
+            let mut piece = BytesMut::with_capacity(PIECE);
+            if pipe.read_buf(&mut piece).await.map_err(io_failed)? == 0 {
+                return Ok(());
+            }
+            send_piece(pieces, piece.freeze()).await?;
+        }
+    };
+    tokio::try_join!(storage.run_tool("read", folder, PACK, &scratch), forward).map(drop)
+}
+
+pub(super) async fn unpack(
+    storage: &Storage,
+    folder: &Path,
+    mut pieces: mpsc::Receiver<Bytes>,
+) -> Result<(), EngineError> {
+    let scratch = storage.scratch("write")?;
+    let path = make_pipe(&scratch)?;
+    let forward = async {
+        // This fails until the tool has opened its end.
+        let mut pipe = loop {
+            match pipe::OpenOptions::new().open_sender(&path) {
+                Ok(pipe) => break pipe,
+                Err(_) => sleep(Duration::from_millis(5)).await,
+            }
+        };
+        _ = rustix::pipe::fcntl_setpipe_size(&pipe, PIECE);
+        while let Some(piece) = pieces.recv().await {
+            // If tar has exited, its result says whether it was finished.
+            _ = pipe.write_all(&piece).await;
+        }
+        Ok::<_, EngineError>(())
+    };
+    tokio::try_join!(storage.run_tool("write", folder, UNPACK, &scratch), forward).map(drop)
+}
