@@ -1,6 +1,6 @@
 services:
   grafana:
-    image: grafana/grafana:11.6.0
+    image: grafana/grafana:12.4
     environment:
       GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:?the password of Grafana's user admin}
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/dashboards/bramble.json
