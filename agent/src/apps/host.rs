@@ -103,6 +103,13 @@ pub(super) trait Containers: Debug + Send + Sync + 'static {
         image: &'a str,
         progress: &'a Progress,
     ) -> Io<'a, (String, Vec<String>)>;
+    fn mount_owners<'a>(
+        &'a self,
+        copy: Generation,
+        image: &'a str,
+        user: Option<&'a str>,
+        paths: &'a [&'a str],
+    ) -> Io<'a, Vec<Option<(u32, u32)>>>;
     fn create_service<'a>(&'a self, new: &'a NewContainer<'a>) -> Io<'a, String>;
     fn start_service<'a>(&'a self, id: &'a str, image: &'a str) -> Io<'a>;
     fn pause_service<'a>(&'a self, id: &'a str, paused: bool) -> Io<'a>;

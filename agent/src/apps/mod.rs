@@ -27,6 +27,7 @@ mod disks;
 mod exclusions;
 mod file_ops;
 mod host;
+mod host_paths;
 mod layout;
 mod links;
 mod node_port;

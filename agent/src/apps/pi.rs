@@ -156,6 +156,16 @@ impl Containers for DockerEngine {
         Box::pin(self.app_image(order, image, progress))
     }
 
+    fn mount_owners<'a>(
+        &'a self,
+        copy: Generation,
+        image: &'a str,
+        user: Option<&'a str>,
+        paths: &'a [&'a str],
+    ) -> Io<'a, Vec<Option<(u32, u32)>>> {
+        Box::pin(self.mount_owners(copy, image, user, paths))
+    }
+
     fn create_service<'a>(&'a self, new: &'a NewContainer<'a>) -> Io<'a, String> {
         Box::pin(self.create_service(new))
     }

@@ -29,8 +29,8 @@ use crate::engine::{
     docker::apps::{AppContainer, ContainerState, NewContainer},
 };
 
-/// The longest time that a service has to stop. It is well below the time that a node has to power off.
-const MAX_GRACE: Duration = Duration::from_secs(240);
+/// The longest time that a service has to stop.
+const MAX_GRACE: Duration = Duration::from_secs(api::apps::MAX_STOP_SECONDS);
 
 /// Stops containers, each before those that it depends on. With `grace`, they all stop at once within that time.
 pub(super) async fn stop(
@@ -331,6 +331,7 @@ async fn resolve<H: Host>(
         resolved.images.insert(name.clone(), image);
         resolved.add_image_volumes(name, volumes);
     }
+    super::host_paths::adapt(storage, &mut resolved.model, &resolved.images).await?;
     Ok(resolved)
 }
 

@@ -10,7 +10,10 @@ pub mod names;
 pub mod sync;
 mod volumes;
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -37,6 +40,15 @@ pub const MAX_PROJECT_BYTES: usize = 512 << 10;
 /// The memory that is reserved for a service which states neither a reservation nor a limit.
 pub const DEFAULT_SERVICE_MEMORY: Memory = Memory::from_mib(64);
 
+/// The default limit on a service's processes and threads.
+pub const DEFAULT_PIDS: i64 = 2048;
+
+/// The default limit on a service's open files. Debian's Docker allows a billion, and some servers allocate memory for each.
+pub const DEFAULT_OPEN_FILES: i64 = 65_536;
+
+/// The most seconds that a service has to stop. This is well below the time that a node has to power off.
+pub const MAX_STOP_SECONDS: u64 = 240;
+
 /// The port at which a node accepts its functions' connections to apps.
 pub const LINK_PORT: u16 = 8079;
 
@@ -57,6 +69,9 @@ pub struct Project {
     /// The files next to the Compose file, by relative path, such as `.env` or `config/mosquitto.conf`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: Files,
+    /// The empty folders next to the Compose file, by relative path.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub empty_folders: BTreeSet<String>,
 }
 
 impl Project {
@@ -70,7 +85,8 @@ impl Project {
             .files
             .iter()
             .map(|(path, file)| path.len() + file.content.len());
-        self.compose.len() + variables.chain(files).sum::<usize>()
+        let folders = self.empty_folders.iter().map(String::len);
+        self.compose.len() + variables.chain(files).chain(folders).sum::<usize>()
     }
 }
 

@@ -76,7 +76,7 @@ pub struct Service {
     pub stdin_open: bool,
     pub read_only: bool,
     pub no_new_privileges: bool,
-    /// Capabilities, without the prefix `CAP_`. They include none that reach beyond the container.
+    /// Capabilities, without the prefix `CAP_`. Only `NET_RAW` reaches beyond the container, so a node confines it.
     pub cap_add: BTreeSet<String>,
     pub cap_drop: BTreeSet<String>,
     pub sysctls: BTreeMap<String, String>,
@@ -238,6 +238,12 @@ pub struct Volume {
     pub files: Files,
     /// Makes it a single writable file instead of a folder. It is updated like `files`.
     pub file: Option<File>,
+    /// Whether it replaces a path on the host. It then hides the image's content, and the node chooses any missing `owner`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_host_path: bool,
+    /// The empty folders that it is created with, by relative path.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub empty_folders: BTreeSet<String>,
 }
 
 /// Files by relative path. A path has no empty, `.` or `..` parts.
@@ -253,6 +259,9 @@ pub struct File {
     /// Whether it can be executed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub executable: bool,
+    /// The permissions of a writable copy, as a number, if they are neither 0644 nor 0755.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<u32>,
 }
 
 impl fmt::Debug for File {

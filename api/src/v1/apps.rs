@@ -248,6 +248,9 @@ pub struct AppCheck {
     pub name: Option<String>,
     /// Everything that is refused, ignored or changed, by line.
     pub findings: Vec<Finding>,
+    /// The differences from Docker Compose that apply to the whole app, if it is accepted.
+    #[serde(default)]
+    pub differences: Vec<Reason>,
     /// The variables that the file uses.
     pub variables: Vec<AppVariable>,
     /// The relative paths of the files and folders that it refers to. Clients send those that exist.

@@ -32,6 +32,7 @@ fn file() -> File {
     File {
         content: b"otter".to_vec(),
         executable: true,
+        mode: None,
     }
 }
 
@@ -136,6 +137,7 @@ fn a_definition_matches_its_golden_file_and_is_not_logged() {
         compose: "services: {} # otter".to_owned(),
         variables: [("PASSWORD".to_owned(), "otter".to_owned())].into(),
         files: files(),
+        ..Project::default()
     };
     let definition = Definition {
         project,
@@ -143,6 +145,31 @@ fn a_definition_matches_its_golden_file_and_is_not_logged() {
     };
     matches_golden("app-definition", &definition);
     assert!(!format!("{definition:?} {:?}", answer()).contains("otter"));
+}
+
+#[test]
+fn a_host_folder_matches_its_golden_file() {
+    let private = File {
+        mode: Some(0o700),
+        ..file()
+    };
+    let volume = Volume {
+        files: [("start.sh".to_owned(), private)].into(),
+        is_host_path: true,
+        empty_folders: ["cache".to_owned()].into(),
+        ..Volume::default()
+    };
+    let definition = Definition {
+        project: Project {
+            empty_folders: ["data/cache".to_owned()].into(),
+            ..Project::default()
+        },
+        model: Model {
+            volumes: [("data".to_owned(), volume)].into(),
+            ..Model::default()
+        },
+    };
+    matches_golden("app-definition-host-folder", &definition);
 }
 
 #[test]

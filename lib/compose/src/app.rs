@@ -124,7 +124,14 @@ fn document(reader: &mut Reader, name: Option<&str>) -> Option<Node> {
     if let Some(path) = project
         .files
         .keys()
+        .chain(&project.empty_folders)
         .find(|path| !paths::is_inside(path) || is_in_file(path))
+        .or_else(|| {
+            project
+                .files
+                .keys()
+                .find(|path| project.empty_folders.contains(*path))
+        })
     {
         let path: String = path.escape_debug().take(200).collect();
         reader.refuse(

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
     Message,
-    apps::{Files, Model, Mount, MountSource, Service, Volume},
+    apps::{File, Files, Model, Mount, MountSource, Service, Volume},
     message,
 };
 use sha2::{Digest, Sha256};
@@ -18,6 +18,13 @@ pub(crate) fn invalid_name() -> Message {
     message!(
         "compose.invalid-name",
         "invalid name; use up to 63 letters, digits, dots, hyphens and underscores, and start with a letter or digit"
+    )
+}
+
+pub(crate) fn readable_by_all() -> Message {
+    message!(
+        "compose.file-owner",
+        "the file is read-only, and every user in the container can read it"
     )
 }
 
@@ -160,7 +167,11 @@ impl Volumes {
         path: &str,
     ) -> Option<MountSource> {
         let at = &request.at;
-        if !is_allowed(reader, request, path) {
+        let is_written = self
+            .requests
+            .iter()
+            .any(|other| other.source == request.source && !other.read_only);
+        if !is_allowed(reader, request, path, is_written) {
             return (path == "/etc/localtime").then_some(MountSource::LocalTime);
         }
         if paths::is_inside(path) || path == "." {
@@ -174,8 +185,11 @@ impl Volumes {
         let bytes = inside()
             .chain(sent.get(path).map(|file| ("", file)))
             .map(|(name, file)| 100 + name.len() + file.content.len());
-        reader.spend(at, bytes.sum())?;
-        let files: Files = inside()
+        let empty = reader.project.empty_folders.iter();
+        let empty = empty.filter_map(|name| paths::below(path, name));
+        reader.spend(at, bytes.chain(empty.clone().map(|name| 100 + name.len())).sum())?;
+        let empty_folders: BTreeSet<_> = empty.map(str::to_owned).collect();
+        let mut files: Files = inside()
             .map(|(name, file)| (name.to_owned(), file.clone()))
             .collect();
         let file = sent.get(path).cloned();
@@ -187,11 +201,23 @@ impl Volumes {
             }
             return None;
         }
-        let is_written = self
-            .requests
-            .iter()
-            .any(|other| other.source == request.source && !other.read_only);
         if was_sent && !is_written {
+            let mut modes = files.values().chain(&file).filter_map(|file| file.mode);
+            if modes.any(|mode| mode & 0o004 == 0) {
+                reader.change(at, readable_by_all());
+            }
+            if !empty_folders.is_empty() {
+                reader.change(
+                    at,
+                    message!(
+                        "compose.empty-folders",
+                        "each empty subfolder gets an empty file named .keep"
+                    ),
+                );
+            }
+            // Docker cannot create a mount point in a read-only folder, so these must exist.
+            let placeholders = empty_folders.iter().map(|name| format!("{name}/.keep"));
+            files.extend(placeholders.map(|name| (name, File::default())));
             return Some(file.map_or(MountSource::Folder(files), MountSource::File));
         }
         let name = volume_name(path);
@@ -227,6 +253,8 @@ impl Volumes {
             no_copy: was_sent,
             files,
             file,
+            is_host_path: true,
+            empty_folders,
         });
         if !request.read_only && volume.owner.is_none() && user.is_some() {
             (volume.owner, volume.no_copy) = (user, true);
@@ -248,7 +276,7 @@ fn add(model: &mut Model, service: &str, target: &str, source: MountSource) {
 }
 
 /// Whether a host path can become a volume. Reports the reason if it cannot.
-fn is_allowed(reader: &mut Reader, request: &Request, path: &str) -> bool {
+fn is_allowed(reader: &mut Reader, request: &Request, path: &str, is_written: bool) -> bool {
     let at = &request.at;
     // A service may keep its own logs below /var/log, but a read-only mount is after the host's.
     let reads_logs = request.read_only && path.starts_with("/var/log/");
@@ -273,6 +301,8 @@ fn is_allowed(reader: &mut Reader, request: &Request, path: &str) -> bool {
                 ),
             )
         }
+        // If no service writes to it, the app expects the host's content.
+        _ if is_written && paths::is_own_settings(path) => return true,
         _ if reads_logs || paths::is_system(path) => reader.refuse(
             at,
             message!(

@@ -6,6 +6,7 @@
 //!   extends              merging services
 //!   app, service/        the tree to a model
 //!   folders              host folders to volumes
+//!   differences          from Docker Compose, beyond those of single lines
 //!   reader, values       findings, and the types of values
 //! ```
 //!
@@ -15,6 +16,7 @@
 #![cfg_attr(not(test), warn(missing_docs))]
 
 mod app;
+mod differences;
 mod dotenv;
 mod extends;
 mod folders;
@@ -61,8 +63,9 @@ pub fn read_from_folder(
     let mut reader = reader::Reader::new(project);
     reader.leads_outside = leads_outside;
     let model = app::read(&mut reader, name);
-    let check = reader.finish();
+    let mut check = reader.finish();
     let model = model.filter(|_| check.accepted);
+    check.differences = model.as_ref().map(differences::of).unwrap_or_default();
     Reading { check, model }
 }
 

@@ -48,7 +48,7 @@ pub fn entries() -> Vec<Entry> {
         "bramble.json".to_owned(),
         File {
             content,
-            executable: false,
+            ..File::default()
         },
     );
     vec![

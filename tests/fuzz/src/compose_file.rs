@@ -11,7 +11,7 @@ pub(crate) fn run(input: &[u8]) {
     if let Some(content) = parts.next() {
         let file = File {
             content: content.to_vec(),
-            executable: false,
+            ..File::default()
         };
         project.files.insert(".env".to_owned(), file);
     }

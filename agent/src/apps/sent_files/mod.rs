@@ -62,7 +62,8 @@ impl<H: Host> Storage<H> {
         let folder = self.intact_folder().map_err(EngineError::Refused)?;
         let mut updates = Vec::new();
         for (name, volume) in volumes {
-            if name.contains('/') || !volume.files.keys().chain([name]).all(|path| is_safe(path)) {
+            let paths = volume.files.keys().chain(&volume.empty_folders);
+            if name.contains('/') || !paths.chain([name]).all(|path| is_safe(path)) {
                 return Err(io_failed(io::ErrorKind::InvalidFilename.into()));
             }
             let marker = read_marker(&*self.host, &folder, name).map_err(io_failed)?;

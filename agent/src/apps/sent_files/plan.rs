@@ -154,9 +154,18 @@ impl Update<'_> {
         let owner = self
             .volume
             .owner
-            .unwrap_or(if sent.is_empty() { ROOT } else { SENDER });
+            .unwrap_or(if sent.is_empty() && self.volume.empty_folders.is_empty() {
+                ROOT
+            } else {
+                SENDER
+            });
         if self.marker.is_none() && self.volume.file.is_none() {
             plan.folders.insert(self.in_copy(""), owner);
+            for folder in &self.volume.empty_folders {
+                let inside = format!("/{folder}/");
+                plan.folders
+                    .extend(parents(&inside).map(|path| (self.in_copy(path), owner)));
+            }
         }
 
         let copied = marker.files.clone();
@@ -170,7 +179,7 @@ impl Update<'_> {
         for (path, &file) in &sent {
             let (file_owner, old_mode) = match entries.get(&self.in_copy(path)) {
                 Some(Entry::File { owner, mode, .. }) => (*owner, *mode),
-                _ => (owner, 0o644),
+                _ => (owner, file.mode.map_or(0o644, |mode| mode & 0o777)),
             };
             let has_mode = !file.executable || old_mode & 0o111 != 0;
             let has_content = has_hash_in(&hashes, path);

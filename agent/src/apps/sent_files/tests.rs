@@ -11,7 +11,7 @@ const LINK: &str = "link";
 fn file(text: &str) -> File {
     File {
         content: text.into(),
-        executable: false,
+        ..File::default()
     }
 }
 

@@ -313,6 +313,16 @@ impl Containers for Fake {
         })
     }
 
+    fn mount_owners<'a>(
+        &'a self,
+        _: Generation,
+        _: &'a str,
+        _: Option<&'a str>,
+        paths: &'a [&'a str],
+    ) -> Io<'a, Vec<Option<(u32, u32)>>> {
+        Box::pin(std::future::ready(Ok(vec![None; paths.len()])))
+    }
+
     fn create_service<'a>(&'a self, new: &'a NewContainer<'a>) -> Io<'a, String> {
         self.act(QUICK, move |machine| {
             let id = format!("{}-{}-{}", new.order.app, new.copy, new.name);

@@ -97,11 +97,14 @@ impl Surroundings {
         }
     }
 
-    /// Checks whether this machine's firewall sees the packets that come through one of these interfaces.
+    /// Checks whether one of these interfaces is on this machine.
     ///
     /// # Errors
-    /// Returns the cause and its fix if it does not.
-    pub(super) fn check<'a>(&self, interfaces: impl IntoIterator<Item = &'a String>) -> Result<(), Message> {
+    /// Returns the cause and its fix if none is.
+    pub(super) fn check_local<'a>(
+        &self,
+        interfaces: impl IntoIterator<Item = &'a String>,
+    ) -> Result<(), Message> {
         let is_here = |interface: &String| self.networks.iter().any(|(name, _)| name == interface);
         if !interfaces.into_iter().any(is_here) {
             return Err(message!(
@@ -109,6 +112,15 @@ impl Surroundings {
                 "Docker's networks are not on this machine; run Docker locally and as root"
             ));
         }
+        Ok(())
+    }
+
+    /// Checks whether this machine's firewall sees the packets that come through one of these interfaces.
+    ///
+    /// # Errors
+    /// Returns the cause and its fix if it does not.
+    pub(super) fn check<'a>(&self, interfaces: impl IntoIterator<Item = &'a String>) -> Result<(), Message> {
+        self.check_local(interfaces)?;
         let are_filtered = fs::read_to_string(BRIDGES_ARE_FILTERED);
         if !are_filtered.is_ok_and(|value| value.trim() == "1") {
             return Err(message!(

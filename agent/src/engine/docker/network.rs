@@ -27,7 +27,7 @@ use super::{
     client::ignore_statuses,
     firewall::Firewall,
     labels,
-    rules::{Surroundings, app_links, rules},
+    rules::{Surroundings, app_links, own_addresses_only, rules},
 };
 use crate::engine::{EngineError, Seen};
 
@@ -99,6 +99,29 @@ impl DockerEngine {
             .map_err(|reason| not_enforced(egress, reason))
     }
 
+    /// Ensures that the containers on an app's network can send packets only from that network's addresses.
+    pub(super) async fn confine_app_network(&self, docker: &Docker, name: &str) -> Result<(), EngineError> {
+        let refuse = |reason: Message| {
+            EngineError::Refused(message!(
+                "apps.raw-not-confined",
+                "this Pi cannot grant NET_RAW safely: {reason}. Alternatively, remove it from `cap_add`",
+                reason
+            ))
+        };
+        let failed = |error| {
+            self.failed(
+                message!("engine.list-networks", "failed to list this node's networks"),
+                error,
+            )
+        };
+        let mut networks = self.networks.lock().await;
+        networks.find_apps(docker).await.map_err(failed)?;
+        let own = called(docker, name).await.map_err(failed)?;
+        let own: Vec<_> = own.iter().filter_map(interface).collect();
+        Surroundings::look(None).check_local(&own).map_err(refuse)?;
+        networks.enforce().await.map_err(refuse)
+    }
+
     /// Removes unused networks, and maintains the rules of the others.
     pub(super) async fn tend_networks(&self, docker: &Docker, list: &BTreeMap<ReplicaId, Seen>) {
         // The lock may be held for longer than a listing should take.
@@ -153,6 +176,8 @@ pub(super) struct Networks {
     open_interface: Option<String>,
     /// The chain that redirects connections to apps, once the bramble has any.
     nat: Option<Firewall>,
+    /// The interfaces of apps' networks, as of the node's start or the last grant of `NET_RAW`.
+    apps: Vec<String>,
     checked_at: Instant,
     /// When the last successful check of the rules ended.
     confirmed_at: Option<Instant>,
@@ -171,6 +196,7 @@ impl Networks {
             firewall: Firewall::of(node),
             open_interface: None,
             nat: None,
+            apps: Vec::new(),
             checked_at: Instant::now(),
             confirmed_at: None,
             complaint: None,
@@ -200,7 +226,16 @@ impl Networks {
             Some((interface(network)?, egress.parse().unwrap_or_default()))
         });
         self.closed = closed.collect();
+        self.find_apps(docker).await?;
         self.check().await;
+        Ok(())
+    }
+
+    async fn find_apps(&mut self, docker: &Docker) -> Result<(), Error> {
+        let filters = HashMap::from([("label", vec![format!("{}={}", labels::APP_NODE, self.node)])]);
+        let options = ListNetworksOptionsBuilder::default().filters(&filters).build();
+        let found = docker.list_networks(Some(options)).await?;
+        self.apps = found.iter().filter_map(interface).collect();
         Ok(())
     }
 
@@ -234,6 +269,7 @@ impl Networks {
             }
             nat.set(redirects).await?;
         }
+        let rules = [own_addresses_only(&self.apps, &surroundings), rules].concat();
         self.firewall.set(rules).await?;
         self.confirmed_at = Some(Instant::now());
         Ok(())
@@ -260,7 +296,8 @@ impl Networks {
                 self.closed.remove(&interface);
             }
         }
-        let is_due = !self.closed.is_empty() && self.checked_at.elapsed() >= CHECK_INTERVAL;
+        let has_rules = !self.closed.is_empty() || !self.apps.is_empty();
+        let is_due = has_rules && self.checked_at.elapsed() >= CHECK_INTERVAL;
         if is_due || self.closed.len() < known {
             self.check().await;
         }

@@ -66,6 +66,16 @@ pub(super) fn rules(closed: &BTreeMap<String, Egress>, around: &Surroundings) ->
     rules
 }
 
+/// Returns the rules that drop packets with a forged source address from these interfaces. The gateway identifies functions
+/// by their addresses.
+pub(super) fn own_addresses_only(interfaces: &[String], around: &Surroundings) -> Vec<String> {
+    let networks = around.networks.iter();
+    networks
+        .filter(|(interface, _)| interfaces.contains(interface))
+        .map(|(interface, network)| format!("-i {interface} ! -s {network} -j DROP"))
+        .collect()
+}
+
 fn is_ipv4(network: &Network) -> bool {
     network.first().is_ipv4()
 }

@@ -76,6 +76,10 @@ pub(super) fn check(args: &CheckArgs, out: &Out) -> Result<(), Failure> {
     }
     loaded.findings().try_for_each(|line| out.line(line))?;
     loaded.accepted()?;
+    out.line("Differences from Docker Compose:")?;
+    for difference in &loaded.check.differences {
+        out.line(format!("- {}", difference.text))?;
+    }
     let services: Vec<_> = loaded.check.images.keys().map(String::as_str).collect();
     out.line(format!(
         "Bramble accepts this file. Services: {}.",
@@ -185,6 +189,7 @@ impl Source {
                     || !folder.join(".env").is_file()
                     || is_link_out(".env");
                 project.files.clear();
+                project.empty_folders.clear();
                 too_large.clear();
                 for path in check.paths.iter().filter(|path| has_env || *path == ".env") {
                     if !add(&mut project, folder, path, out)
@@ -365,7 +370,12 @@ fn add(project: &mut Project, folder: &Path, path: &str, out: &Out) -> io::Resul
             } else {
                 format!("{path}/")
             };
-            for entry in fs::read_dir(file)? {
+            let mut entries = fs::read_dir(file)?.peekable();
+            if entries.peek().is_none() && path != "." {
+                bytes += path.len();
+                project.empty_folders.insert(path);
+            }
+            for entry in entries {
                 let entry = entry?;
                 pending.push((
                     format!("{prefix}{}", entry.file_name().to_string_lossy()),
@@ -383,10 +393,11 @@ fn add(project: &mut Project, folder: &Path, path: &str, out: &Out) -> io::Resul
             if bytes > MAX_PROJECT_BYTES {
                 return Ok(false);
             }
-            let executable = found.permissions().mode() & 0o111 != 0;
+            let mode = found.permissions().mode() & 0o777;
             entry.insert(File {
                 content: fs::read(file)?,
-                executable,
+                executable: mode & 0o111 != 0,
+                mode: Some(mode).filter(|mode| !matches!(mode, 0o644 | 0o755)),
             });
         }
     }

@@ -1,6 +1,9 @@
 //! When a service starts and restarts, and its health check.
 
-use api::apps::{Condition, HealthCheck, Restart, Service};
+use api::{
+    apps::{Condition, HealthCheck, MAX_STOP_SECONDS, Restart, Service},
+    message,
+};
 
 use super::Scope;
 use crate::{app::undefined, reader::Reader, yaml::Node};
@@ -98,6 +101,20 @@ pub(super) fn restart(reader: &mut Reader, at: &Node) -> Option<Restart> {
             text.strip_prefix("on-failure:")?.parse().ok()?,
         ))),
     })
+}
+
+/// Reads `stop_grace_period`, in milliseconds.
+pub(super) fn stop_grace(reader: &mut Reader, at: &Node) -> Option<u64> {
+    let millis = reader.millis(at)?;
+    if millis > MAX_STOP_SECONDS * 1000 {
+        let reason = message!(
+            "compose.stop-grace",
+            "a service has at most {seconds} seconds to stop",
+            seconds = MAX_STOP_SECONDS
+        );
+        reader.change(at, reason);
+    }
+    Some(millis)
 }
 
 /// Reads `deploy.restart_policy`.

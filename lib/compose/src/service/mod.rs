@@ -86,7 +86,7 @@ pub(crate) fn read(reader: &mut Reader, scope: &mut Scope, name: &str, at: &Node
             "healthcheck" => s.healthcheck = Some(lifecycle::healthcheck(reader, node)),
             "restart" => s.restart = lifecycle::restart(reader, node).unwrap_or_default(),
             "stop_signal" => s.stop_signal = reader.string(node),
-            "stop_grace_period" => s.stop_grace_ms = reader.millis(node),
+            "stop_grace_period" => s.stop_grace_ms = lifecycle::stop_grace(reader, node),
 
             "deploy" => resources::deploy(reader, node, s),
             "scale" => resources::replicas(reader, node),

@@ -8,7 +8,7 @@ use api::{
 use super::{Scope, overridden};
 use crate::{
     app::undefined,
-    folders::{Request, Source},
+    folders::{Request, Source, readable_by_all},
     paths,
     reader::Reader,
     yaml::Node,
@@ -185,13 +185,7 @@ fn file(reader: &mut Reader, scope: &Scope, section: &str, at: &Node) -> Option<
             "target" => target = reader.text(node)?,
             "uid" | "gid" | "mode" => {
                 executable |= key == "mode" && mode(reader, node)? & 0o111 != 0;
-                reader.change(
-                    node,
-                    message!(
-                        "compose.file-owner",
-                        "the file is read-only, and every user in the container can read it"
-                    ),
-                );
+                reader.change(node, readable_by_all());
             }
             _ => reader.unknown(node),
         }
@@ -220,7 +214,7 @@ fn file(reader: &mut Reader, scope: &Scope, section: &str, at: &Node) -> Option<
 fn content(reader: &mut Reader, at: &Node) -> Option<File> {
     let of_text = |text: String| File {
         content: text.into_bytes(),
-        executable: false,
+        ..File::default()
     };
     let mut sources = Vec::new();
     for (key, node) in reader.settings(at) {

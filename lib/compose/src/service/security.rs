@@ -6,8 +6,8 @@ use api::{Devices, apps::Service, devices::Device, message};
 
 use crate::{paths, reader::Reader, yaml::Node};
 
-/// The capabilities whose effect ends at the container's boundary.
-const CONTAINED: [&str; 15] = [
+/// The capabilities whose effect ends at the container's boundary, or at the app's network in the case of `NET_RAW`.
+const CONTAINED: [&str; 16] = [
     "AUDIT_WRITE",
     "CHOWN",
     "DAC_OVERRIDE",
@@ -18,6 +18,7 @@ const CONTAINED: [&str; 15] = [
     "KILL",
     "NET_BIND_SERVICE",
     "NET_BROADCAST",
+    "NET_RAW",
     "SETFCAP",
     "SETGID",
     "SETPCAP",
@@ -26,7 +27,7 @@ const CONTAINED: [&str; 15] = [
 ];
 
 /// The capabilities that are withheld, and that most programs can do without.
-const WITHHELD: [&str; 4] = ["MKNOD", "NET_RAW", "SYS_NICE", "SYS_RESOURCE"];
+const WITHHELD: [&str; 3] = ["MKNOD", "SYS_NICE", "SYS_RESOURCE"];
 
 pub(super) fn capability(name: &str) -> String {
     name.to_ascii_uppercase().trim_start_matches("CAP_").to_owned()

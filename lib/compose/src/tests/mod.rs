@@ -16,7 +16,7 @@ use crate::{read, store};
 fn project(compose: &str, files: &[(&str, &str)]) -> Project {
     let file = |text: &str| File {
         content: text.into(),
-        executable: false,
+        ..File::default()
     };
     let files = files
         .iter()

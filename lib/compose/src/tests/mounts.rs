@@ -76,6 +76,23 @@ fn driver_options_and_file_names_cannot_reach_the_host() {
 }
 
 #[test]
+fn empty_folders_are_kept_and_cannot_leave_the_project() {
+    let compose = web("volumes: ['./a:/a', './b:/b:ro']");
+    let mut project = project(&compose, &[("b/file", "")]);
+    project.empty_folders = ["a/x/y", "b/z"].map(str::to_owned).into();
+    let model = model(&project);
+    let volume = model.volumes.values().next().unwrap();
+    assert_eq!(Vec::from_iter(&volume.empty_folders), ["x/y"]);
+    assert!(
+        matches!(&mounts(&model, "web")[1].1, MountSource::Folder(files) if files.contains_key("z/.keep"))
+    );
+    for name in ["a/../../x", "/x", "b/file", "b/file/x"] {
+        project.empty_folders = [name.to_owned()].into();
+        assert_eq!(verdicts(&project), [(0, Verdict::Refused)], "{name}");
+    }
+}
+
+#[test]
 fn puid_and_pgid_own_a_new_folder_unless_the_service_has_a_user() {
     for (user, owner) in [("", (7, 8)), ("user: 5:6", (5, 6))] {
         let compose = web(&format!(

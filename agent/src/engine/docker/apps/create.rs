@@ -8,7 +8,7 @@ use std::{
 
 use api::{
     Generation,
-    apps::{MOSQUITTO_IMAGE, Service, sync::Order},
+    apps::{DEFAULT_OPEN_FILES, DEFAULT_PIDS, MOSQUITTO_IMAGE, Service, sync::Order},
     images::built_in,
     message,
     text::hex,
@@ -30,11 +30,11 @@ use super::{
 };
 use crate::engine::EngineError;
 
-/// The default limit on a service's processes and threads.
-const PIDS: i64 = 2048;
+/// The capability for raw sockets. A service gets it only on request, and only once its network is confined.
+pub(super) const NET_RAW: &str = "NET_RAW";
 
-/// The default limit on a service's open files. Debian's Docker allows a billion, and some servers allocate memory for each.
-const OPEN_FILES: i64 = 65_536;
+/// The smallest memory reservation that Docker accepts.
+const MIN_RESERVATION: i64 = 6 << 20;
 
 /// When memory runs out, the kernel kills functions first, then apps, and the node last.
 const OOM_SCORE: i64 = 100;
@@ -249,7 +249,7 @@ fn host(new: &NewContainer<'_>, mode: &str, gateway: Option<IpAddr>, can: &Capab
     let own_limit = getrlimit(Resource::Nofile)
         .maximum
         .and_then(|limit| i64::try_from(limit).ok());
-    let open_files = own_limit.map_or(OPEN_FILES, |limit| limit.min(OPEN_FILES));
+    let open_files = own_limit.map_or(DEFAULT_OPEN_FILES, |limit| limit.min(DEFAULT_OPEN_FILES));
     let mut ulimits = service.ulimits.clone();
     ulimits
         .entry("nofile".to_owned())
@@ -259,7 +259,16 @@ fn host(new: &NewContainer<'_>, mode: &str, gateway: Option<IpAddr>, can: &Capab
         soft: Some(*soft),
         hard: Some(*hard),
     };
+    let withheld = NEVER
+        .into_iter()
+        .filter(|name| *name != NET_RAW || !service.cap_add.contains(NET_RAW));
+    let withheld: Vec<_> = withheld.map(str::to_owned).collect();
+    let reservation = service
+        .memory_reservation
+        .and_then(|size| i64::try_from(size.bytes()).ok());
     HostConfig {
+        memory_reservation: reservation
+            .filter(|bytes| (MIN_RESERVATION..=base.memory.unwrap_or(i64::MAX)).contains(bytes)),
         mounts: Some(system.chain(new.binds.iter().map(Bind::mount)).collect()),
         tmpfs: Some(HashMap::from_iter(service.tmpfs.clone())),
         extra_hosts: new
@@ -274,23 +283,17 @@ fn host(new: &NewContainer<'_>, mode: &str, gateway: Option<IpAddr>, can: &Capab
             service
                 .cap_add
                 .iter()
-                .filter(|name| !NEVER.contains(&name.as_str()))
+                .filter(|name| !withheld.contains(name))
                 .cloned()
                 .collect(),
         ),
-        cap_drop: Some(
-            NEVER
-                .map(str::to_owned)
-                .into_iter()
-                .chain(service.cap_drop.iter().cloned())
-                .collect(),
-        ),
+        cap_drop: Some(withheld.iter().chain(&service.cap_drop).cloned().collect()),
         // Docker's default differs between cards and other computers.
         security_opt: Some(vec![format!("no-new-privileges:{}", service.no_new_privileges)]),
         sysctls: Some(HashMap::from_iter(service.sysctls.clone())),
         ulimits: Some(ulimits.iter().map(ulimit).collect()),
         shm_size: service.shm_size.and_then(|size| i64::try_from(size.bytes()).ok()),
-        pids_limit: Some(service.pids_limit.map_or(PIDS, i64::from)),
+        pids_limit: Some(service.pids_limit.map_or(DEFAULT_PIDS, i64::from)),
         oom_score_adj: Some(OOM_SCORE),
         ..base
     }

@@ -4,6 +4,7 @@
 
 mod create;
 mod exec;
+mod owners;
 mod saved_logs;
 mod tool;
 
@@ -220,6 +221,9 @@ impl DockerEngine {
             self.config.node.tail()
         );
         self.ensure_app_network(&prefix, new.copy).await?;
+        if new.service.cap_add.contains(create::NET_RAW) {
+            self.confine_app_network(&open.docker, &prefix).await?;
+        }
         let gateway = self.networks.lock().await.gateway();
         let devices = super::devices::find(&self.config.root, &new.service.devices, &new.order.devices)?;
         let mut body = create::body(new, &prefix, gateway, &devices, &open.can)?;

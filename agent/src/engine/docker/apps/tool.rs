@@ -164,7 +164,7 @@ impl DockerEngine {
         run.await.map_err(|error| self.app_failed(error))
     }
 
-    fn tool_name(&self, copy: Generation, name: &str) -> String {
+    pub(super) fn tool_name(&self, copy: Generation, name: &str) -> String {
         format!("bramble-tool-{name}-{copy}-{}", self.config.node.tail())
     }
 
