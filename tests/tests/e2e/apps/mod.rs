@@ -2,6 +2,7 @@
 
 mod access;
 mod backup;
+mod comparison;
 mod guestbook;
 mod lifecycle;
 mod long;
