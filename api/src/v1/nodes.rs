@@ -82,6 +82,9 @@ pub struct Node {
     pub version: String,
     /// The number of replicas on the node, in any phase.
     pub replicas: u32,
+    /// The number of apps that live on the node.
+    #[serde(default)]
+    pub apps: usize,
     /// The node's problems and how to fix them, most severe first.
     pub warnings: Vec<String>,
     /// The message ids of `warnings`, in the same order, for translation.

@@ -428,6 +428,11 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
             leader: state.leader() == Some(*id),
             controller: node.controller,
             votes: memory.has_vote(*id),
+            apps: state
+                .apps()
+                .iter()
+                .filter(|(_, app)| app.home.node == *id)
+                .count(),
             keep_on: memory.is_needed(state, *id),
             controller_preference: node.preference.as_str().to_owned(),
             cordoned: node.cordoned,

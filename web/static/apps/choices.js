@@ -34,16 +34,45 @@ export function offerPlaces(select, places) {
 /** Returns the chosen place, as the API expects it. */
 export const chosenPlace = (/** @type {HTMLSelectElement} */ select) => JSON.parse(select.value || "{}");
 
+/** @typedef {{ title: string, pupils: Record<string, { name: string }> }} Lesson */
+
 /**
- * Fills `parent` with a checkbox for each namespace.
+ * @param {string} namespace
+ * @param {string} label
+ * @param {string[]} allowed
+ */
+const checkbox = (namespace, label, allowed) => h("label", { class: "check" }, h("input", { type: "checkbox", value: namespace, checked: allowed.includes(namespace) }), label);
+
+/**
+ * Returns one checkbox for a whole class, with its pupils folded away.
+ * @param {Lesson} lesson
+ * @param {string[]} allowed
+ */
+function wholeClass({ title, pupils }, allowed) {
+  const labels = Object.entries(pupils).map(([namespace, { name }]) => checkbox(namespace, name, allowed));
+  const boxes = labels.map((label) => label.firstElementChild);
+  const all = h("input", { type: "checkbox", onchange: () => { for (const box of boxes) box.checked = all.checked; } });
+  function summarise() {
+    all.checked = boxes.every((box) => box.checked);
+    all.indeterminate = !all.checked && boxes.some((box) => box.checked);
+  }
+  summarise();
+  return h("div", { class: "class" }, h("label", { class: "check" }, all, title),
+    h("details", { onchange: summarise }, h("summary", null, t("apps.pupils", { count: boxes.length })),
+      h("div", { class: "namespaces" }, labels), h("p", { class: "hint" }, t("apps.later_pupils"))));
+}
+
+/**
+ * Fills `parent` with a checkbox for each class, and for each namespace that belongs to none.
  * @param {HTMLElement} parent
  * @param {string[]} allowed
  */
 export async function offerNamespaces(parent, allowed) {
-  /** @type {{ name: string }[]} */
-  const all = await get("/api/v1/namespaces");
-  parent.replaceChildren(...all.map(({ name }) => h("label", { class: "check" },
-    h("input", { type: "checkbox", value: name, checked: allowed.includes(name) }), name)));
+  /** @type {[{ name: string }[], Lesson[]]} */
+  const [all, lessons] = await Promise.all([get("/api/v1/namespaces"), get("/api/v1/lessons")]);
+  const others = all.filter(({ name }) => !lessons.some(({ pupils }) => Object.hasOwn(pupils, name)));
+  parent.replaceChildren(...others.map(({ name }) => checkbox(name, name, allowed)),
+    ...lessons.filter(({ pupils }) => Object.keys(pupils).length).map((lesson) => wholeClass(lesson, allowed)));
 }
 
-export const chosenNamespaces = (/** @type {HTMLElement} */ parent) => [...parent.querySelectorAll("input")].filter((box) => box.checked).map((box) => box.value);
+export const chosenNamespaces = (/** @type {HTMLElement} */ parent) => [...parent.querySelectorAll("input")].filter((box) => box.checked && box.hasAttribute("value")).map((box) => box.value);

@@ -8,6 +8,7 @@ import { chosenNamespaces, chosenPlace, offerNamespaces, offerPlaces, placesOn }
 import { dropped, fileList, picked } from "./files.js";
 import { showFindings } from "./findings.js";
 import { pageOf, pathOf } from "./model.js";
+import { QUESTIONS, shortenForm } from "./setup.js";
 import { variableFields } from "./variables.js";
 import { byId, confirmFirst, load, submits, tryTo } from "./view.js";
 
@@ -17,14 +18,15 @@ const PAUSE_MS = 300;
 /**
  * Returns the name and project to start with: those of an existing app, of a store entry, or none.
  * @param {string} existing
- * @returns {Promise<{ name: string, project: import("./model.js").Project }>}
+ * @returns {Promise<{ name: string, project: import("./model.js").Project, entry?: import("./model.js").StoreApp }>}
  */
 async function startingPoint(existing) {
   if (existing) return { name: existing, project: await get(`${pathOf(existing)}/project`) };
   const wanted = new URLSearchParams(location.search).get("store");
   /** @type {import("./model.js").StoreApp[]} */
   const store = wanted ? await get("/api/v1/app-store") : [];
-  return store.find(({ name }) => name === wanted) ?? { name: "", project: { compose: "" } };
+  const entry = store.find(({ name }) => name === wanted);
+  return { name: entry?.name ?? "", project: entry?.project ?? { compose: "" }, entry };
 }
 
 /**
@@ -53,14 +55,15 @@ function receiveFiles(add) {
 /**
  * @param {import("./model.js").Project} project
  * @param {import("./model.js").Kept[]} kept
+ * @param {boolean} isReadyMade
  */
-function edit({ compose, variables = {}, files = {} }, kept) {
+async function edit({ compose, variables = {}, files = {}, empty_folders: folders }, kept, isReadyMade) {
   const [form, text, name] = ["editor", "compose", "name"].map(byId);
   const isNew = !form.dataset.name;
   const nameHint = byId("name-hint").textContent;
-  const project = () => ({ compose: text.value, variables, files });
+  const project = () => ({ compose: text.value, variables, files, empty_folders: folders });
   const list = fileList(files, changed);
-  const showVariables = variableFields(variables, changed);
+  const showVariables = variableFields(variables, changed, isReadyMade ? QUESTIONS : undefined);
   let timer = 0;
   let checks = 0;
 
@@ -105,18 +108,21 @@ function edit({ compose, variables = {}, files = {} }, kept) {
       confirmFirst({ title: t("apps.leave_volumes"), text: error.message, action: t("apps.deploy_anyway") }, () => deploy(false));
     });
   });
+  // The short form has its button below the variables, so it appears only when they are known.
+  if (isReadyMade) await tryTo(check, form.querySelector(".problem"));
+  else changed();
   form.hidden = false;
-  changed();
 }
 
 export function start() {
   const existing = byId("editor").dataset.name;
   load(async () => {
     /** @type {[import("./model.js").Apps, { name: string }[], Awaited<ReturnType<typeof startingPoint>>]} */
-    const [{ apps, kept, disks }, nodes, { name, project }] = await Promise.all([get("/api/v1/apps"), get("/api/v1/nodes"), startingPoint(existing)]);
+    const [{ apps, kept, disks }, nodes, { name, project, entry }] = await Promise.all([get("/api/v1/apps"), get("/api/v1/nodes"), startingPoint(existing)]);
     await offerNamespaces(byId("namespaces"), apps.find((app) => app.name === existing)?.namespaces ?? []);
     offerPlaces(byId("place"), placesOn(nodes.map((node) => node.name), disks));
     byId("name").value = name;
-    edit(project, kept);
+    if (entry) shortenForm(entry);
+    await edit(project, kept, Boolean(entry));
   }, byId("load-problem"));
 }

@@ -36,7 +36,7 @@ function row({ line, key, verdict, text }) {
 
 /**
  * Shows the result of a check, or nothing if there is no Compose file yet.
- * @param {{ accepted: boolean, findings: Finding[], builds: object }} [check]
+ * @param {{ accepted: boolean, findings: Finding[], builds: object, differences?: { text: string }[] }} [check]
  */
 export function showFindings(check) {
   const findings = check?.findings ?? [];
@@ -47,5 +47,8 @@ export function showFindings(check) {
   const obstacle = findings.some(({ verdict }) => verdict === "refused") ? t("apps.check_refused") : t("apps.check_missing");
   const verdict = check?.accepted ? t("apps.check_accepted") : obstacle;
   say(byId("verdict"), check ? verdict : "");
+  const differences = check?.differences ?? [];
+  byId("differences").hidden = !differences.length;
+  draw(byId("differences").lastElementChild, differences, ({ text }) => h("li", null, h("span", null, withCode(text))));
   byId("builds").hidden = !Object.keys(check?.builds ?? {}).length;
 }

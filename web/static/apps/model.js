@@ -24,7 +24,7 @@ import { t } from "../texts.js";
 /** @typedef {Record<string, Disk[]>} Disks */
 /** @typedef {{ apps: App[], kept: Kept[], disks: Disks }} Apps */
 /** @typedef {Record<string, { content: string, executable?: boolean }>} Files */
-/** @typedef {{ compose: string, variables?: Record<string, string>, files?: Files }} Project */
+/** @typedef {{ compose: string, variables?: Record<string, string>, files?: Files, empty_folders?: string[] }} Project */
 /**
  * @typedef {{ name: string, title: string, description: Reason, project: Project, memory_bytes: number, needs_internet: boolean,
  *   does_not_fit?: Reason }} StoreApp

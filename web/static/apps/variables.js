@@ -18,9 +18,10 @@ const random = (bytes) => Array.from(crypto.getRandomValues(new Uint8Array(bytes
  * Returns the function that shows a field for each variable.
  * @param {Record<string, string>} values The values to send, which this changes in place.
  * @param {() => void} changed
+ * @param {Record<string, string>} [questions] For a ready-made app, the labels of the variables that are not folded away.
  * @returns {(variables: Variable[]) => void}
  */
-export function variableFields(values, changed) {
+export function variableFields(values, changed, questions) {
   /** @param {Record<string, string>} more */
   function assign(more) {
     Object.assign(values, more);
@@ -46,7 +47,8 @@ export function variableFields(values, changed) {
     const { name } = first;
     const isSecret = first.is_password || name === LOGIN;
     const id = `variable-${name}`;
-    const input = h("input", { id, class: isSecret && "password", autocapitalize: "none", spellcheck: "false", "aria-describedby": `${id}-hint` });
+    const question = questions?.[name];
+    const input = h("input", { id, required: Boolean(question) && first.default === null, class: isSecret && "password", autocapitalize: "none", spellcheck: "false", "aria-describedby": `${id}-hint` });
     input.addEventListener("input", () => {
       if (input.value) values[name] = input.value;
       else delete values[name];
@@ -60,16 +62,19 @@ export function variableFields(values, changed) {
       if (input.value !== (value ?? "")) input.value = value ?? "";
       const source = isSet ? t("apps.from_env") : fallback ?? t("apps.required");
       set(input, "placeholder", value === "" ? t("apps.empty") : source);
-      say(hint, explanation);
+      say(hint, question ? "" : explanation);
       // A password that is already in use must not be replaced by a stray click.
       button.hidden = isSecret ? first.is_set : isSet || fallback !== null;
     }
-    return { element: h("div", { class: "field variable" }, h("label", { for: id }, h("code", null, name)), h("div", { class: "line" }, input, button), hint), update };
+    return { element: h("div", { class: "field variable" }, h("label", { for: id }, question ?? h("code", null, name)), h("div", { class: "line" }, input, button), hint), update };
   }
 
-  const show = list(byId("variable-list"), (/** @type {Variable} */ variable) => variable.name, field);
+  const fieldsIn = (/** @type {string} */ id) => list(byId(id), (/** @type {Variable} */ variable) => variable.name, field);
+  const show = fieldsIn("variable-list");
+  const showOthers = questions && fieldsIn("other-variables");
   return (variables) => {
     byId("variables").hidden = !variables.length;
-    show(variables);
+    show(questions ? Object.keys(questions).flatMap((name) => variables.filter((variable) => variable.name === name)) : variables);
+    showOthers?.(variables.filter(({ name }) => !questions?.[name]));
   };
 }

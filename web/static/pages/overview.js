@@ -2,6 +2,7 @@
 
 import "../shell.js";
 import "../waiting.js";
+import { may } from "../api.js";
 import { $, h, list } from "../dom.js";
 import { isStill, on } from "../live.js";
 import { called, count, rate } from "../format.js";
@@ -18,6 +19,7 @@ let nodes = null;
 let functions = null;
 let arrange = (entries) => entries;
 let controls;
+let appList;
 
 const showStack = list($("stack"), ({ node }) => node.id, board);
 const showCommon = warningList($("everywhere"), (text) => t("overview.on_every_pi", { warning: text }));
@@ -43,13 +45,15 @@ function showNumbers() {
   const counted = (value, shown) => figure(value, isStill() ? "–" : shown);
   const sum = (of) => functions.reduce((all, fn) => all + (of(fn) ?? 0), 0);
   const up = nodes.filter((node) => !isAway(node)).length;
+  const apps = nodes.reduce((all, node) => all + (node.apps ?? 0), 0);
   $("numbers").replaceChildren(...[
     up === nodes.length ? parts("overview.pi_count", figure(up)) : parts("overview.pis_up", figure(up, t("overview.of", { some: up, all: nodes.length }))),
     parts("overview.function_count", figure(functions.length)),
+    apps > 0 && parts("overview.app_count", figure(apps)),
     parts("overview.replica_count", figure(sum((fn) => fn.ready))),
     parts("overview.call_count", counted(sum((fn) => fn.invocationCount))),
     parts("overview.per_second", counted(0, rate(sum((fn) => fn.rate)).replace("/s", ""))),
-  ].map((words) => h("li", null, words)));
+  ].filter(Boolean).map((words) => h("li", null, words)));
 }
 
 let arrived = false;
@@ -66,6 +70,7 @@ function show() {
 watchMeetings();
 on("nodes", async (data) => {
   if (data.length > FEW) controls ??= import("../overview/many.js").then(({ manyPis }) => { arrange = manyPis(show); });
+  if (may("change_nodes") && data.some((node) => node.apps)) appList ??= import("../overview/apps.js").then(({ watchApps }) => watchApps());
   await controls;
   nodes = data;
   show();

@@ -312,11 +312,63 @@ fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {
 }
 
 #[test]
+fn a_ready_made_app_needs_only_a_password_and_appears_on_the_overview() {
+    let visit = start(1);
+    let (browser, admin) = (&visit.browser, visit.demo.client());
+    let lesson = admin.post_json("/api/v1/lessons", &json!({"title": "Class 7b"}));
+    let code = lesson.json()["code"].clone();
+    for name in ["Ada", "Ben"] {
+        let joined =
+            Client::new(&visit.origin).post_json("/api/v1/join", &json!({"code": code, "name": name}));
+        assert!(joined.status.is_success(), "{}", joined.text());
+    }
+    browser.click("#ready-made a[href$=mosquitto]");
+    says(browser, "#namespaces", "Class 7b");
+    says(browser, "h1", "Set up Mosquitto");
+    is_accessible(browser);
+    assert!(browser.is_in_view("#deploy"));
+    let shown = browser.value("document.querySelector('main').innerText");
+    for hidden in ["Compose", "Changed", "Ada", "MQTT_PASSWORD"] {
+        assert!(!shown.as_str().unwrap().contains(hidden), "{shown}");
+    }
+    browser.click("#variable-MQTT_PASSWORD + button");
+    browser.click("#namespaces .class > label");
+    // Another test may be using the usual port.
+    browser.click("#more summary");
+    paste(
+        browser,
+        &browser
+            .typed("#compose")
+            .replace("\"1883:1883\"\n    configs", "1883\n    configs"),
+    );
+    says(browser, "#differences", "Differences from Docker Compose");
+    browser.click("#deploy");
+    says(browser, "#status", "Running");
+    assert_eq!(
+        admin.get("/api/v1/apps/mosquitto").json()["namespaces"],
+        json!(["ada", "ben"])
+    );
+
+    visit.open("/ui/");
+    says(browser, "#numbers", "1 app");
+    says(browser, "#apps [href$=mosquitto]", "Running");
+    is_accessible(browser);
+    assert!(
+        admin
+            .send("POST", "/api/v1/apps/mosquitto/stop", "")
+            .status
+            .is_success()
+    );
+    says(browser, "#apps [href$=mosquitto]", "Stopped");
+    visit.no_complaints("setting up Mosquitto", &[]);
+}
+
+#[test]
 fn the_stores_grafana_gets_a_user_that_can_only_read() {
     let visit = start(1);
     let browser = &visit.browser;
     visit.open("/ui/new-app?store=grafana");
-    says(browser, "#variables", "BRAMBLE_LOGIN");
+    says(browser, "#variables", "reads the metrics");
     browser.click("#variable-BRAMBLE_LOGIN + button");
     browser.wait(
         "the user",
