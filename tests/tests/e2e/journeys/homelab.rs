@@ -4,7 +4,10 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use super::target::{Target, python};
+use super::{
+    shop,
+    target::{Target, python},
+};
 
 const APP: &str = "/api/v1/apps/mosquitto";
 const BROKER_PASSWORD: &str = "violet-paper-otter";
@@ -58,14 +61,16 @@ pub(super) fn journey(target: &mut Target) {
 
     restore_after_a_mistake(target);
     assert_everything_works(target);
+    shop::journey(target);
     survive_a_blackout(target);
     assert_everything_works(target);
+    shop::assert_stock(target);
     survive_the_loss_of_the_leader(target);
 }
 
 /// Checks the app's data, the function that uses it, the MQTT trigger and the schedule.
 pub(super) fn assert_everything_works(target: &Target) {
-    wait_for_app(target, "running");
+    target.wait_for_app("mosquitto", "running");
     target.expect("garden", "notes", "water the roses");
     target.wait("the subscription", || {
         let function = target.get("/api/v1/functions/openfaas-fn/diary");
@@ -88,13 +93,6 @@ pub(super) fn assert_everything_works(target: &Target) {
     let ticks = || read()?.rsplit(' ').next()?.parse::<u32>().ok();
     let before = target.wait("the number of ticks", ticks);
     target.wait("a scheduled call", || ticks() > Some(before));
-}
-
-fn wait_for_app(target: &Target, status: &str) {
-    target.wait(&format!("the app to be {status}"), || {
-        let app = target.get(APP);
-        if app["status"] == status { Ok(()) } else { Err(app) }
-    });
 }
 
 fn set_up_the_broker(target: &Target) {
@@ -121,7 +119,7 @@ fn restore_after_a_mistake(target: &Target) {
     // Mosquitto saves its messages when it stops.
     for (action, status) in [("stop", "stopped"), ("start", "running")] {
         target.send("POST", &format!("{APP}/{action}"), &Value::Null);
-        wait_for_app(target, status);
+        target.wait_for_app("mosquitto", status);
     }
     let backup = target.send("POST", "/api/v1/backup", &json!({"passphrase": PASSPHRASE}));
 

@@ -5,6 +5,7 @@
 mod homelab;
 mod network;
 mod openfaas;
+mod shop;
 mod target;
 mod teacher;
 mod tour;
@@ -35,4 +36,5 @@ fn a_homelab_owner_a_teacher_and_an_openfaas_user_share_one_bramble() {
     done("the tour of the portal");
     class.end();
     homelab::assert_everything_works(&target);
+    shop::assert_stock(&target);
 }

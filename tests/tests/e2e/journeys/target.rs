@@ -18,7 +18,7 @@ use crate::hosts::docker::has_docker;
 
 /// Three hosts, each with its own network namespace and Docker Engine, and a laptop that knows only `bramble.local`.
 struct DockerHarness {
-    _avahi: Arc<Resolver>,
+    avahi: Arc<Resolver>,
     bramble: Bramble,
 }
 
@@ -45,10 +45,7 @@ impl Target {
         let avahi = Arc::new(bramble.lan.resolver(Software::Avahi, "laptop"));
         Some(Self {
             url: bramble.lan.url_by_name(&avahi),
-            docker: Some(DockerHarness {
-                _avahi: avahi,
-                bramble,
-            }),
+            docker: Some(DockerHarness { avahi, bramble }),
             password: PASSWORD.to_owned(),
             limit: Duration::from_mins(5),
         })
@@ -144,6 +141,23 @@ impl Target {
                 other => Err(other.map(|response| (response.status, response.text()))),
             }
         });
+    }
+
+    pub(super) fn wait_for_app(&self, name: &str, status: &str) {
+        self.wait(&format!("{name} to be {status}"), || {
+            let app = self.get(&format!("/api/v1/apps/{name}"));
+            if app["status"] == status { Ok(()) } else { Err(app) }
+        });
+    }
+
+    /// Returns the page at a `.local` address. Multicast does not reach emulated cards, so they get the name only as a header.
+    pub(super) fn open_by_name(&self, url: &str) -> Option<String> {
+        if let Some(docker) = &self.docker {
+            let arguments = ["--silent", "--noproxy", "*", "--max-time", "30", url];
+            return docker.avahi.run("curl", &arguments);
+        }
+        let visitor = self.visitor().with("host", url.strip_prefix("http://")?);
+        Some(visitor.try_send("GET", "/", "")?.text())
     }
 
     /// Starts a browser in which nobody is signed in.

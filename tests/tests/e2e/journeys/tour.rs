@@ -6,7 +6,8 @@ use tests::{browser::Browser, portal::PAGES};
 use super::target::Target;
 
 /// The pages that [`PAGES`] lacks, because they show what the journeys have created.
-const MORE_PAGES: [&str; 6] = [
+const MORE_PAGES: [&str; 7] = [
+    "/ui/apps/shop",
     "/ui/apps/mosquitto",
     "/ui/apps/mosquitto#logs",
     "/ui/apps/mosquitto/edit",
