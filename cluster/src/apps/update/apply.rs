@@ -48,6 +48,7 @@ impl Change<'_> {
                 namespaces,
                 starts,
             } if replaces == app.version && app.content == Content::Ready => {
+                crate::apps::backup::check_not_emptied(name, app).map_err(refused)?;
                 let keeps_earlier = keeps_earlier || app.updates.is_on_trial();
                 self.begin_update(name, app, (*edition, copying, keeps_earlier), effects)?;
                 app.stopped &= !starts;
