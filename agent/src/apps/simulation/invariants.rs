@@ -22,7 +22,9 @@ pub(super) struct Ledger {
     count: u64,
     /// The number of the last acknowledged write, by origin. Each write builds on all earlier ones.
     writes: BTreeMap<Generation, u64>,
-    /// The copies that recoveries left behind, until an admin deletes them.
+    /// The last write before each update, by the copy that was made for it.
+    before_update: BTreeMap<Generation, u64>,
+    /// The copies that recoveries and rollbacks left behind, until an admin deletes them.
     left_behind: Vec<Location>,
 }
 
@@ -76,6 +78,14 @@ impl History {
             require(found == Some(expected), || {
                 format!("{name} lacks acknowledged writes: {found:?} instead of {expected:?}")
             })?;
+            if let Some(copy) = state.apps().get(name).and_then(|app| app.updates.earlier_copy()) {
+                let mut unused = state.apps().unused().map(|unused| &unused.location);
+                let found = unused.find(|location| location.generation == copy);
+                let found = found.and_then(|location| self.data(location));
+                require(found == Some(self.ledger.before_update[&copy]), || {
+                    format!("the copy for a rollback of {name} lacks acknowledged writes")
+                })?;
+            }
             let standby = state
                 .apps()
                 .get(name)
@@ -127,6 +137,18 @@ impl History {
                         self.ledger.writes.insert(*origin, 0);
                     }
                     AppChange::Remove { volumes: true } => _ = self.ledger.origins.remove(name),
+                    AppChange::Update(_) => {
+                        let (new, origin) = (state.apps().get(name).unwrap(), self.ledger.origins[name]);
+                        if new.home != old.home {
+                            let write = self.ledger.before_update[&new.home.generation];
+                            self.ledger.writes.insert(origin, write);
+                            self.ledger.left_behind.push(old.home.clone());
+                        } else if let Some(copy) = new.updates.earlier_copy() {
+                            let write = self.ledger.writes[&origin];
+                            self.ledger.before_update.entry(copy).or_insert(write);
+                            self.ledger.lineage.insert(copy, origin);
+                        }
+                    }
                     AppChange::Recover { .. } => {
                         let data = self
                             .data(home(state, name).unwrap())
@@ -163,7 +185,8 @@ impl History {
                 .running()
                 .contains(&app.home.generation);
             let is_copied = app.standby.as_ref().is_none_or(|standby| standby.copy.is_some());
-            require(is_placed && runs && is_copied && app.transfer.is_none(), || {
+            let is_idle = app.transfer.is_none() && app.updates.pending.is_none();
+            require(is_placed && runs && is_copied && is_idle, || {
                 format!("{name} has not settled: {app:?}")
             })?;
         }

@@ -10,6 +10,7 @@ mod invariants;
 mod leader;
 mod machine;
 mod nodes;
+mod updates;
 
 use std::{
     collections::BTreeMap,
@@ -22,11 +23,8 @@ use api::{
     versioned::{decode, encode},
 };
 use cluster::{
-    Action, LeaderMemory, Outcome, UpdateAction,
-    apps::plan::plan,
-    nodes::autopilot::Membership,
-    updates::{self, UpdateStep},
-    views,
+    Action, LeaderMemory, Outcome, UpdateAction, apps::plan::plan, nodes::autopilot::Membership,
+    updates::UpdateStep, views,
 };
 use fastrand::Rng;
 use serde_json::json;
@@ -119,6 +117,7 @@ impl History {
         while !self.is_calm() {
             self.inject_faults();
             self.administer();
+            self.update_apps();
             self.tick().await?;
         }
         loop {
@@ -157,7 +156,7 @@ impl History {
             .state
             .apps()
             .iter()
-            .any(|(_, app)| app.transfer.is_some());
+            .any(|(_, app)| app.transfer.is_some() || app.updates.pending.is_some());
         let had_committed = self.rng.bool();
         let fault = self.rng.u32(..if is_transferring { 150 } else { 300 });
         // A Pi is more likely to be hit the more apps it has.
@@ -246,7 +245,7 @@ impl History {
         let (now, leader) = (self.leader.now(), &mut self.leader);
         let mut actions = leader.memory.pass(&leader.state, members.leader, now);
         actions.extend(plan(leader.nodes(), leader.wall()).into_iter().map(Action::from));
-        match updates::step(&leader.state, &leader.memory.reports, &members, now) {
+        match cluster::updates::step(&leader.state, &leader.memory.reports, &members, now) {
             UpdateStep::Propose(change) => actions.push(UpdateAction::ChangeUpdate { change }.into()),
             UpdateStep::Reboot(order) => actions.push(*order),
             _ => {}
