@@ -26,7 +26,7 @@ use super::{
 };
 use crate::engine::{
     EngineError, Progress,
-    docker::apps::{AppContainer, ContainerState, NewContainer},
+    docker::apps::{AppContainer, ContainerState, NET_RAW, NewContainer},
 };
 
 /// The longest time that a service has to stop.
@@ -115,13 +115,18 @@ impl Resolved {
             .iter()
             .find(|container| Some(&container.service) == service.network_of.as_ref());
         let shared = shared.map(|container| (&container.id, &container.started_at));
-        fingerprint(&(
+        let settings = fingerprint(&(
             service,
             self.images.get(name),
             Vec::from_iter(volumes),
             self.aliases(name),
             shared,
-        ))
+        ));
+        // Version 0.7 cannot confine such a container, so it must replace it after a rollback.
+        match service.cap_add.contains(NET_RAW) {
+            true => format!("{settings}-raw"),
+            false => settings,
+        }
     }
 
     /// Returns the names of a service, and of those that share its network.

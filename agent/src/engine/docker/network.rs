@@ -296,16 +296,19 @@ impl Networks {
                 self.closed.remove(&interface);
             }
         }
-        let has_rules = !self.closed.is_empty() || !self.apps.is_empty();
-        let is_due = has_rules && self.checked_at.elapsed() >= CHECK_INTERVAL;
+        let is_due = self.has_restrictions() && self.checked_at.elapsed() >= CHECK_INTERVAL;
         if is_due || self.closed.len() < known {
             self.check().await;
         }
     }
 
+    fn has_restrictions(&self) -> bool {
+        !self.closed.is_empty() || !self.apps.is_empty()
+    }
+
     /// Enforces the rules when no caller is waiting for the result.
     async fn check(&mut self) {
-        let problem = self.enforce().await.err().filter(|_| !self.closed.is_empty());
+        let problem = self.enforce().await.err().filter(|_| self.has_restrictions());
         if let Some(problem) = &problem
             && self.complaint.as_ref() != Some(problem)
         {

@@ -31,7 +31,7 @@ use super::{
 use crate::engine::EngineError;
 
 /// The capability for raw sockets. A service gets it only on request, and only once its network is confined.
-pub(super) const NET_RAW: &str = "NET_RAW";
+pub(crate) const NET_RAW: &str = "NET_RAW";
 
 /// The smallest memory reservation that Docker accepts.
 const MIN_RESERVATION: i64 = 6 << 20;

@@ -38,7 +38,7 @@ use super::{
     labels, logs,
 };
 use crate::engine::{EngineError, LogsWanted, Progress, Written};
-pub(crate) use create::{Bind, NewContainer};
+pub(crate) use create::{Bind, NET_RAW, NewContainer};
 pub(crate) use exec::{Attached, Process};
 pub(crate) use tool::Tool;
 
@@ -214,16 +214,8 @@ impl DockerEngine {
     /// Creates a service's container, and its app's network if necessary.
     pub(crate) async fn create_service(&self, new: &NewContainer<'_>) -> Result<String, EngineError> {
         let open = self.opened()?;
-        let prefix = format!(
-            "bramble-app-{}-{}-{}",
-            new.order.app,
-            new.copy,
-            self.config.node.tail()
-        );
+        let prefix = self.app_network(&new.order.app, &new.copy.to_string());
         self.ensure_app_network(&prefix, new.copy).await?;
-        if new.service.cap_add.contains(create::NET_RAW) {
-            self.confine_app_network(&open.docker, &prefix).await?;
-        }
         let gateway = self.networks.lock().await.gateway();
         let devices = super::devices::find(&self.config.root, &new.service.devices, &new.order.devices)?;
         let mut body = create::body(new, &prefix, gateway, &devices, &open.can)?;
@@ -243,6 +235,11 @@ impl DockerEngine {
         created.map_err(|error| start_failed(&new.service.image, &open.platform, error))
     }
 
+    /// Returns the name of a copy's network, with which the names of its containers start.
+    fn app_network(&self, app: &str, copy: &str) -> String {
+        format!("bramble-app-{app}-{copy}-{}", self.config.node.tail())
+    }
+
     async fn ensure_app_network(&self, name: &str, copy: Generation) -> Result<(), EngineError> {
         let docker = self.opened()?.docker;
         let ensured = match docker.inspect_network(name, None).await {
@@ -259,9 +256,19 @@ impl DockerEngine {
         ensured.map_err(|error| self.app_failed(error))
     }
 
-    /// Starts a container that was created or has exited.
+    /// Starts a container that was created or has exited. If it has `NET_RAW`, its network is confined first.
     pub(crate) async fn start_service(&self, id: &str, image: &str) -> Result<(), EngineError> {
         let open = self.opened()?;
+        let found = open.docker.inspect_container(id, None).await;
+        let found = found.map_err(|error| self.app_failed(error))?;
+        let added = found.host_config.and_then(|host| host.cap_add);
+        // Some versions of Docker add the prefix `CAP_`.
+        if added.iter().flatten().any(|name| name.ends_with(NET_RAW)) {
+            let all = found.config.and_then(|config| config.labels).unwrap_or_default();
+            let label = |key: &str| all.get(key).cloned().unwrap_or_default();
+            let network = self.app_network(&label(labels::APP), &label(labels::APP_COPY));
+            self.confine_app_network(&open.docker, &network).await?;
+        }
         open.docker
             .start_container(id, None)
             .await
