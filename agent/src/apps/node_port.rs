@@ -106,6 +106,9 @@ impl Apps {
                 () = self.0.until_order_changes(&storage, |order| order.task == Task::Await) => return Err(forbidden()),
                 imported = transfer::import(&self.0, &storage, archive) => imported.map_err(|error| error.message())?,
             }
+        } else {
+            // An earlier attempt may have ended between the rename and the sync.
+            storage.sync().await.map_err(|error| error.message())?;
         }
         self.0
             .update(&storage, |report| report.phase = CopyPhase::Present);

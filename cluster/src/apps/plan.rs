@@ -92,7 +92,7 @@ fn next(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> Option<AppCh
     let is_due = standby
         .copy
         .as_ref()
-        .is_none_or(|(_, at)| has_passed(*at, interval, now));
+        .is_none_or(|(_, at)| has_passed(*at, interval, now) && !update::plan::holds_standby(app, now));
     (is_due && failure.is_none()).then_some(AppChange::Copy)
 }
 

@@ -19,7 +19,7 @@ use cluster::{
     apps::{
         App, AppChange, Content, Images,
         plan::check_source,
-        update::{Copying, Edition, Update, image_changes, plan},
+        update::{Copying, Edition, Retention, Update, image_changes, plan},
     },
     functions::images::{Meaning, meaning},
     state::versions::Release,
@@ -168,7 +168,7 @@ impl Apps {
             replaces,
             edition: Box::new(edition),
             copying,
-            keeps_earlier: self.keeps_earlier(app),
+            retention: self.retention(app),
             namespaces: Some(namespaces),
             starts: true,
         };
@@ -186,9 +186,9 @@ impl Apps {
         )
     }
 
-    fn keeps_earlier(&self, app: &App) -> bool {
+    fn retention(&self, app: &App) -> Retention {
         let (bramble, state) = (&self.bramble, self.bramble.state());
-        plan::keeps_earlier(bramble.memory().nodes(&state), app, bramble.clock.wall())
+        plan::retention(bramble.memory().nodes(&state), app, bramble.clock.wall())
     }
 
     async fn change_updates(&self, user: &str, name: &str, update: Update) -> Result<(), ApiError> {
@@ -285,7 +285,7 @@ async fn update(
         replaces: app.version,
         edition: Box::new(edition),
         copying,
-        keeps_earlier: apps.keeps_earlier(&app),
+        retention: apps.retention(&app),
         namespaces: None,
         starts: false,
     };

@@ -27,7 +27,7 @@ impl History {
             replaces: app.version,
             edition: Box::new(app.edition()),
             copying,
-            keeps_earlier: plan::keeps_earlier(leader.nodes(), app, leader.wall()),
+            retention: plan::retention(leader.nodes(), app, leader.wall()),
             namespaces: None,
             starts: false,
         };

@@ -4,7 +4,7 @@ use std::mem::replace;
 
 use api::{ToMessage, apps::sync::Reason, message};
 
-use super::{Copying, Earlier, Edition, Incoming, Pending, Update, plan::check_idle};
+use super::{Copying, Earlier, Edition, Incoming, Pending, Retention, Update, plan::check_idle};
 use crate::{
     apps::{
         App, Content, Fate, Location, Step,
@@ -44,13 +44,12 @@ impl Change<'_> {
                 replaces,
                 edition,
                 copying,
-                keeps_earlier,
+                retention,
                 namespaces,
                 starts,
             } if replaces == app.version && app.content == Content::Ready => {
                 crate::apps::backup::check_not_emptied(name, app).map_err(refused)?;
-                let keeps_earlier = keeps_earlier || app.updates.is_on_trial();
-                self.begin_update(name, app, (*edition, copying, keeps_earlier), effects)?;
+                self.begin_update(name, app, (*edition, copying, retention), effects)?;
                 app.stopped &= !starts;
                 if let Some(namespaces) = namespaces {
                     namespaces
@@ -84,12 +83,7 @@ impl Change<'_> {
                     (None, _) => self.finish_rollback(name, app, effects)?,
                     (Some(incoming), Step::Copying) => {
                         let copy = Ok(incoming.copy);
-                        self.finish_update(
-                            name,
-                            app,
-                            (incoming.edition, copy, incoming.keeps_earlier),
-                            effects,
-                        )?;
+                        self.finish_update(name, app, (incoming.edition, copy, incoming.retention), effects)?;
                     }
                     (update, Step::Preparing | Step::Stopping) => {
                         let step = match done {
@@ -105,12 +99,7 @@ impl Change<'_> {
                 let incoming = incoming.ok_or_else(|| changed_meanwhile(name))?;
                 effects.discard(Some(incoming.copy));
                 let copy = Err(Some(reason));
-                self.finish_update(
-                    name,
-                    app,
-                    (incoming.edition, copy, incoming.keeps_earlier),
-                    effects,
-                )?;
+                self.finish_update(name, app, (incoming.edition, copy, incoming.retention), effects)?;
             }
             Update::Cancel { id, failure } if is_pending(id) => cancel(name, app, failure, effects),
             Update::Healthy { version } if version == app.version && app.updates.is_on_trial() => {
@@ -141,7 +130,7 @@ impl Change<'_> {
         &self,
         name: &str,
         app: &mut App,
-        (edition, copying, keeps_earlier): (Edition, Copying, bool),
+        (edition, copying, retention): (Edition, Copying, Retention),
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
         ports::check(self.state, name, &edition.outline).map_err(refused)?;
@@ -154,7 +143,7 @@ impl Change<'_> {
         check_idle(name, app).map_err(refused)?;
         app.updates.failure = None;
         if let Copying::Skipped(reason) = copying {
-            return self.finish_update(name, app, (edition, Err(reason), keeps_earlier), effects);
+            return self.finish_update(name, app, (edition, Err(reason), retention), effects);
         }
         effects.cancel_transfer(app);
         app.updates.pending = Some(Pending {
@@ -169,7 +158,7 @@ impl Change<'_> {
                 edition,
                 copy: self.new_copy(app.home.place()),
                 is_copy_required: copying == Copying::Required,
-                keeps_earlier,
+                retention,
             }),
         });
         effects.event = Some(message!(
@@ -184,7 +173,7 @@ impl Change<'_> {
         &self,
         name: &str,
         app: &mut App,
-        (edition, copied, keeps_earlier): (Edition, Copied, bool),
+        (edition, copied, retention): (Edition, Copied, Retention),
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
         let old = self.switch_edition(name, app, edition)?;
@@ -197,10 +186,12 @@ impl Change<'_> {
             ),
         });
         match &mut app.updates.earlier {
-            Some(earlier) if keeps_earlier => (earlier.updated_at, earlier.is_on_trial) = (self.at, true),
+            Some(earlier) if retention == Retention::Keep => {
+                (earlier.updated_at, earlier.is_on_trial) = (self.at, true)
+            }
             _ => {
                 // Without a newer copy, the older one stays as unused volumes.
-                if copied.is_ok() {
+                if copied.is_ok() && retention == Retention::Replace {
                     self.forget_earlier(app, effects);
                 }
                 app.updates.earlier = Some(Earlier {

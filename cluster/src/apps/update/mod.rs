@@ -92,8 +92,20 @@ pub struct Incoming {
     pub copy: Location,
     /// Whether the update is abandoned if the copy fails.
     pub is_copy_required: bool,
-    /// Whether [`Updates::earlier`] stays, because the current edition is not healthy.
-    pub keeps_earlier: bool,
+    /// What becomes of [`Updates::earlier`].
+    pub retention: Retention,
+}
+
+/// What an update does with the version from before the previous update.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Retention {
+    /// Replace it, and delete its copy.
+    Replace,
+    /// Replace it, but keep its copy as unused volumes.
+    SetAside,
+    /// Keep it for a rollback, and keep the new copy as unused volumes.
+    Keep,
 }
 
 /// The version of an app from before an update.
@@ -137,8 +149,8 @@ pub enum Update {
         edition: Box<Edition>,
         /// Whether to copy the volumes.
         copying: Copying,
-        /// See [`Incoming::keeps_earlier`].
-        keeps_earlier: bool,
+        /// What becomes of the earlier version.
+        retention: Retention,
         /// The namespaces whose functions may connect to the app, if they change.
         namespaces: Option<BTreeSet<String>>,
         /// Whether a stopped app starts afterwards.
@@ -221,13 +233,22 @@ pub fn image_changes(state: &State, app: &App, new: &Edition) -> Vec<ImageChange
             _ => old.digest == new.digest,
         }
     };
-    let changes = app.outline.services.iter().filter_map(|(service, outline)| {
-        let (from, to) = (&outline.image, &new.outline.services.get(service)?.image);
-        let differs = match app.images.get(from).zip(new.images.get(to)) {
-            Some((old, new)) => !is_same(old, new),
-            None => from != to,
-        };
-        differs.then(|| ImageChange {
+    let differs = |from: &String, to: &String| match app.images.get(from).zip(new.images.get(to)) {
+        Some((old, new)) => !is_same(old, new),
+        None => from != to,
+    };
+    let old = &app.outline.services;
+    let changes = new.outline.services.iter().filter_map(|(service, outline)| {
+        let to = &outline.image;
+        let before = old.get(service).or_else(|| {
+            // A service with an unknown image may be a removed one under another name.
+            let (_, removed) = old
+                .iter()
+                .find(|(name, _)| !new.outline.services.contains_key(*name))?;
+            old.values().all(|old| differs(&old.image, to)).then_some(removed)
+        });
+        let from = &before?.image;
+        differs(from, to).then(|| ImageChange {
             service: service.clone(),
             from: describe(from, &app.images),
             to: describe(to, &new.images),

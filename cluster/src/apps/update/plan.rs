@@ -8,7 +8,7 @@ use api::{
     message,
 };
 
-use super::{Earlier, Edition, Pending, Update};
+use super::{Earlier, Edition, Pending, Retention, Update};
 use crate::{
     apps::{
         App, AppAction, AppChange, Fate, Location, Step,
@@ -23,10 +23,10 @@ use crate::{
 /// How long an updated app must be healthy without a restart. A broken server often exits just after it has started.
 pub const TRIAL: Duration = Duration::from_secs(10);
 
-/// For this long after an update, a restart is taken as a sign that the update has failed.
+/// For this long after an update, any doubt about the app's health is blamed on the update.
 const SUSPICION: Duration = Duration::from_secs(86_400);
 
-/// The number of an app's unused copies, besides that for a rollback, at which failed updates stop adding more.
+/// The number of an app's unused copies, besides that for a rollback, at which updates stop adding more.
 const MAX_SPARE_COPIES: usize = 3;
 
 /// Checks that the app is not being moved, updated or rolled back.
@@ -92,7 +92,7 @@ pub fn check_room(
             && copy.fate == Fate::Superseded
             && Some(copy.location.generation) != app.updates.earlier_copy()
     });
-    if keeps_earlier(nodes, app, now) && spare.count() >= MAX_SPARE_COPIES {
+    if retention(nodes, app, now) != Retention::Replace && spare.count() >= MAX_SPARE_COPIES {
         return Err(message!(
             "apps.too-many-copies",
             "the app already has {max} unused copies of its volumes",
@@ -102,17 +102,28 @@ pub fn check_room(
     nodes.check_space(needs(nodes, app, edition), &app.home.place())
 }
 
-/// Whether an update must leave the earlier version in place, because the current one is not known to be healthy.
-pub fn keeps_earlier(nodes: Nodes<'_>, app: &App, now: Timestamp) -> bool {
-    let Some(earlier) = &app.updates.earlier else {
-        return false;
-    };
-    let is_recent = !has_passed(earlier.updated_at, SUSPICION, now);
-    let report = nodes.apps.copy(&app.home);
-    let mut services = report.into_iter().flat_map(|report| report.services.values());
-    earlier.is_on_trial
-        || services
-            .any(|service| service.phase == ServicePhase::Failing || (is_recent && service.restarts > 0))
+/// Decides what an update does with the earlier version. Its copy is deleted only if the app is known to be healthy, which a
+/// stopped or silent one is not.
+pub fn retention(nodes: Nodes<'_>, app: &App, now: Timestamp) -> Retention {
+    if app.updates.is_on_trial() {
+        Retention::Keep
+    } else if app.updates.earlier.is_none() || restarts_if_healthy(nodes, app) == Some(0) {
+        Retention::Replace
+    } else if is_recent(app, now) {
+        Retention::Keep
+    } else {
+        Retention::SetAside
+    }
+}
+
+fn is_recent(app: &App, now: Timestamp) -> bool {
+    let earlier = app.updates.earlier.as_ref();
+    earlier.is_some_and(|earlier| !has_passed(earlier.updated_at, SUSPICION, now))
+}
+
+/// Whether the standby copy must not be renewed yet, because it holds the data from before an update that may have failed.
+pub(in crate::apps) fn holds_standby(app: &App, now: Timestamp) -> bool {
+    app.updates.is_on_trial() && is_recent(app, now)
 }
 
 /// Returns the change that begins a rollback.
@@ -212,9 +223,12 @@ fn progress(nodes: Nodes<'_>, name: &str, app: &App, pending: &Pending) -> Resul
         };
     }
     let is_present = report.phase == CopyPhase::Present;
+    let is_prepared = report.phase == CopyPhase::Prepared;
     let is_done = match done {
-        Step::Preparing => report.phase == CopyPhase::Prepared,
-        Step::Stopping => nodes.apps.has_stopped(state, app) && (pending.update.is_some() || is_present),
+        Step::Preparing => is_prepared,
+        // The update of a stopped app begins with this step.
+        Step::Stopping if pending.update.is_some() => is_prepared && nodes.apps.has_stopped(state, app),
+        Step::Stopping => is_present && nodes.apps.has_stopped(state, app),
         Step::Copying => is_present,
     };
     Ok(is_done.then_some(Update::Advance { id, done }))

@@ -15,7 +15,7 @@ use cluster::{
         AppChange, Fate, Step,
         orders::{digest, orders},
         update::{
-            Copying, Edition, Update, image_changes,
+            Copying, Edition, Retention, Update, image_changes,
             plan::{self, TRIAL, Trials},
         },
         view,
@@ -69,6 +69,7 @@ struct Pis {
     /// The copy that the app is running on.
     running: Option<Generation>,
     is_full: bool,
+    is_fetching: bool,
 }
 
 impl Pis {
@@ -79,6 +80,7 @@ impl Pis {
         };
         match order.task {
             Task::Create => _ = self.disks.entry(copy).or_default(),
+            Task::Prepare if self.is_fetching => {}
             Task::Prepare => report.phase = CopyPhase::Prepared,
             Task::Run { .. } => {
                 assert!(
@@ -222,7 +224,7 @@ impl World {
             replaces: app.version,
             edition: Box::new(edition(version)),
             copying,
-            keeps_earlier: plan::keeps_earlier(leader.nodes(), app, leader.wall()),
+            retention: plan::retention(leader.nodes(), app, leader.wall()),
             namespaces: None,
             starts: false,
         };
@@ -385,9 +387,47 @@ fn a_restart_prolongs_the_trial_and_casts_doubt_on_a_recent_update() {
     assert_eq!([0, 1].map(|restarts| restarted(leader, restarts).len()), [0, 0]);
     let healthy = restarted(leader, 1).remove(0);
     leader.does(healthy);
-    assert!(plan::keeps_earlier(leader.nodes(), leader.shop(), leader.wall()));
+    let retention = |leader: &Leader| plan::retention(leader.nodes(), leader.shop(), leader.wall());
+    assert_eq!(retention(leader), Retention::Keep);
     leader.second += 86_400;
-    assert!(!plan::keeps_earlier(leader.nodes(), leader.shop(), leader.wall()));
+    assert_eq!(retention(leader), Retention::SetAside);
+}
+
+#[test]
+fn updating_a_stopped_app_waits_for_its_images_and_deletes_no_copy() {
+    for (days, returns_to) in [(0, "1"), (2, "1 2")] {
+        let mut world = World::new(4000);
+        world.update("2");
+        world.leader.second += days * 86_400;
+        world.leader.change(AppChange::Stop);
+        world.settle();
+        world.pis.is_fetching = true;
+        world.update("3");
+        assert_eq!(world.leader.shop().edition(), edition("2"));
+        world.pis.is_fetching = false;
+        world.settle();
+        world.leader.change(AppChange::Start);
+        world.settle();
+        assert_eq!(world.copies(), ["1 2 3", "1", "1 2"]);
+        world.roll_back();
+        assert_eq!(world.copies()[0], returns_to);
+    }
+}
+
+#[test]
+fn a_failed_update_reaches_the_standby_copy_only_after_a_day() {
+    let mut world = World::new(4000);
+    world.leader.change(AppChange::Standby {
+        place: card(3),
+        every_minutes: 60,
+    });
+    world.settle();
+    world.update("bad2");
+    for (hours, expected) in [(2, ["1 bad2", "1", "1"]), (24, ["1 bad2", "1", "1 bad2"])] {
+        world.leader.second += hours * 3600;
+        world.settle();
+        assert_eq!(world.copies(), expected);
+    }
 }
 
 #[test]
@@ -490,6 +530,12 @@ fn an_image_changes_only_if_the_variant_for_the_apps_pi_does() {
     assert_eq!(changes(&same), []);
     let change = changes(&edition("sha256:0123456789abcdef")).remove(0);
     assert_eq!([change.from, change.to], ["db (1)", "db (0123456789ab)"]);
+    for (version, count) in [("1", 0), ("2", 1)] {
+        let mut renamed = edition(version);
+        let service = renamed.outline.services.remove("db").unwrap();
+        renamed.outline.services.insert("database".to_owned(), service);
+        assert_eq!(changes(&renamed).len(), count);
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use cluster::{
     AppAction, Command, NodeAction, State,
     apps::{
         AppChange, Step,
-        update::{Copying, Edition, Update},
+        update::{Copying, Edition, Retention, Update},
     },
 };
 
@@ -46,7 +46,7 @@ fn app_updates_match_their_golden_files() {
         replaces,
         edition: Box::new(edition.clone()),
         copying,
-        keeps_earlier: false,
+        retention: Retention::Replace,
         namespaces: Some([].into()),
         starts: true,
     };
