@@ -46,7 +46,8 @@ const EMPTY: &str = "find . -mindepth 1 -delete";
 
 /// These two preserve everything about the files.
 const PACK: &str = "tar --numeric-owner --xattrs --xattrs-include='*' --blocking-factor=256 --file=/io/pipe \
-    --create --format=pax --sparse --warning=no-file-ignored --anchored --exclude-from=/io/excluded created volumes";
+    --create --format=pax --sparse --warning=no-file-ignored --anchored --exclude-from=/io/excluded \
+    --exclude='volumes/*/.bramble-part-*' created volumes";
 const UNPACK: &str = "tar --numeric-owner --xattrs --xattrs-include='*' --blocking-factor=256 --file=/io/pipe \
     --extract --read-full-records --same-permissions --same-owner --warning=no-timestamp created volumes";
 

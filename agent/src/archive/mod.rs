@@ -81,8 +81,15 @@ impl Boundary {
         Self("/".into())
     }
 
-    pub(crate) fn at(volume: &Path) -> Result<Self, FileError> {
-        fs::canonicalize(volume).map(Self).map_err(at(volume))
+    /// Returns the first of the `volumes` that `path` enters, if any. It may get there through an image's link.
+    pub(crate) fn of(path: &Path, volumes: &[PathBuf]) -> Self {
+        let volumes = Vec::from_iter(volumes.iter().flat_map(fs::canonicalize));
+        let steps = Vec::from_iter(path.ancestors().flat_map(fs::canonicalize));
+        let entered = steps.iter().rev().find_map(|step| {
+            let around = volumes.iter().filter(|volume| step.starts_with(volume));
+            around.max_by_key(|volume| volume.as_os_str().len())
+        });
+        entered.cloned().map_or_else(Self::none, Self)
     }
 
     /// Resolves the links in `path`. Its last part need not exist, unless it is followed too.

@@ -37,8 +37,8 @@ pub(super) const SOCKET: &str = "/io/socket";
 pub(super) struct Job {
     /// The folder that becomes the root. The other paths are inside it.
     pub(super) root: PathBuf,
-    /// The folder that links must not lead out of.
-    pub(super) boundary: PathBuf,
+    /// The mount points of the volumes, which links must not lead out of.
+    pub(super) volumes: Vec<PathBuf>,
     pub(super) path: PathBuf,
     pub(super) action: FileAction,
 }
@@ -77,7 +77,7 @@ fn serve(socket: &UnixStream) -> Result<(), FileError> {
     let job = input.job().map_err(interrupted)?;
     let entered = std::os::unix::fs::chroot(&job.root).and_then(|()| std::env::set_current_dir("/"));
     entered.map_err(at(&job.root))?;
-    let (path, boundary) = (job.path.as_path(), &Boundary::at(&job.boundary)?);
+    let (path, boundary) = (job.path.as_path(), &Boundary::of(&job.path, &job.volumes));
     let mut output = BufWriter::with_capacity(MAX_PAYLOAD, Output(socket));
     let announce = |bytes, tag| send_json(socket, Kind::Output, &Summary { bytes, tag }).map_err(interrupted);
     match &job.action {
@@ -218,12 +218,24 @@ fn write(
     staging.commit()
 }
 
+/// Whether something is mounted at or below `path`.
+fn holds_mount(path: &Path) -> bool {
+    let is_folder = path.symlink_metadata().is_ok_and(|found| found.is_dir());
+    let entries = is_folder.then(|| fs::read_dir(path).ok()).flatten();
+    is_mount(path)
+        || entries
+            .into_iter()
+            .flatten()
+            .flatten()
+            .any(|entry| holds_mount(&entry.path()))
+}
+
 fn delete(path: &Path, boundary: &Boundary, recursive: bool) -> Result<(), FileError> {
     let target = boundary.resolve(path, false)?;
-    if target.parent().is_none() || is_mount(&target) {
+    if target.parent().is_none() || holds_mount(&target) {
         return Err(FileError::Failed(message!(
             "files.is-mount",
-            "{path} is a whole volume or mount; delete the files in it instead",
+            "{path} is or contains a whole volume or mount; delete the files in it instead",
             path = path.display()
         )));
     }

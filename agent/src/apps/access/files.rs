@@ -19,7 +19,7 @@ use api::{
     Message, ToMessage,
     apps::{
         files::{FileAction, FileRequest, Listing, TOTAL_BYTES},
-        sync::{Order, Task},
+        sync::{CARD_RESERVE, Order, Task},
     },
     message,
     streams::{Exit, Kind},
@@ -72,6 +72,9 @@ const CLEAN_UP: Duration = Duration::from_secs(10);
 /// The size of an upload that is accepted even on a full card, so that a configuration file can be fixed.
 const SMALL_UPLOAD: usize = 1 << 20;
 
+/// The space that an upload must leave, so that it fails before the app has to stop.
+const MARGIN: u64 = 32 << 20;
+
 fn interrupted() -> Refusal {
     Refusal::from(message!(
         "files.interrupted",
@@ -114,6 +117,13 @@ async fn serve(
         return Ok(Response::new(Body::from(Bytes::from(json))));
     }
     let view = choose_view(&storage, &volumes, &wanted).await?;
+    // A container's own files are on the card, even if its volumes are not.
+    let uses_card = order.disk.is_none() || matches!(view, View::Container { .. });
+    let is_full = || {
+        let card = shared.reserve.room().filter(|_| uses_card);
+        card.is_some_and(|room| room < CARD_RESERVE + MARGIN)
+            || storage.free_bytes().is_some_and(|free| free < MARGIN)
+    };
     let mut session = Box::pin(Session::start(&shared, &storage, view, &wanted)).await?;
     if !wanted.action.writes() {
         return session.read().await;
@@ -135,7 +145,7 @@ async fn serve(
         biased;
         _ = order_changes => Err(interrupted()),
         _ = lease_ends, if order.task == (Task::Run { leased: true }) => Err(interrupted()),
-        written = session.write(&shared, &storage, request.into_body()) => written,
+        written = session.write(&shared, &storage, request.into_body(), &is_full) => written,
     };
     if written.is_err() {
         session.abort(&storage).await;
@@ -204,13 +214,13 @@ impl Session {
             Bind::new(program, "/bramble", true),
             Bind::new(&scratch, "/io", false),
         ];
-        let (root, boundary, capabilities, pid_mode) = match view {
+        let (root, volumes, capabilities, pid_mode) = match view {
             // A container's root is reachable only through one of its processes.
-            View::Container { id, boundary } => {
+            View::Container { id, volumes } => {
                 let capabilities = vec!["SYS_CHROOT", "SYS_PTRACE"];
                 (
                     "/proc/1/root",
-                    boundary,
+                    volumes,
                     capabilities,
                     Some(format!("container:{id}")),
                 )
@@ -222,12 +232,12 @@ impl Session {
                     &format!("/view{}", bind.target),
                     read_only,
                 ));
-                ("/view", bind.target, vec!["SYS_CHROOT"], None)
+                ("/view", vec![bind.target], vec!["SYS_CHROOT"], None)
             }
         };
         let job = Job {
             root: root.into(),
-            boundary: boundary.into(),
+            volumes: volumes.into_iter().map(Into::into).collect(),
             path: wanted.path.clone().into(),
             action: wanted.action.clone(),
         };
@@ -309,7 +319,13 @@ impl Session {
     }
 
     /// Passes `body` to the tool, and waits until the change is durable.
-    async fn write(&mut self, shared: &Shared, storage: &Storage, mut body: Incoming) -> Result<(), Refusal> {
+    async fn write(
+        &mut self,
+        shared: &Shared,
+        storage: &Storage,
+        mut body: Incoming,
+        is_full: &(dyn Fn() -> bool + Sync),
+    ) -> Result<(), Refusal> {
         let (mut orders, mut received) = (shared.orders.subscribe(), 0_usize);
         loop {
             // After a move has read the copy, nothing may be written to it. If the move is cancelled, the write continues.
@@ -337,10 +353,10 @@ impl Session {
                 let piece = frame.map_err(|_| interrupted())?.into_data().unwrap_or_default();
                 let before = received;
                 received = received.wrapping_add(piece.len());
-                if before / SMALL_UPLOAD != received / SMALL_UPLOAD && storage.is_full() {
+                if before / SMALL_UPLOAD != received / SMALL_UPLOAD && is_full() {
                     let message = message!(
                         "files.card-full",
-                        "the files do not fit on the Pi's card; delete some files, or move the app to a USB disk"
+                        "the files do not fit on the Pi's card or disk; delete some files, or move the app to a larger disk"
                     );
                     return Err(message.into());
                 }

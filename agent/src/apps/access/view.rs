@@ -12,8 +12,8 @@ pub(super) enum View {
     /// Everything that a running container sees.
     Container {
         id: String,
-        /// The mount point of the volume that the path is in, or else `/`.
-        boundary: String,
+        /// The mount points of its volumes.
+        volumes: Vec<String>,
     },
     /// One volume, at its mount point in an otherwise empty root.
     Volume(Bind),
@@ -63,15 +63,18 @@ pub(super) fn of_container(
         .iter()
         .filter(|bind| Path::new(path).starts_with(&bind.target));
     let innermost = around.max_by_key(|bind| bind.target.len());
-    let volume = innermost.filter(|bind| bind.source.parent() == Some(volumes));
-    if let Some(id) = running {
-        let boundary = volume.map_or("/", |bind| &bind.target).to_owned();
-        return Ok(View::Container { id, boundary });
-    }
+    let is_volume = |bind: &Bind| bind.source.parent() == Some(volumes);
+    let volume = innermost.filter(|bind| is_volume(bind));
     // A mount below the path would look empty.
     let is_below = |bind: &Bind| Some(bind) != volume && Path::new(&bind.target).starts_with(path);
-    match volume {
-        Some(volume) if !binds.iter().any(is_below) => Ok(View::Volume(volume.clone())),
+    match (volume, running) {
+        // A tool with this view survives a restart of the container.
+        (Some(volume), _) if !binds.iter().any(is_below) => Ok(View::Volume(volume.clone())),
+        (_, Some(id)) => {
+            let mounted = binds.iter().filter(|bind| is_volume(bind));
+            let volumes = mounted.map(|bind| bind.target.clone()).collect();
+            Ok(View::Container { id, volumes })
+        }
         _ => Err(message!(
             "files.service-stopped",
             "{path} is available only while its service is running; start the app, or start the path with a volume's name",
@@ -100,17 +103,20 @@ mod tests {
             )
             .ok()
         };
-        for (path, bind, boundary) in [
-            ("/data/db", Some(0), "/data"),
-            ("/data/sub/media", Some(1), "/data/sub/media"),
-            ("/data/sub", None, "/data"),
-            ("/database", None, "/"),
-            ("/etc/app.conf", None, "/"),
+        for (path, bind) in [
+            ("/data/db", Some(0)),
+            ("/data/sub/media", Some(1)),
+            ("/data/sub", None),
+            ("/database", None),
+            ("/etc/app.conf", None),
         ] {
-            let expected = bind.map(|index: usize| View::Volume(binds[index].clone()));
-            assert_eq!(view(path, None), expected, "{path}");
-            let (id, boundary) = ("id".to_owned(), boundary.to_owned());
-            assert_eq!(view(path, Some("id")), Some(View::Container { id, boundary }));
+            let volume = bind.map(|index: usize| View::Volume(binds[index].clone()));
+            assert_eq!(view(path, None), volume, "{path}");
+            let container = View::Container {
+                id: "id".to_owned(),
+                volumes: vec!["/data".to_owned(), "/data/sub/media".to_owned()],
+            };
+            assert_eq!(view(path, Some("id")), volume.or(Some(container)), "{path}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `bramble app cp`. A thread reads or writes the local files, and exchanges pieces of a tar archive with the connection.
 
 use std::{
-    io::{self, BufWriter, IsTerminal as _, Read, Write},
+    io::{self, BufRead as _, BufWriter, IsTerminal as _, Read, Write},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -14,6 +14,7 @@ use agent::archive::{Boundary, Destination, FileError, Owners, Source};
 use api::apps::files::TOTAL_BYTES;
 use bytes::Bytes;
 use clap::Args;
+use flate2::bufread::MultiGzDecoder;
 use futures_util::stream;
 use http::{HeaderMap, HeaderValue, Method, header};
 use http_body_util::{BodyExt as _, StreamBody};
@@ -154,7 +155,7 @@ async fn upload(api: &Api, url: &str, args: &CopyArgs, progress: Arc<Progress>) 
         let mut sink = BufWriter::with_capacity(PIECE, Sending(sender.clone()));
         let sent = match source {
             Some(source) => source.pack(&mut sink).map_err(Failure::from),
-            None => io::copy(&mut io::stdin().lock(), &mut sink)
+            None => read_archive(&mut sink)
                 .and_then(|_| sink.flush())
                 .map_err(|error| Failure::failed(format!("cannot read standard input: {error}"))),
         };
@@ -184,6 +185,15 @@ async fn upload(api: &Api, url: &str, args: &CopyArgs, progress: Arc<Progress>) 
     api.content(response?).await.map(drop)
 }
 
+/// Passes on the archive from standard input, which may be compressed with gzip.
+fn read_archive(sink: &mut impl Write) -> io::Result<u64> {
+    let mut stdin = io::stdin().lock();
+    match stdin.fill_buf()?.starts_with(&[0x1f, 0x8b]) {
+        true => io::copy(&mut MultiGzDecoder::new(stdin), sink),
+        false => io::copy(&mut stdin, sink),
+    }
+}
+
 async fn download(api: &Api, url: &str, args: &CopyArgs, progress: &Progress) -> Result<(), Failure> {
     let is_stream = args.destination == "-";
     if is_stream && io::stdout().is_terminal() {
@@ -203,7 +213,8 @@ async fn download(api: &Api, url: &str, args: &CopyArgs, progress: &Progress) ->
     progress.total.store(total.unwrap_or(0), Relaxed);
     let (path, owners) = (
         PathBuf::from(&args.destination),
-        if args.archive {
+        // Only root can give files away.
+        if args.archive && rustix::process::geteuid().is_root() {
             Owners::Archived
         } else {
             Owners::Caller

@@ -67,10 +67,17 @@ fn variable(setting: &str) -> Result<(String, String), Failure> {
     }
 }
 
+fn is_input_null() -> bool {
+    let found = rustix::fs::fstat(io::stdin())
+        .ok()
+        .zip(rustix::fs::stat("/dev/null").ok());
+    found.is_some_and(|(input, null)| input.st_rdev == null.st_rdev)
+}
+
 pub(super) async fn exec(args: ExecArgs) -> Result<(), Failure> {
     let has_keyboard = io::stdin().is_terminal();
     let terminal = args.tty || (!args.no_tty && has_keyboard && io::stdout().is_terminal());
-    let stdin = args.interactive || terminal || !has_keyboard;
+    let stdin = args.interactive || terminal || !(has_keyboard || is_input_null());
     let variables = args.env.iter().map(String::as_str).map(variable);
     let request = Exec {
         command: args.command,

@@ -219,7 +219,7 @@ impl Job {
         Ok((sent, Body::from_stream(pieces)).into_response())
     }
 
-    /// Passes a change to the node, and records it. A failed one is recorded too, because it may have changed some files.
+    /// Records a change, and passes it to the node. No file changes without an event.
     async fn write(self, apps: Apps, headers: HeaderMap, body: Body) -> Result<StatusCode, V1Error> {
         let permit = apps.admit(&self.user, self.copy.node)?;
         let stopping = || {
@@ -228,32 +228,39 @@ impl Job {
                 "the operation was interrupted, because you were signed out or the controller stopped; try again"
             ))
         };
-        // The event is recorded even if the client disconnects.
+        let (path, name) = (self.path(), self.app.clone());
+        let event = match self.request.action {
+            FileAction::Delete { .. } => message!(
+                "files.deleting",
+                "The deletion of {path} in app {name} was requested.",
+                path,
+                name
+            ),
+            _ => message!(
+                "files.uploading",
+                "An upload to {path} in app {name} was started.",
+                path,
+                name
+            ),
+        };
+        apps.record(&self.user, self.copy.node, event).await?;
+        // A failure is recorded even if the client disconnects.
         let task = tokio::spawn(async move {
             let result = tokio::select! {
                 response = apps.relay(self.copy.node, Request::post(self.url()), body) => response.map(drop),
                 () = apps.clone().until_cut_off(headers, permit) => Err(stopping()),
                 () = apps.until_moving(&self.app), if !self.is_kept => Err(moving(&self.app)),
             };
-            let (path, name) = (self.path(), &self.app);
-            let event = match (&result, &self.request.action) {
-                (Err(_), _) => message!(
+            if result.is_err() {
+                let event = message!(
                     "files.change-failed",
                     "A change to {path} in app {name} failed.",
                     path,
                     name
-                ),
-                (_, FileAction::Delete { .. }) => {
-                    message!("files.deleted", "{path} was deleted from app {name}.", path, name)
-                }
-                _ => message!(
-                    "files.uploaded",
-                    "An upload to {path} in app {name} was saved.",
-                    path,
-                    name
-                ),
-            };
-            result.and(apps.record(&self.user, self.copy.node, event).await)
+                );
+                _ = apps.record(&self.user, self.copy.node, event).await;
+            }
+            result
         });
         task.await.map_err(|_| stopping())??;
         Ok(StatusCode::NO_CONTENT)

@@ -17,7 +17,7 @@ const COMPOSE: &str = "services:
     image: debian-tools:test
     command: [sleep, infinity]
     stop_signal: SIGKILL
-    volumes: ['data:/data', 'media:/media:ro']
+    volumes: ['data:/data', 'media:/srv/media:ro']
 volumes:
   data:
   media:
@@ -111,7 +111,7 @@ fn an_admin_runs_commands_and_copies_files_through_any_node_and_links_stay_insid
         "The command cat was sent to service keeper",
         "data/site was downloaded",
         "An upload to keeper:/tmp",
-        "data/site was deleted",
+        "The deletion of",
     ] {
         assert!(events.contains(event), "{event}: {events}");
     }
@@ -178,7 +178,7 @@ fn copies(bramble: &Bramble, operator: &Operator) {
         bramble.exec("shop", "cmp /tmp/link /data/site/link; cd /tmp; echo *"),
         "empty large ü link"
     );
-    refused(operator, "app cp site shop:/media", "Read-only");
+    refused(operator, "app cp site shop:/srv/media", "Read-only");
     refused(operator, "app cp site shop:data/no/such", "does not exist");
     assert_eq!(operator.does("app cp shop:data/nothing .").code, 5);
 
@@ -192,14 +192,16 @@ fn links_and_downloads(bramble: &Bramble, operator: &Operator) {
     let secret = operator.home.path().join("secret");
     fs::write(&secret, "private").unwrap();
     let links = format!(
-        "cd /data; ln -s {} node; ln -s /etc etc; ln -s .. up; echo '<script>' >a.html",
+        "cd /data; ln -s {} node; ln -s /etc etc; ln -s .. up; ln -s /data /alias; echo '<script>' >a.html",
         secret.display()
     );
     bramble.exec("shop", &links);
     for (line, reason) in [
         ("app cp -L shop:data/node got", "does not exist"),
         ("app cp hostname shop:data/node", "does not exist"),
-        ("app cp shop:/data/etc/passwd got", "leads out of its volume"),
+        ("app cp shop:/data/etc/passwd got", "does not exist"),
+        ("app cp shop:/alias/etc/passwd got", "leads out of its volume"),
+        ("app files shop:/srv --delete -r", "contains a whole volume"),
         ("app files shop:data/up/", "leads out of its volume"),
         ("app files shop:data/../..", "invalid path"),
     ] {
