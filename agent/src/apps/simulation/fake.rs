@@ -49,7 +49,7 @@ use crate::{
 const QUICK: Duration = Duration::from_millis(400);
 const SLOW: Duration = Duration::from_secs(3);
 
-/// What the Pis of one history have in common.
+/// The state that the Pis of one history share.
 #[derive(Debug)]
 pub(super) struct World {
     pub(super) seed: u64,

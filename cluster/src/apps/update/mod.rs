@@ -92,7 +92,7 @@ pub struct Incoming {
     pub copy: Location,
     /// Whether the update is abandoned if the copy fails.
     pub is_copy_required: bool,
-    /// What becomes of [`Updates::earlier`].
+    /// How to treat [`Updates::earlier`].
     pub retention: Retention,
 }
 
@@ -149,7 +149,7 @@ pub enum Update {
         edition: Box<Edition>,
         /// Whether to copy the volumes.
         copying: Copying,
-        /// What becomes of the earlier version.
+        /// How to treat the earlier version.
         retention: Retention,
         /// The namespaces whose functions may connect to the app, if they change.
         namespaces: Option<BTreeSet<String>>,

@@ -62,7 +62,7 @@ struct Data {
 /// The Pis, which take one small step at a time.
 #[derive(Default)]
 struct Pis {
-    /// What survives a power cut.
+    /// The data that survives a power cut.
     disks: BTreeMap<Generation, Data>,
     /// The copies that are half received.
     partial: BTreeMap<Generation, Data>,
