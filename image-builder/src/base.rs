@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use api::text::hex;
-use sha2::{Digest, Sha256};
+use ring::digest::{self, SHA256};
 
 use crate::{
     arch::{Arch, Kernel},
@@ -235,13 +235,13 @@ impl Layer {
     /// Returns the layer's file in `cache`. Its name depends on all inputs except the versions of Debian's packages;
     /// `--fresh` fetches newer ones.
     pub fn file(&self, cache: &Path) -> PathBuf {
-        let mut hash = Sha256::new();
+        let mut hash = digest::Context::new(&SHA256);
         let values = self.environment("").into_iter().map(|(_, value)| value);
         for input in self.arguments("").into_iter().chain(values) {
             hash.update(input.as_bytes());
-            hash.update([0]);
+            hash.update(&[0]);
         }
-        let key = hex(&hash.finalize()[..6]);
+        let key = hex(&hash.finish().as_ref()[..6]);
         cache.join(format!("{}-{}-{key}.tar", self.name(), self.arch.name()))
     }
 

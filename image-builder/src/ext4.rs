@@ -11,7 +11,7 @@ use std::{
 
 use anyhow::Result;
 use api::text::hex;
-use sha2::{Digest, Sha256};
+use ring::digest::{self, SHA256};
 
 use crate::{base::EPOCH, layout::Part, tools};
 
@@ -90,7 +90,7 @@ pub fn free_ranges(image: &Path, part: Part) -> Result<Vec<Range<u64>>> {
 /// When it cannot be read.
 pub fn sum(image: &Path, part: Part) -> Result<String> {
     let mut file = File::open(image)?;
-    let mut hash = Sha256::new();
+    let mut hash = digest::Context::new(&SHA256);
     let (mut at, mut block) = (0, Vec::new());
     let end = iter::once(part.length..part.length);
     for free in free_ranges(image, part)?.into_iter().chain(end) {
@@ -102,7 +102,7 @@ pub fn sum(image: &Path, part: Part) -> Result<String> {
         }
         at = free.end;
     }
-    Ok(hex(&hash.finalize()))
+    Ok(hex(hash.finish().as_ref()))
 }
 
 /// Whether the file system was in use when the power was cut, so that its next mount repairs it; `false` where it

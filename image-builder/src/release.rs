@@ -17,8 +17,8 @@ use std::{
 use anyhow::{Context, Result, bail};
 use api::text::hex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
+use ring::digest::{self, SHA256};
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 use crate::arch::Arch;
 
@@ -28,12 +28,12 @@ use crate::arch::Arch;
 /// When it cannot be read.
 pub fn sum(path: &Path) -> Result<(u64, String)> {
     let mut file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
-    let mut hash = Sha256::new();
+    let mut hash = digest::Context::new(&SHA256);
     let (mut size, mut block) = (0, vec![0; 1 << 20]);
     loop {
         let read = file.read(&mut block)?;
         if read == 0 {
-            return Ok((size, hex(&hash.finalize())));
+            return Ok((size, hex(hash.finish().as_ref())));
         }
         size += read as u64;
         hash.update(&block[..read]);

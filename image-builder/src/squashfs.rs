@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Result, ensure};
 use api::text::hex;
-use sha2::{Digest, Sha256};
+use ring::digest::{self, SHA256};
 
 use crate::{
     base::EPOCH,
@@ -60,12 +60,12 @@ pub fn size(image: &File, part: Part) -> Option<u64> {
 /// When it cannot be read.
 pub fn sum(image: &File, part: Part) -> Result<String> {
     let mut used = Window::new(image, part).take(size(image, part).unwrap_or(0));
-    let (mut hash, mut block) = (Sha256::new(), Vec::new());
+    let (mut hash, mut block) = (digest::Context::new(&SHA256), Vec::new());
     while used.by_ref().take(MIB).read_to_end(&mut block)? > 0 {
         hash.update(&block);
         block.clear();
     }
-    Ok(hex(&hash.finalize()))
+    Ok(hex(hash.finish().as_ref()))
 }
 
 /// Returns the absolute paths of all files and folders in `part`.

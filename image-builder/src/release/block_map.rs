@@ -14,7 +14,7 @@ use std::{
 
 use anyhow::Result;
 use api::text::hex;
-use sha2::{Digest, Sha256};
+use ring::digest::{self, SHA256};
 
 use crate::{
     ext4,
@@ -83,7 +83,7 @@ fn map(image: &mut impl Read, size: u64, needless: &[Range<u64>]) -> io::Result<
     let mut at = 0;
     let mut block = Vec::new();
     for run in needed.chunk_by(|one, next| one == next) {
-        let mut hash = Sha256::new();
+        let mut hash = digest::Context::new(&SHA256);
         for _ in run {
             block.clear();
             image.take(BLOCK).read_to_end(&mut block)?;
@@ -94,7 +94,7 @@ fn map(image: &mut impl Read, size: u64, needless: &[Range<u64>]) -> io::Result<
         let (first, last) = (at, at + run.len() as u64 - 1);
         at = last + 1;
         if run[0] {
-            let sum = hex(&hash.finalize());
+            let sum = hex(hash.finish().as_ref());
             let span = match first == last {
                 true => first.to_string(),
                 false => format!("{first}-{last}"),
@@ -109,7 +109,7 @@ fn map(image: &mut impl Read, size: u64, needless: &[Range<u64>]) -> io::Result<
         )
     };
     // The map's own checksum is computed with zeros in its place.
-    let own = hex(&Sha256::digest(text(&"0".repeat(64)).as_bytes()));
+    let own = hex(digest::digest(&SHA256, text(&"0".repeat(64)).as_bytes()).as_ref());
     Ok(text(&own))
 }
 
