@@ -1,6 +1,6 @@
 //! Compares moving an app and `bramble app cp` with `tar` piped through TLS, and a published port with nginx's stream proxy.
 //!
-//! `make bench PART=apps` runs it, as root.
+//! `make bench PART=apps` runs it, as root. `PART="apps copies"` runs one section: `ports`, `moves` or `copies`.
 
 #![expect(
     clippy::print_stdout,
@@ -9,14 +9,18 @@
 )]
 
 use std::{
-    fs,
+    env, fs,
     process::Command,
-    thread::sleep,
+    thread::{self, sleep},
     time::{Duration, Instant},
 };
 
 use serde_json::json;
-use tests::{apps::Bramble, demo::program, hosts::PASSWORD};
+use tests::{
+    apps::Bramble,
+    demo::program,
+    hosts::{Host, PASSWORD},
+};
 
 const ROUNDS: usize = 5;
 const VOLUME_MIB: u32 = 2048;
@@ -60,7 +64,7 @@ fn tar_through_tls(bramble: &Bramble, from: usize, key: &str) -> f64 {
         target.address()
     );
     let began = Instant::now();
-    std::thread::scope(|scope| {
+    thread::scope(|scope| {
         scope.spawn(|| target.run(&receive));
         source.run(&send);
     });
@@ -88,10 +92,6 @@ fn move_app(bramble: &Bramble, to: usize) -> (f64, u64) {
 }
 
 fn moves(bramble: &Bramble, key: &str) {
-    bramble.exec(
-        "web",
-        &format!("cd /data; head -c {VOLUME_MIB}M /dev/urandom | split -b 16M"),
-    );
     let settle = || bramble.lan.hosts[0].run("sync");
     let (mut tar, mut ours, mut growth) = (Vec::new(), Vec::new(), 0);
     for round in 0..ROUNDS {
@@ -114,31 +114,48 @@ fn moves(bramble: &Bramble, key: &str) {
     );
 }
 
-/// Copies the volume to the host that does not have the app, and back.
+/// Copies the volume over HTTPS to the host that does not have the app, and back.
 fn copies(bramble: &Bramble, key: &str) {
     let home = bramble.wait_for_status("web", "running");
-    let (client, url) = (&bramble.lan.hosts[1 - home], bramble.lan.hosts[home].url());
+    let (client, server) = (&bramble.lan.hosts[1 - home], &bramble.lan.hosts[home]);
     let folder = client.folder().display();
-    let command = format!("OPENFAAS_CONFIG={folder}/logins {}", program().display());
+    let command = |words: &str| {
+        format!(
+            "OPENFAAS_CONFIG={folder}/logins /usr/bin/time -f %M -a -o {folder}/peaks {} {words} -g https://{} --tls-no-verify",
+            program().display(),
+            server.address()
+        )
+    };
     client.run(&format!(
-        "echo {PASSWORD} | {command} login -g {url} --password-stdin"
+        "echo {PASSWORD} | {}",
+        command("login --password-stdin")
     ));
-    let time = |line: &str| {
+    let before = server.memory_kib().1;
+    let mut most = before;
+    let mut time = |line: String| {
         client.run("sync");
         let began = Instant::now();
-        client.run(line);
+        thread::scope(|scope| {
+            let copy = scope.spawn(|| client.run(&line));
+            while !copy.is_finished() {
+                most = most.max(server.memory_kib().1);
+                sleep(Duration::from_millis(20));
+            }
+        });
         began.elapsed().as_secs_f64()
     };
     let (mut tar, mut down, mut up) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
         client.run("sync");
         tar.push(tar_through_tls(bramble, home, key));
-        down.push(time(&format!(
-            "{command} app cp -q web:data {folder}/cp && sync -f {folder}"
-        )));
-        up.push(time(&format!("{command} app cp -q {folder}/cp web:data/again")));
+        let download = command(&format!("app cp -q web:data {folder}/cp"));
+        down.push(time(format!("{download} && sync -f {folder}")));
+        up.push(time(command(&format!("app cp -q {folder}/cp web:data/again"))));
+        let volume = bramble.copies("web").remove(0).1.join("volumes/data");
         client.run(&format!(
-            "rm -r {folder}/cp; {command} app files web:data/again --delete -r"
+            "diff -r -x again {0} {0}/again && rm -r {folder}/cp && {1}",
+            volume.display(),
+            command("app files web:data/again --delete -r")
         ));
     }
     let tar = median(tar);
@@ -149,6 +166,13 @@ fn copies(bramble: &Bramble, key: &str) {
             100.0 * tar / seconds
         );
     }
+    let peaks = fs::read_to_string(client.folder().join("peaks")).unwrap();
+    let peak = peaks.lines().map(|kib| kib.parse::<u64>().unwrap()).max();
+    println!(
+        "the node's memory grew by at most {:.1} MiB; the command used at most {:.1} MiB",
+        (most - before) as f64 / 1024.0,
+        peak.unwrap() as f64 / 1024.0
+    );
 }
 
 fn requests_per_second(bramble: &Bramble, url: &str, connections: u32) -> f64 {
@@ -226,7 +250,9 @@ fn ports(bramble: &Bramble, key: &str) {
 }
 
 fn main() {
-    let Some(bramble) = Bramble::start(2) else { return };
+    let Some(bramble) = Bramble::start_with(2, Host::enable_https) else {
+        return;
+    };
     let key = format!("{}/tls.pem", bramble.lan.hosts[0].folder().display());
     bramble.lan.hosts[0].run(&format!(
         "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=peer -keyout {key} -out {key}"
@@ -237,7 +263,19 @@ fn main() {
         &json!({"compose": COMPOSE, "node": bramble.name(0)}),
     );
     bramble.wait_for_status("web", "running");
-    ports(&bramble, &key);
-    moves(&bramble, &key);
-    copies(&bramble, &key);
+    bramble.exec(
+        "web",
+        &format!("cd /data; head -c {VOLUME_MIB}M /dev/urandom | split -b 16M"),
+    );
+    let chosen = Vec::from_iter(env::args().skip(1).filter(|word| !word.starts_with('-')));
+    let is_chosen = |name: &str| chosen.is_empty() || chosen.iter().any(|word| word == name);
+    if is_chosen("ports") {
+        ports(&bramble, &key);
+    }
+    if is_chosen("moves") {
+        moves(&bramble, &key);
+    }
+    if is_chosen("copies") {
+        copies(&bramble, &key);
+    }
 }

@@ -65,6 +65,12 @@ impl Host {
         fs::write(self.folder.join("bramble.toml"), card).expect("the test's folder is its own");
     }
 
+    /// Adds the usual HTTPS port to its card.
+    pub fn enable_https(&self) {
+        let card = fs::read_to_string(self.folder.join("bramble.toml")).expect("it has a card");
+        self.set_card(&format!("{card}https_port = 443\n"));
+    }
+
     /// Returns the folder with its files.
     pub fn folder(&self) -> &Path {
         &self.folder

@@ -1,7 +1,6 @@
 //! Apps' names, as avahi and curl on another computer see them.
 
 use std::{
-    fs,
     io::{BufRead as _, BufReader, Write as _},
     net::{Ipv4Addr, TcpStream},
     time::Duration,
@@ -44,11 +43,6 @@ const SITE: &str = r#"services:
 "#;
 
 const HOST: &str = "shop-bramble.local";
-
-fn enable_https(host: &Host) {
-    let card = fs::read_to_string(host.folder().join("bramble.toml")).unwrap();
-    host.set_card(&format!("{card}https_port = 443\n"));
-}
 
 fn exchange_over_websocket(address: Ipv4Addr) {
     let mut stream = TcpStream::connect((address, 8080)).unwrap();
@@ -100,7 +94,7 @@ fn request_from_restricted_function(bramble: &Bramble) -> String {
 #[test]
 fn a_web_app_answers_at_its_name_through_another_pi() {
     let Some(bramble) = has_docker()
-        .then(|| Bramble::start_with(2, enable_https))
+        .then(|| Bramble::start_with(2, Host::enable_https))
         .flatten()
     else {
         return;
