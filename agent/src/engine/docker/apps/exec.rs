@@ -10,7 +10,7 @@ use api::{
 use bollard::{
     container::LogOutput,
     exec::{ResizeExecOptions, StartExecOptions, StartExecResults},
-    models::{ExecConfig, Mount},
+    models::{ExecConfig, ExecInspectResponse, Mount},
 };
 use bytes::Bytes;
 use futures_util::{
@@ -133,30 +133,21 @@ impl Process<'_> {
         }
     }
 
+    async fn inspect(&self) -> Option<ExecInspectResponse> {
+        let docker = self.engine.opened().ok()?.docker;
+        docker.inspect_exec(&self.id).await.ok()
+    }
+
     /// Returns its id on the node, while it runs.
     pub(crate) async fn pid(&self) -> Option<i64> {
-        let found = self
-            .engine
-            .opened()
-            .ok()?
-            .docker
-            .inspect_exec(&self.id)
-            .await
-            .ok()?;
+        let found = self.inspect().await?;
         found.pid.filter(|pid| *pid > 1 && found.running == Some(true))
     }
 
     /// Returns its exit code, once its output has ended. There is none if its container has been removed.
     pub(crate) async fn exit_code(&self) -> Option<u16> {
         for _ in 0..EXIT_WAIT.0 {
-            let found = self
-                .engine
-                .opened()
-                .ok()?
-                .docker
-                .inspect_exec(&self.id)
-                .await
-                .ok()?;
+            let found = self.inspect().await?;
             if let Some(code) = found.exit_code.filter(|_| found.running != Some(true)) {
                 return code.try_into().ok();
             }
