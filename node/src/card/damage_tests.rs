@@ -42,6 +42,8 @@ const FILES: &[Row] = &[
     ("nodes", members, Then::Without),
     // The leader sends a new certificate.
     ("https", certificates, Then::Without),
+    // The leader sends the current names again.
+    ("app-names", app_names, Then::Without),
     // The bramble has no other members yet, so a new one is founded.
     ("founding.pem", authority, Then::Without),
 ];
@@ -67,6 +69,10 @@ fn members(home: &NodeDirectory) -> Option<String> {
 
 fn certificates(home: &NodeDirectory) -> Option<String> {
     serde_json::to_string(&home.certificates()?).ok()
+}
+
+fn app_names(home: &NodeDirectory) -> Option<String> {
+    Some(home.app_names().join(" ")).filter(|names| !names.is_empty())
 }
 
 fn authority(home: &NodeDirectory) -> Option<String> {
@@ -102,6 +108,9 @@ fn flipped_bits_and_truncated_files_never_change_the_node_identity() {
         given: None,
     };
     home.keep_certificates(&certificates).unwrap();
+    let names = ["shop-garden", "wiki-garden"].map(str::to_owned);
+    home.keep_app_names(&names).unwrap();
+    assert_eq!(home.app_names(), names);
     home.note_removed("garden").unwrap();
     home.begin_founding(&Authority::create().unwrap()).unwrap();
     let listed: BTreeSet<String> = FILES.iter().map(|(file, ..)| (*file).to_owned()).collect();

@@ -11,6 +11,7 @@
 //! DIR/totals                                      invocation totals, between a planned stop and the next start
 //! DIR/nodes                                       the last known members of the bramble
 //! DIR/https                                       the HTTPS certificate, and whether plain HTTP is served
+//! DIR/app-names                                   the current and former `.local` names of apps
 //! DIR/removed                                     the name of the bramble that removed this node
 //! DIR/leaving                                     present while everything but the key is being deleted
 //! ```
@@ -33,7 +34,7 @@ use api::{
     NodeId, checksum,
     https::Certificates,
     names::LocalName,
-    settings::DEFAULT_NAME,
+    settings::{DEFAULT_NAME, is_host_name},
     text::replace,
     versioned::{decode, encode_checked},
 };
@@ -137,6 +138,10 @@ impl NodeDirectory {
 
     fn https_file(&self) -> PathBuf {
         self.0.join("https")
+    }
+
+    fn app_names_file(&self) -> PathBuf {
+        self.0.join("app-names")
     }
 
     fn removed_file(&self) -> PathBuf {
@@ -266,6 +271,21 @@ impl NodeDirectory {
         write(&self.https_file(), &text)
     }
 
+    /// Returns the saved names of apps. There are none if the file is missing or damaged.
+    pub(crate) fn app_names(&self) -> Vec<String> {
+        let file = fs::read_to_string(self.app_names_file()).unwrap_or_default();
+        let lines = checksum::check(&file).unwrap_or_default().lines();
+        lines
+            .filter(|line| is_host_name(line))
+            .map(str::to_owned)
+            .collect()
+    }
+
+    /// Saves the names that apps have or have had.
+    pub(crate) fn keep_app_names(&self, names: &[String]) -> Result<()> {
+        write(&self.app_names_file(), &checksum::add(&names.join("\n")))
+    }
+
     /// Records that this node was removed from the named bramble.
     pub(crate) fn note_removed(&self, bramble: &str) -> Result<()> {
         write(&self.removed_file(), bramble)
@@ -290,6 +310,7 @@ impl NodeDirectory {
             identity_copy::of_membership(&identity),
             self.membership_file(),
             self.https_file(),
+            self.app_names_file(),
             self.nodes_file(),
             identity.join("certificate.pem"),
             identity.join("authority.pem"),

@@ -204,7 +204,11 @@ impl<'a> Member<'a> {
         );
         let card_name = node.config.settings.portal.as_ref().unwrap_or(&membership.name);
         Self {
-            name: NameChannels::new(card_name.clone(), membership.local_name.as_ref()),
+            name: NameChannels::new(
+                card_name.clone(),
+                membership.local_name.as_ref(),
+                node.home.app_names(),
+            ),
             node,
             identity,
             membership,

@@ -13,8 +13,10 @@ use api::apps::{
 };
 use gateway::Gateway;
 use tokio::sync::watch;
+use tracing::warn;
 
 use super::NameChannels;
+use crate::card::home::NodeDirectory;
 
 /// The number of former names that are remembered.
 const MAX_RETIRED: usize = 4 * MAX_APPS;
@@ -35,7 +37,7 @@ pub(crate) enum Named {
 pub(crate) struct AppNames {
     /// The app that has each name.
     apps: BTreeMap<String, String>,
-    /// The names that apps have had since this node started, newest first. Browsers may still have them open.
+    /// The names that apps have had, newest first. Browsers may still have them open.
     retired: VecDeque<String>,
     /// The ending of all apps' names, while the apps are unknown.
     pending: Option<String>,
@@ -44,11 +46,11 @@ pub(crate) struct AppNames {
 }
 
 impl AppNames {
-    /// Returns the table of a node that has just started.
-    pub(super) fn new(bramble: &str) -> Self {
+    /// Returns the table of a node that has just started, and has `saved` these names before.
+    pub(super) fn new(bramble: &str, saved: Vec<String>) -> Self {
         Self {
             apps: BTreeMap::new(),
-            retired: VecDeque::new(),
+            retired: saved.into(),
             pending: Some(format!("-{bramble}")),
             reserved: BTreeSet::new(),
         }
@@ -78,17 +80,29 @@ impl AppNames {
         self.apps.keys()
     }
 
+    /// Returns the names that must not lead to the portal after a restart.
+    fn names_to_save(&self) -> Vec<String> {
+        let names = self.apps.keys().chain(&self.retired);
+        names.take(MAX_RETIRED).cloned().collect()
+    }
+
     /// Looks up a name from [`label`]. Returns `None` if it is not an app's.
     pub(crate) fn find(&self, label: &str) -> Option<Named> {
         if self.reserved.contains(label) {
             None
         } else if let Some(app) = self.apps.get(label) {
             Some(Named::App(app.clone()))
-        } else if self.retired.iter().any(|name| name == label) {
-            Some(Named::Retired)
+        } else if self
+            .pending
+            .as_deref()
+            .is_some_and(|ending| label.ends_with(ending))
+        {
+            Some(Named::Pending)
         } else {
-            let ending = self.pending.as_deref()?;
-            label.ends_with(ending).then_some(Named::Pending)
+            self.retired
+                .iter()
+                .any(|name| name == label)
+                .then_some(Named::Retired)
         }
     }
 }
@@ -116,12 +130,14 @@ fn web_apps(orders: &Orders) -> Vec<&str> {
     with_port.map(|(app, _)| app.as_str()).collect()
 }
 
-/// Keeps the table in `channels` up to date.
+/// Keeps the table in `channels` up to date, and saves its names in `home` when they change.
 pub(crate) async fn follow(
     channels: NameChannels,
     mut orders: watch::Receiver<Option<Arc<Orders>>>,
     gateway: Gateway,
+    home: NodeDirectory,
 ) {
+    let mut saved = channels.apps.borrow().names_to_save();
     let (mut bramble, mut changes) = (channels.current.subscribe(), gateway.changes());
     loop {
         let (routes, latest) = (gateway.routes(), orders.borrow_and_update().clone());
@@ -143,6 +159,13 @@ pub(crate) async fn follow(
             *table = next;
             is_changed
         });
+        let names = channels.apps.borrow().names_to_save();
+        if names != saved {
+            saved.clone_from(&names);
+            if let Err(error) = home.run_blocking(move |home| home.keep_app_names(&names)).await {
+                warn!(%error, "failed to save the names of apps");
+            }
+        }
         tokio::select! {
             Ok(()) = orders.changed() => {}
             Ok(()) = bramble.changed() => {}
@@ -184,7 +207,7 @@ mod tests {
     #[test]
     fn an_apps_name_never_leads_to_the_portal_and_a_nodes_always_does() {
         let shop = Some(Named::App("shop".to_owned()));
-        let starting = AppNames::new("home").next("home", nodes(), None);
+        let starting = AppNames::new("home", Vec::new()).next("home", nodes(), None);
         assert_eq!(starting.find("shop-home"), Some(Named::Pending));
         assert_eq!(starting.find("pi-home"), None);
 
@@ -206,5 +229,24 @@ mod tests {
                 .find("shop-lab"),
             None
         );
+    }
+
+    #[test]
+    fn a_former_name_does_not_lead_to_the_portal_after_a_restart() {
+        let running = AppNames::new("home", Vec::new()).next("home", nodes(), Some(vec!["blog", "shop"]));
+        let saved = running.next("lab", nodes(), Some(vec!["shop"])).names_to_save();
+
+        let starting = AppNames::new("lab", saved.clone()).next("lab", nodes(), None);
+        assert_eq!(starting.find("shop-lab"), Some(Named::Pending));
+        let restarted = starting.next("lab", nodes(), Some(vec!["shop"]));
+        assert_eq!(restarted.find("shop-lab"), Some(Named::App("shop".to_owned())));
+        for table in [starting, restarted] {
+            assert_eq!(table.find("blog-home"), Some(Named::Retired));
+            assert_eq!(
+                table.names_to_save(),
+                saved,
+                "a restart must not write to the card"
+            );
+        }
     }
 }

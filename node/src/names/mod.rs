@@ -56,11 +56,11 @@ pub(crate) struct NameChannels {
 
 impl NameChannels {
     /// Starts with the name that was saved before this start, or else the card's.
-    pub(crate) fn new(card: String, saved: Option<&LocalName>) -> Self {
+    pub(crate) fn new(card: String, saved: Option<&LocalName>, app_names: Vec<String>) -> Self {
         let saved = saved.filter(|saved| saved.overrides(&card));
         let current = saved.map_or(&card, |saved| &saved.name).clone();
         Self {
-            apps: watch::Sender::new(AppNames::new(&current)),
+            apps: watch::Sender::new(AppNames::new(&current, app_names)),
             current: watch::Sender::new(current),
             claim: watch::Sender::default(),
             status: watch::Sender::default(),

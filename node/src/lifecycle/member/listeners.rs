@@ -42,6 +42,7 @@ impl Member<'_> {
             self.name.clone(),
             orders,
             self.gateway.clone(),
+            self.node.home.clone(),
         ));
         let router = self
             .router(agent, controller_warning, https)

@@ -1,6 +1,7 @@
 //! Apps' names, as avahi and curl on another computer see them.
 
 use std::{
+    fs,
     io::{BufRead as _, BufReader, Write as _},
     net::{Ipv4Addr, TcpStream},
     time::Duration,
@@ -201,6 +202,10 @@ fn a_web_app_answers_at_its_name_through_another_pi() {
         &format!("http://{entry}:8080/ui/"),
     ]);
     assert!(old.contains("no app has this name"), "{old}");
+    bramble.wait("both names to be saved for a restart", || {
+        let saved = fs::read_to_string(lan.hosts[0].folder().join("state/app-names"));
+        saved.is_ok_and(|saved| saved.contains("shop-bramble") && saved.contains("shop-home"))
+    });
 
     post(&bramble, "/api/v1/apps/shop/stop");
     bramble.wait_for_status("shop", "stopped");
