@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::{
     Message, ToMessage,
-    apps::{Definition, MAX_PROJECT_BYTES, Model, Project, PullPolicy},
+    apps::{Definition, MAX_PROJECT_BYTES, Model, Project, Protocol, PullPolicy},
     ids::{IdError, is_dns_label},
     message,
     v1::{self, Verdict},
@@ -194,11 +194,12 @@ impl Apps {
         }
         let with_ports = |state: &cluster::State| {
             let mut outline = Outline::of(&deployment.definition.model);
+            let notes = release_configured_ports(state, &mut outline);
             ports::reclaim(state, name, &mut outline, &deployment.ports);
             ports::assign(state, name, &mut outline);
-            outline
+            (outline, notes)
         };
-        let outline = with_ports(&bramble.state());
+        let (outline, mut notes) = with_ports(&bramble.state());
         ports::check(&bramble.state(), name, &outline).map_err(ApiError::conflict)?;
         let images = self
             .find_images(
@@ -212,7 +213,7 @@ impl Apps {
         let action = {
             let state = bramble.state();
             // Another app may have taken a chosen port while the images were looked up.
-            let outline = with_ports(&state);
+            let (outline, _) = with_ports(&state);
             let old = state.apps().get(name);
             let memory = bramble.memory();
             let nodes = memory.nodes(&state);
@@ -245,7 +246,6 @@ impl Apps {
                 place,
             }
         };
-        let mut notes = Vec::new();
         let update = self.as_update(&action, &mut notes);
         bramble.change(user, update.unwrap_or(action)).await?;
         Ok(notes)
@@ -273,6 +273,29 @@ impl Apps {
         }
         Ok(images)
     }
+}
+
+/// Leaves the choice to Bramble where the app asks for the public port or a node port, and returns a note for each. The
+/// Compose reader has done the same for the ports that every bramble uses.
+fn release_configured_ports(state: &cluster::State, outline: &mut Outline) -> Vec<Message> {
+    let between_nodes = state.nodes().values().map(|node| node.facts.address.port());
+    let configured: BTreeSet<_> = between_nodes.chain(state.gateway().public_port).collect();
+    let mut notes = Vec::new();
+    for port in outline
+        .services
+        .values_mut()
+        .flat_map(|service| &mut service.ports)
+    {
+        if port.protocol == Protocol::Tcp && configured.contains(&port.published) {
+            notes.push(message!(
+                "apps.port-reassigned",
+                "Bramble itself uses port {port}, so the app gets another one.",
+                port = port.published
+            ));
+            port.published = 0;
+        }
+    }
+    notes
 }
 
 /// Checks that the app can run where its volumes are, and that the user did not ask for another place.

@@ -180,6 +180,14 @@ fn a_web_app_answers_at_its_name_through_another_pi() {
     bramble.wait("the public port to ignore the name", || {
         curl(&[&format!("http://{HOST}:8090/")]) == "not found\n"
     });
+    let compose = SITE.replace("APP", "blog").replace("80:80", "8090:80");
+    let blog = bramble.send("PUT", "/api/v1/apps/blog", &json!({"compose": compose}));
+    assert!(
+        blog.text().contains("port 8090, so the app gets another"),
+        "{}",
+        blog.text()
+    );
+    assert_eq!(blog.json()["web"]["port"], 30000);
     let response = request_from_restricted_function(&bramble);
     assert!(response.contains("403 Forbidden"), "{response}");
     let path = format!("/api/v1/nodes/{}/name", bramble.name(1));
