@@ -5,6 +5,7 @@ mod archive;
 mod building;
 mod registry;
 mod restarting;
+mod updating;
 mod world;
 
 use std::{

@@ -18,7 +18,7 @@ use tests::{
 use transport::NodeKey;
 use wait::Wait;
 
-const PASSWORD: &str = "correct horse";
+pub(crate) const PASSWORD: &str = "correct horse";
 
 /// One node on an engine.
 pub(crate) struct Node {

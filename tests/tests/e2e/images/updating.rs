@@ -1,0 +1,67 @@
+//! The portal's buttons for updating an app. They need a tag that moves, and therefore a Docker Engine of their own.
+
+use serde_json::json;
+use tests::browser::Browser;
+
+use super::{
+    archive::{architecture, image},
+    turn,
+    world::{PASSWORD, World},
+};
+
+const COMPOSE: &str = "services:
+  web:
+    image: team/site:latest
+    network_mode: none
+    stop_signal: SIGKILL
+    volumes: [data:/data]
+volumes:
+  data:
+";
+
+#[test]
+fn the_portal_updates_an_app_and_rolls_it_back() {
+    let Some(_turn) = turn() else { return };
+    let (world, browser) = (World::start(1), Browser::start());
+    let release = |version: &str| {
+        let pushed = world.push(0, image("team/site:latest", architecture(), version, 0));
+        assert_eq!(pushed.status, 200, "{}", pushed.text());
+    };
+    let wait_for_version = |version: &str| {
+        world.wait(&format!("the {version} version to run"), |world| {
+            let file = world
+                .client(0)
+                .try_send("GET", "/api/v1/apps/site/file?path=/says", "")?;
+            (file.text() == version).then_some(())
+        });
+    };
+    let apps = format!("http://{}/ui/apps", world.nodes[0].http);
+    browser.open(&apps);
+    browser.fill("input[name=password]", PASSWORD);
+    browser.click("form button");
+    browser.wait("the list of apps", "!!document.querySelector('nav.main')");
+
+    release("first");
+    let app = json!({"compose": COMPOSE}).to_string();
+    let deployed = world.client(0).send("PUT", "/api/v1/apps/site", app);
+    assert_eq!(deployed.status, 201, "{}", deployed.text());
+    wait_for_version("first");
+
+    release("second");
+    browser.open(&format!("{apps}/site"));
+    browser.click("#check-updates");
+    browser.wait_for_text("#newer", "team/site:latest (");
+    browser.click("#install-update");
+    browser.wait_for_text("dialog", "Update this app?");
+    browser.click("dialog .bad");
+    wait_for_version("second");
+
+    browser.click("#roll-back");
+    browser.wait_for_text("dialog", "Its newer data is kept");
+    browser.click("dialog .bad");
+    wait_for_version("first");
+    browser.wait(
+        "the rollback to be over",
+        "['#earlier', '#updating'].every((part) => document.querySelector(part).hidden)",
+    );
+}
