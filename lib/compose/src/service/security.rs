@@ -68,6 +68,8 @@ pub(super) fn options(reader: &mut Reader, at: &Node, service: &mut Service) {
             (_, "unconfined") => reader.unsafe_setting(item),
             // SELinux is not in use.
             ("label", _) => reader.no_effect(item),
+            // Docker applies this profile anyway, wherever AppArmor is enabled.
+            ("apparmor", "docker-default") => reader.no_effect(item),
             _ => reader.unsupported(item),
         }
     }
