@@ -8,6 +8,7 @@ import { chosenNamespaces, chosenPlace, offerNamespaces, offerPlaces, placesOn }
 import { dropped, fileList, picked } from "./files.js";
 import { showFindings } from "./findings.js";
 import { pageOf, pathOf } from "./model.js";
+import { saveNotes } from "./notes.js";
 import { QUESTIONS, shortenForm } from "./setup.js";
 import { variableFields } from "./variables.js";
 import { byId, confirmFirst, load, submits, tryTo } from "./view.js";
@@ -100,7 +101,8 @@ async function edit({ compose, variables = {}, files = {}, empty_folders: folder
     if (!await check()) throw new Refusal(0, byId("verdict").textContent || t("apps.compose_hint"));
     const settings = { namespaces: chosenNamespaces(byId("namespaces")), ...chosenPlace(byId("place")), create_only: isNew, keep_images: !byId("update-images").checked };
     const deploy = async (/** @type {boolean} */ keepVolumes) => {
-      await send("PUT", pathOf(name.value.trim()), { ...project(), ...settings, keep_volumes: keepVolumes });
+      const response = await send("PUT", pathOf(name.value.trim()), { ...project(), ...settings, keep_volumes: keepVolumes });
+      saveNotes(await json(response));
       location.assign(pageOf(name.value.trim()));
     };
     await deploy(true).catch((error) => {

@@ -12,6 +12,7 @@ import { chosenNamespaces, offerNamespaces } from "./choices.js";
 import { logView } from "./logs.js";
 import { badge, pathOf } from "./model.js";
 import { moveForm } from "./move.js";
+import { takeNotes } from "./notes.js";
 import { standbyForm } from "./standby.js";
 import { updatesForm } from "./updates.js";
 import { byId, confirmFirst, draw, load, poll, submits } from "./view.js";
@@ -51,8 +52,11 @@ function volumeRow({ name, bytes: size, daily_write_bytes: writes, unused }) {
 
 const isStopped = (/** @type {import("./model.js").App} */ app) => ["stopped", "stopping"].includes(app.status);
 
-/** @param {import("./model.js").App} app */
-function show(app) {
+/**
+ * @param {import("./model.js").App} app
+ * @param {import("./model.js").Reason[]} notes The notes on the deployment that led to this page.
+ */
+function show(app, notes) {
   const { node, namespaces, volumes, transfer_error: failure } = app;
   draw(byId("status"), [app.status], badge);
   say(byId("sentence"), app.sentence.text);
@@ -60,7 +64,7 @@ function show(app) {
   byId("web").hidden = !urls.length;
   draw(byId("web-link"), urls, (href) => h("a", { href, target: "_blank", rel: "noreferrer" }, href));
   say(byId("power"), isStopped(app) ? t("apps.start") : t("apps.stop"));
-  draw(byId("warnings"), app.warnings.concat(failure ?? []), ({ text }) => h("li", null, text));
+  draw(byId("warnings"), notes.concat(app.warnings, failure ?? []), ({ text }) => h("li", null, text));
   draw(byId("services"), app.services, serviceRow);
   say(byId("allowed"), namespaces.length ? t("apps.allowed", { namespaces: namespaces.join(", ") }) : t("apps.none_allowed"));
   const home = app.disk ? t("apps.stored_on_disk", { node }) : t("apps.stored_on_card", { node });
@@ -72,12 +76,13 @@ function show(app) {
 export function start() {
   const { name } = byId("app").dataset;
   const path = pathOf(name);
+  const notes = takeNotes(name);
   /** @type {import("./model.js").App | undefined} */
   let app;
   const refresh = poll(look, byId("problem"));
   const logs = logView(path);
   const broker = brokerForm(path);
-  const parts = [show, logs.show, commandForm(path), moveForm(path, refresh), updatesForm(path, refresh), standbyForm(path, refresh), broker.show];
+  const parts = [logs.show, commandForm(path), moveForm(path, refresh), updatesForm(path, refresh), standbyForm(path, refresh), broker.show];
 
   async function look() {
     /** @type {import("./model.js").Apps} */
@@ -87,6 +92,7 @@ export function start() {
     byId("gone").hidden = Boolean(app);
     for (const id of ["app", "actions", "status"]) byId(id).hidden = !app;
     if (!app) return;
+    show(app, notes);
     for (const part of parts) part(app, disks);
     const { namespaces } = app;
     if (String(namespaces) !== String(before?.namespaces)) load(() => offerNamespaces(byId("namespaces"), namespaces), byId("access").querySelector(".problem"));

@@ -64,4 +64,15 @@ fn the_portal_updates_an_app_and_rolls_it_back() {
         "the rollback to be over",
         "['#earlier', '#updating'].every((part) => document.querySelector(part).hidden)",
     );
+
+    // Only the response to a deployment has its notes, so the editor must pass them to the app's page.
+    browser.open(&format!("{apps}/site/edit"));
+    browser.wait(
+        "the editor",
+        "document.querySelector('#compose')?.checkVisibility()",
+    );
+    browser.click("#update-images");
+    browser.click("#deploy");
+    browser.wait_for_text("#warnings", "Service web changes from team/site:latest (");
+    wait_for_version("second");
 }
