@@ -50,6 +50,11 @@ impl Bramble {
     pub fn start_with(count: usize, prepare: impl Fn(&Host)) -> Option<Self> {
         let mut lan = Lan::lay()?;
         lan.add(count, "");
+        Self::start_on(lan, prepare)
+    }
+
+    /// Does the same with the hosts of `lan`, which must be switched off.
+    pub fn start_on(mut lan: Lan, prepare: impl Fn(&Host)) -> Option<Self> {
         lan.hosts.iter_mut().for_each(|host| host.start_docker(&[]));
         for host in &lan.hosts {
             let engine = host.docker.as_ref()?;
@@ -63,7 +68,7 @@ impl Bramble {
         lan.hosts[0].power_on_alone();
         lan.wait_for_one_bramble(LIMIT);
         lan.hosts[1..].iter_mut().for_each(Host::power_on);
-        lan.wait_for_controllers(if count < 3 { 1 } else { 3 }, LIMIT);
+        lan.wait_for_controllers(if lan.hosts.len() < 3 { 1 } else { 3 }, LIMIT);
         Some(Self { lan })
     }
 

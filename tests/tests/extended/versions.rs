@@ -1,8 +1,9 @@
 //! A released version and this one in the same bramble, as during an update. The nodes are real processes.
 //!
-//! `BRAMBLE_RELEASED` names the binary of one release: 4e2c220 or 869adf19. `scripts/test-all versions` builds the releases
-//! and runs these tests for each.
+//! `BRAMBLE_RELEASED` names the binary of one release. `scripts/test-all versions` builds the releases and runs these tests
+//! for each.
 
+mod apps;
 mod features;
 mod names;
 
@@ -25,6 +26,12 @@ fn is_first_release() -> bool {
     let version = Command::new(released()).arg("--version").output().unwrap();
     assert!(version.status.success(), "{version:?}");
     String::from_utf8_lossy(&version.stdout).contains(" 0.1.")
+}
+
+/// Returns whether the released binary can run apps.
+fn has_apps() -> bool {
+    let help = Command::new(released()).args(["app", "--help"]).output();
+    help.unwrap().status.success()
 }
 
 /// Waits until every Pi runs a voting controller and reports the same leader. Returns the leader's index.
