@@ -34,7 +34,7 @@ const NGINX_PORT: u16 = 5300;
 const COMPOSE: &str = r#"services:
   dns:
     image: bramble/mosquitto:latest
-    command: [/usr/sbin/dnsmasq, --no-daemon, --conf-file=/dev/null, --no-resolv, --no-hosts, --address=/pi.test/192.0.2.1]
+    command: /usr/sbin/dnsmasq --no-daemon --user= --group= --conf-file=/dev/null --no-resolv --no-hosts --address=/pi.test/192.0.2.1
     ports: ["53:53/udp"]
 "#;
 
