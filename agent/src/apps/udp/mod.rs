@@ -205,7 +205,7 @@ async fn deliver(
     dispatch(&shared.udp_sockets, &target.app, requests, responses, start).await;
 }
 
-/// Exchanges one client's datagrams with a service on this node, until the client is idle or the service may have changed.
+/// Exchanges one client's datagrams with a service on this node, until the client is idle or the service has moved.
 async fn converse(shared: Arc<Shared>, target: Target, mut session: Session) -> Option<()> {
     let mut orders = shared.orders.subscribe();
     let address = shared.address_here(&target)?;
@@ -216,11 +216,13 @@ async fn converse(shared: Arc<Shared>, target: Target, mut session: Session) -> 
     socket.send(&session.requests.recv().await?).ok()?;
     let socket = UdpSocket::from_std(socket).ok()?;
     let mut idle = pin!(sleep(IDLE));
+    let is_unchanged = || shared.address_here(&target) == Some(address);
+    let mut moved = pin!(async { while orders.changed().await.is_ok() && is_unchanged() {} });
     loop {
         tokio::select! {
             request = session.requests.recv() => socket.send(&request?).await.ok().map(drop)?,
             response = receive(&socket) => session.responses.send((session.key, response.ok()?)).await.ok()?,
-            _ = orders.changed() => return None,
+            () = &mut moved => return None,
             () = &mut idle => return None,
         }
         idle.as_mut().reset(tokio::time::Instant::now() + IDLE);

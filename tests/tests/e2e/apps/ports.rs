@@ -10,7 +10,8 @@ use serde_json::json;
 
 use super::{deploy, start};
 
-/// Echoes datagrams and greets connections. The image provides the node's own programs.
+/// Echoes datagrams, responds to `who` with the sender, and greets connections.
+/// The image provides the node's own programs.
 const SERVER: &str = r#"services:
   server:
     image: bramble/mosquitto:latest
@@ -26,7 +27,8 @@ const SERVER: &str = r#"services:
         tcp = socket.create_server(("", 7))
         while True:
             if udp in select.select([udp, tcp], [], [])[0]:
-                udp.sendto(*udp.recvfrom(65535))
+                request, client = udp.recvfrom(65535)
+                udp.sendto(repr(client).encode() if request == b"who" else request, client)
             else:
                 tcp.accept()[0].sendall(b"hello")
 "#;
@@ -74,6 +76,23 @@ fn port_53_serves_any_number_of_clients_on_every_address() {
         wait_for_echo(second.into(), port);
     }
     bramble.wait("no warnings", || bramble.app("dns")["warnings"] == json!([]));
+
+    // Another app's deployment does not interrupt a client, which the server would see as a new sender.
+    let client = lan.elsewhere(|| UdpSocket::bind("0.0.0.0:0").unwrap());
+    client.set_read_timeout(Some(Duration::from_secs(2))).unwrap();
+    client.connect((lan.hosts[0].address(), 53)).unwrap();
+    let sender = || {
+        bramble.wait("the sender's address", || {
+            let mut response = [0; 64];
+            client.send(b"who").ok()?;
+            let length = client.recv(&mut response).ok()?;
+            String::from_utf8(response[..length].to_vec()).ok()
+        })
+    };
+    let before = sender();
+    let other = "services: {echo: {image: 'bramble/echo:latest', stop_signal: SIGKILL}}";
+    deploy(&bramble, "other", other, 0);
+    assert_eq!(sender(), before);
 
     // Bramble needs port 80 itself.
     deploy(&bramble, "dns", SERVER, 0);
