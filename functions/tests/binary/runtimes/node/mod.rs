@@ -77,6 +77,20 @@ fn snippets_give_the_same_results_as_on_node_js() {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
+/// Debian 12's Node.js has older data for these locales, so the expected dates come from Node.js 20.
+#[test]
+fn locales_whose_date_format_has_changed_use_the_newer_one() {
+    let handler = r#"
+const date = new Date(2024, 6, 3, 11, 46, 40);
+module.exports = () => ["it", "nl", "en-CA"].map((locale) => date.toLocaleString(locale).replace(/\s/g, " "));
+"#;
+    let function = Written::start("javascript", "60s", &[("handler.js", handler)]);
+    assert_eq!(
+        function.running.get("").text(),
+        r#"["03/07/2024, 11:46:40","3-7-2024, 11:46:40","2024-07-03, 11:46:40 a.m."]"#
+    );
+}
+
 #[test]
 fn a_handler_can_be_an_es_module_and_mix_both_styles() {
     let handler = r#"
