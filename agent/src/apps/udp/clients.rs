@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::apps::lock;
 
-const MAX_PER_APP: usize = 256;
+pub(super) const MAX_PER_APP: usize = 256;
 const MAX_PER_NODE: usize = 1024;
 
 #[derive(Debug, Default)]

@@ -10,7 +10,7 @@ use std::{
     io,
     net::Ipv4Addr,
     pin::{Pin, pin},
-    sync::Arc,
+    sync::{Arc, Weak},
     task::{Context, Poll},
     time::Duration,
 };
@@ -162,18 +162,24 @@ async fn dispatch<F: Future<Output = Option<()>> + Send + 'static>(
     responses: &mpsc::Sender<Datagram>,
     start: impl Fn(Session) -> F,
 ) {
-    let mut queues: HashMap<Key, mpsc::Sender<Bytes>> = HashMap::new();
+    let mut queues: HashMap<Key, (mpsc::Sender<Bytes>, Weak<Slot>)> = HashMap::new();
     let mut sessions = JoinSet::new();
     while let Some((key, datagram)) = requests.next().await {
         while let Some(Ok(ended)) = sessions.try_join_next() {
-            if queues.get(&ended).is_some_and(mpsc::Sender::is_closed) {
+            if queues.get(&ended).is_some_and(|(queue, _)| queue.is_closed()) {
                 queues.remove(&ended);
             }
         }
-        if queues.get(&key).is_none_or(mpsc::Sender::is_closed) {
+        // An evicted session may still have its queue, and a busy one may not have recorded its last use yet.
+        let open = queues.get(&key).filter(|(queue, _)| !queue.is_closed());
+        let slot = open.and_then(|(_, slot)| slot.upgrade());
+        if let Some(slot) = slot.filter(|slot| !slot.evicted.is_cancelled()) {
+            slot.touch();
+        } else {
             let (queue, waiting) = mpsc::channel(QUEUE);
             let slot = clients.admit(app);
             let evicted = slot.evicted.clone();
+            queues.insert(key, (queue, Arc::downgrade(&slot)));
             let session = Box::pin(start(Session {
                 key,
                 requests: waiting,
@@ -184,12 +190,12 @@ async fn dispatch<F: Future<Output = Option<()>> + Send + 'static>(
                 evicted.run_until_cancelled(session).await;
                 key
             });
-            queues.insert(key, queue);
         }
+        let (queue, _) = &queues[&key];
         // In a burst, the session may just not have had its turn.
-        if let Err(TrySendError::Full(datagram)) = queues[&key].try_send(datagram) {
+        if let Err(TrySendError::Full(datagram)) = queue.try_send(datagram) {
             yield_now().await;
-            _ = queues[&key].try_send(datagram);
+            _ = queue.try_send(datagram);
         }
     }
 }
@@ -241,6 +247,42 @@ async fn receive(socket: &UdpSocket) -> io::Result<Bytes> {
         match socket.try_recv_buf(&mut buffer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             received => return received.map(|_| Bytes::copy_from_slice(&buffer)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::stream;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_returns_around_its_eviction_is_served() {
+        let datagram = |client: usize, text: &'static str| {
+            let mut key: Key = [0; size_of::<Key>()];
+            key[..size_of::<usize>()].copy_from_slice(&client.to_le_bytes());
+            (key, Bytes::from(text))
+        };
+        let echo = |mut session: Session| async move {
+            while let Some(request) = session.requests.recv().await {
+                session.responses.send((session.key, request)).await.ok()?;
+                session.slot.touch();
+            }
+            Some(())
+        };
+        // The first client returns just before its eviction, and just after it. No session has run by then.
+        for position in [clients::MAX_PER_APP, clients::MAX_PER_APP + 1] {
+            let mut requests =
+                Vec::from_iter((0..=clients::MAX_PER_APP).map(|client| datagram(client, "first")));
+            requests.insert(position, datagram(0, "again"));
+            let requests = stream::iter(requests).chain(stream::pending());
+            let (clients, (responses, mut waiting)) = (Clients::default(), mpsc::channel(QUEUE));
+            let served = async { while waiting.recv().await != Some(datagram(0, "again")) {} };
+            tokio::select! {
+                () = dispatch(&clients, "dns", requests, &responses, echo) => unreachable!(),
+                result = timeout(IDLE, served) => result.unwrap(),
+            }
         }
     }
 }
