@@ -48,5 +48,7 @@ menu.addEventListener("keydown", ({ key }) => {
   menu.firstElementChild.focus();
 });
 
-// Whatever else stays at the top of the screen has to make room for banners.
-new ResizeObserver(([{ contentRect }]) => document.documentElement.style.setProperty("--above", `${contentRect.height}px`)).observe($("above"));
+// Style sheets leave room for the bars at the top and bottom of the screen.
+for (const id of ["above", "banners"]) {
+  new ResizeObserver(([{ contentRect }]) => document.documentElement.style.setProperty(`--${id}`, `${contentRect.height}px`)).observe($(id));
+}

@@ -22,6 +22,13 @@ const WATCH_RUN: &str = "window.places = new Set();
         requestAnimationFrame(look);
     })();";
 
+/// Briefly shows what a slow network or a failed request adds to a page, and notes the height of *Run*.
+const DISTURB: &str = "const parts = ['loading', 'failed', 'banner', 'request-problem'].map((id) => document.getElementById(id));
+    const copies = parts.map((part) => Object.assign(part.cloneNode(), { hidden: false, textContent: 'Trouble' }));
+    parts.forEach((part, index) => part.after(copies[index]));
+    places.add(Math.round(document.querySelector('#send').getBoundingClientRect().top));
+    copies.forEach((copy) => copy.remove());";
+
 /// Waits until this many elements are shown.
 fn shows(browser: &Browser, selector: &str, count: usize) {
     let all = format!("[...document.querySelectorAll({})]", json!(selector));
@@ -78,6 +85,8 @@ fn run_is_in_view_and_stays_where_it_is(visit: &Visit) {
             visit.open(page);
             browser.wait(page, &format!("!!document.querySelector('{loaded}')"));
             let here = format!("{page} on a {}", screen.name);
+            browser.run(DISTURB, Vec::new());
+            shows(browser, "#banners > *", 0);
             assert!(browser.is_in_view("#send"), "{here}");
             assert!(browser.is_in_view("#body"), "{here}");
             assert_eq!(browser.value("places.size"), 1, "{here}");
