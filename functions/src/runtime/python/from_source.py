@@ -28,22 +28,24 @@ first, later = ["", ".calls", ".channel", ".main", ".threads"], [".handler", ".r
 try:
     with open("handler.py", "rb") as file:
         if b"def handle(" not in file.read():
-            later = [".outline", ".processes", ".script", ".request", ".media"]
+            later = [".outline", ".processes", ".script", ".request", ".media", ".writes", ".interactive"]
     if len(posix.listdir()) > 1 or b"python" in posix.environ.get(b"handler_template", b""):
         first.append(".layout")
 except OSError:
     pass  # Each call reports it.
 first, later = (["_bramble" + name for name in names] for names in (first, later))
 posix.set_inheritable(sources, False)
-end, begin = posix.pipe()
-child = posix.fork()
-if not child:
-    with open(begin, "wb") as output:
-        for names in first, later:
-            # As one string of bytes, because `load` reads each object separately.
-            marshal.dump(marshal.dumps({name: compiled(name) for name in names}), output)
-            output.flush()
-    posix._exit(0)
-posix.close(begin)
-pending = [open(end, "rb")]
-ready = marshal.loads(marshal.load(pending[0]))
+# A console's program runs in this process, and must not find a child that it did not start.
+if b"BRAMBLE_CONSOLE" not in posix.environ:
+    end, begin = posix.pipe()
+    child = posix.fork()
+    if not child:
+        with open(begin, "wb") as output:
+            for names in first, later:
+                # As one string of bytes, because `load` reads each object separately.
+                marshal.dump(marshal.dumps({name: compiled(name) for name in names}), output)
+                output.flush()
+        posix._exit(0)
+    posix.close(begin)
+    pending = [open(end, "rb")]
+    ready = marshal.loads(marshal.load(pending[0]))

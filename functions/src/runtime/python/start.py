@@ -18,7 +18,7 @@ else:
     # The first entry of the index is from_source.py.
     exec(posix.pread(sources, int(index.partition(" ")[0].rpartition(":")[2]), 0))
 runtime = sys.modules["_bramble"] = type(sys)("_bramble")
-runtime.__dict__.update(__path__=[], names=list(places), compiled=compiled, folder=folder + "/")
+runtime.__dict__.update(__path__=[], names=list(places), compiled=compiled, folder=folder + "/", initial_environment=dict(posix.environ))
 exec(compiled("_bramble"), runtime.__dict__)
 from _bramble.main import main
 

@@ -1,5 +1,7 @@
 //! `bramble.map` in Python and JavaScript, on whole brambles.
 
+mod differential;
+
 use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::{Value, json};
@@ -16,14 +18,22 @@ struct Editor {
 
 impl Editor {
     fn new(runtime: &str, file: &'static str) -> Self {
+        Self::with_variables(runtime, file, &json!({}))
+    }
+
+    fn with_variables(runtime: &str, file: &'static str, variables: &Value) -> Self {
         let demo = Demo::builder().nodes(1).start();
-        demo.deploy(json!({"service": "work", "labels": {"com.openfaas.scale.max": "1"}, "source": {"runtime": runtime, "files": {file: "1"}}}));
+        demo.deploy(json!({"service": "work", "envVars": variables, "labels": {"com.openfaas.scale.max": "1"}, "source": {"runtime": runtime, "files": {file: "1"}}}));
         Self { demo, file }
     }
 
     fn run(&self, code: &str, patience_s: u64) -> Option<String> {
+        self.run_files(&json!({self.file: code}), "3\n", patience_s)
+    }
+
+    fn run_files(&self, files: &Value, input: &str, patience_s: u64) -> Option<String> {
         let client = self.demo.client();
-        let files = json!({"files": {self.file: code}}).to_string();
+        let files = json!({"files": files}).to_string();
         let version = client
             .send("PUT", "/api/v1/functions/openfaas-fn/work/source", files)
             .json()["version"]
@@ -31,7 +41,11 @@ impl Editor {
         let client = client
             .with("x-function-version", &version)
             .patient(Duration::from_secs(patience_s));
-        Some(client.try_send("POST", "/function/work", "3\n")?.text())
+        Some(
+            client
+                .try_send("POST", "/function/work", input.to_owned())?
+                .text(),
+        )
     }
 
     fn check(&self, prelude: &str, cases: &[(&str, &str)]) {
@@ -128,7 +142,41 @@ const PYTHON: &[(&str, &str)] = &[
     ),
     (
         "def f(n):\n return 1 / n\nbramble.map(f, [2, 1, 0], chunksize=2)",
-        "handler.py, line 3: item 2 (`0`) failed in line 3 of handler.py: ZeroDivisionError",
+        "handler.py, line 3: a number cannot be divided by zero.",
+    ),
+    (
+        "print(*bramble.map(lambda n: 1 / n, [2, 1, 0], chunksize=2, return_exceptions=True))",
+        "item 2 (`0`) failed in line 2 of handler.py: ZeroDivisionError",
+    ),
+    (
+        "def f(n):\n raise ValueError('odd')\nbramble.map(f, [7])",
+        "handler.py, line 3: item 0 (`7`) failed: ValueError: odd",
+    ),
+    (
+        "def is_prime(n): pass\ndef f(n): return is_prim(n)\nbramble.map(f, [1])",
+        "line 3: `is_prim` is not defined. Did you mean `is_prime`?",
+    ),
+    (
+        "def f(n): pass\nbramble.map(f(), [1])",
+        "Remove the brackets after `f`",
+    ),
+    ("bramble.map(lambda n: exit(), [1])", "cannot end the program"),
+    ("bramble.map(complex, [1])", "`map_mode=exact`"),
+    (
+        "import sys\nsys.stderr = sys.stdout\nbramble.map(divmod, [1], [2])",
+        "converted a value of type `tuple`",
+    ),
+    (
+        "import random\nbramble.map(random.seed, [7])\nprint(bramble.map(lambda _: random.random(), [0]) != [random.Random(7).random()])",
+        "True",
+    ),
+    // A chunk in the format of version 0.7.
+    (
+        "import json, marshal, pickle\nfrom _bramble.jobs import connection, task\n\
+         class Old:\n def __reduce__(self): return task.new_function, (marshal.dumps((lambda n: (n, k)).__code__), {}, None), ({'k': 2}, {}, []), None, None, task.fill_function\n\
+         chunk = {'task': task.VERSION + ' ' + task.to_text(pickle.dumps(Old())), 'calls': [[[1], {}]]}\n\
+         print(list(connection.run(iter([json.dumps(chunk).encode()]), None, 1)))",
+        "'results': [[1, 2]], 'errors': {}",
     ),
     (
         "a, b = bramble.map(int, ['x', '1'], return_exceptions=True)\nprint(isinstance(a, ValueError), a.index, b)",

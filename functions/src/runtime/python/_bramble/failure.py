@@ -59,12 +59,17 @@ def is_own(frame: "FrameType") -> bool:
     return frame.f_code.co_filename.startswith(folder)
 
 
-def failed(error: BaseException, handle: object) -> tuple[str, bytes]:
-    """Returns the response to an exception, and writes its traceback to standard error."""
+def is_relay(frame: "FrameType") -> bool:
+    """Returns whether this is one of the runtime's wrappers, which must not affect an explanation."""
+    return frame.f_code.co_name == "relay" and frame.f_code.co_filename.startswith("<")
+
+
+def failed(error: BaseException, handle: object, is_logged: bool = True) -> tuple[str, bytes]:
+    """Returns the response to an exception. With `is_logged`, also writes its traceback to standard error."""
     traces: list[TracebackType] = []
     trace = error.__traceback__
     while trace:
-        if traces or is_own(trace.tb_frame):
+        if (traces or is_own(trace.tb_frame)) and not is_relay(trace.tb_frame):
             traces.append(trace)
         trace = trace.tb_next
     own = [trace for trace in traces if is_own(trace.tb_frame)]
@@ -76,13 +81,18 @@ def failed(error: BaseException, handle: object) -> tuple[str, bytes]:
         place = own[-1].tb_frame.f_code.co_filename, own[-1].tb_lineno or 1
     if isinstance(error, Mistake):
         response = explained(500, None if error.key == "unknown-template" else place, error)
-        print(response[1].decode(), end="", file=sys.stderr)
+        if is_logged:
+            print(response[1].decode(), end="", file=sys.stderr)
         return response
     try:
-        sys.__excepthook__(type(error), error.with_traceback(traces[0] if traces else None), traces[0] if traces else None)
+        if is_logged:
+            sys.__excepthook__(type(error), error.with_traceback(traces[0] if traces else None), traces[0] if traces else None)
+        if from_worker := vars(error).get("_explanation"):
+            head, body = explained(500, from_worker[0] or place, from_worker[1])
+            return head + error_type(error), body
         if hasattr(error, "i18n"):
             # The module `bramble` explains its own errors.
-            head, body = explained(500, getattr(error, "place", None) or place, str(error))
+            head, body = explained(500, place, str(error))
             return head + error_type(error) + (translation(*error.i18n) if error.i18n else ""), body
         from _bramble.explain import explain
 

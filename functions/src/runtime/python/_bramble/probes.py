@@ -173,6 +173,10 @@ def resolve(node: ast.expr, site: "Site") -> "Any":
     return found.__get__(owner) if is_method and found else found
 
 
+def is_map(call: ast.Call) -> bool:
+    return ast.unparse(call.func).rpartition(".")[2] == "map"
+
+
 def explain_call(error: TypeError, site: "Site") -> "Mistake | None":
     """Explains a call with the wrong arguments, or of a variable that hides a built-in function."""
     for call in nodes(site, ast.Call) if site.step.opname.startswith(("CALL", "PRECALL")) else []:
@@ -188,6 +192,8 @@ def explain_call(error: TypeError, site: "Site") -> "Mistake | None":
         is_plain = len(keywords) == len(call.keywords) and not any(isinstance(argument, ast.Starred) for argument in call.args)
         if not is_plain or not inspect.isfunction(function := getattr(callee, "__func__", callee) if callable(callee) else None):
             continue
+        if function.__code__.co_filename == "<turtle._window>":
+            function = inspect.unwrap(function)
         arguments = [None] * (len(call.args) + inspect.ismethod(callee))
         signature = inspect.signature(function, follow_wrapped=False)
         try:
@@ -197,6 +203,9 @@ def explain_call(error: TypeError, site: "Site") -> "Mistake | None":
             # Because the arguments do not fit, this call fails before any of the function's code runs.
             if not fails_alike(error, lambda target, given, named: target(*given, **named), function, arguments, keywords):
                 continue
+        if any(outer.args and ast.dump(outer.args[0]) == ast.dump(call) and is_map(outer) for outer in nodes(site, ast.Call)):
+            if not call.args and not keywords:
+                return Mistake("map-called", name=name)
         parameters = [str(parameter.replace(annotation=parameter.empty)) for parameter in signature.parameters.values()]
         if inspect.ismethod(callee) and parameters[:1] not in (["self"], ["cls"]):
             return Mistake("missing-self", definition=f"def {function.__name__}({', '.join(['self', *parameters])}):")

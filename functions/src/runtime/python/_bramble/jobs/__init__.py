@@ -1,15 +1,21 @@
 """`bramble.map` and `bramble.Executor` (docs/functions/parallel.md).
 
-The caller packs a function into a *task*, and starts a job on its own replicas. Each item of that job is a chunk:
+The caller packs a function and its settings into a *program*, and starts a job on its own replicas. Each item of that job is a chunk:
 
-    {"task": "…", "calls": [[arguments, keywords], …]}  →  {"results": […], "errors": {"POSITION": {…}}}
+    {"program": "…", "items": […], "token": "…", …}  →  {"receipt": TOKEN, "results": […], "errors": {"POSITION": {…}}, …}
+
+A worker that cannot reproduce the caller's state responds with `{"receipt": TOKEN, "declined": REASON}`, and the caller runs the chunk.
+Version 0.7 sends `{"task": "…", "calls": [[arguments, keywords], …]}` instead, and its responses have no receipt.
 """
+
+import sys
 
 from _bramble import Mistake
 from _bramble.texts import TEXTS
 
 # Whether this interpreter runs items. It then runs nested maps itself, because the other cores are already busy.
 is_worker = False
+logged: set[str] = set()
 
 
 def explained(kind: type[Exception], mistake: Mistake) -> Exception:
@@ -18,3 +24,11 @@ def explained(kind: type[Exception], mistake: Mistake) -> Exception:
     error = kind(TEXTS[mistake.key].format_map(values))
     vars(error)["i18n"] = f"python.{mistake.key}", values
     return error
+
+
+def notice(key: str, **values: object) -> None:
+    """Logs a text, unless this process has already done so."""
+    text = TEXTS[key].format_map(values)
+    if text not in logged and len(logged) < 100:
+        logged.add(text)
+        print(text, file=sys.stderr)

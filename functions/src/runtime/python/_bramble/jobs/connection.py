@@ -1,8 +1,9 @@
 """Sends a job's chunks to the gateway while it reads their results."""
 
 import _socket
-import _thread
+import io
 import os
+import select
 
 from _bramble import Mistake, calls, folder
 from _bramble.jobs import explained
@@ -16,6 +17,9 @@ if TYPE_CHECKING:
 # This module has no type annotations.
 bramble: "Any" = __import__("bramble")
 
+# How soon to ask for a chunk again when none was ready.
+RETRY_MS = 10
+
 
 def query(nodes: "int | None", total: "int | None") -> str:
     """Returns the job's options, including those of a race."""
@@ -26,54 +30,59 @@ def query(nodes: "int | None", total: "int | None") -> str:
 
 
 def run(chunks: "Iterator[bytes]", nodes: "int | None", total: "int | None") -> "Generator[Any, None, None]":
-    """Yields each result line as soon as it arrives. Closing the generator cancels the job."""
+    """Yields result lines as they arrive. An empty chunk means that none is ready yet. Closing the generator cancels the job."""
     announce = calls.current.get().announce_job
     if not announce:
         raise explained(RuntimeError, Mistake("map-outside-call"))
     host, head = bramble.request_head("POST", "/map", "?" + query(nodes, total), "1.1")
     head += f"X-Bramble-Task: {folder.split('/')[-2]}\r\nTransfer-Encoding: chunked\r\n\r\n"
-    problems: list[BaseException] = []
     connection = None
     announce(True)
     try:
         connection = bramble.connect(host, None)
         connection.setsockopt(_socket.IPPROTO_TCP, _socket.TCP_NODELAY, 1)
         connection.sendall(head.encode())
-        _thread.start_new_thread(send, (connection, chunks, problems))
-        with open(connection.fileno(), "rb", closefd=False) as response:
-            yield from receive(response)
+        yield from receive(io.BufferedReader(Exchange(connection, chunks), 1 << 16))
     except OSError as reason:
-        raise (problems[0] if problems else bramble.connection_failed(reason)) from None
-    except bramble.Error as error:
-        raise (problems[0] if problems else error) from None
+        raise bramble.connection_failed(reason) from None
     finally:
         announce(False)
-        hang_up(connection)
-
-
-def hang_up(connection: "_socket.socket | None") -> None:
-    """Wakes the other thread. The socket is closed once neither thread uses it."""
-    try:
         if connection:
-            connection.shutdown(_socket.SHUT_RDWR)
-    except OSError:
-        pass
+            connection.close()
 
 
-def send(connection: _socket.socket, chunks: "Iterator[bytes]", problems: list[BaseException]) -> None:
-    def write(data: bytes) -> bool:
-        try:
-            connection.sendall(b"%x\r\n%b\r\n" % (len(data), data))
-        except OSError:
-            return False  # The response explains why.
+class Exchange(io.RawIOBase):
+    """Sends chunks while it waits for the response. It uses no thread, because iterators such as SQLite's cursors are tied to theirs."""
+
+    def __init__(self, connection: _socket.socket, chunks: "Iterator[bytes]") -> None:
+        self.connection, self.chunks = connection, chunks
+        self.unsent, self.has_more = memoryview(b""), True
+
+    def readable(self) -> bool:
         return True
 
-    try:
-        if all(write(chunk + b"\n") for chunk in chunks):
-            write(b"")
-    except BaseException as problem:
-        problems.append(problem)
-        hang_up(connection)
+    def readinto(self, buffer: "Any") -> int:
+        poll = select.poll()
+        while True:
+            if self.has_more and not self.unsent:
+                if (chunk := next(self.chunks, None)) is None:
+                    self.unsent, self.has_more = memoryview(b"0\r\n\r\n"), False
+                elif chunk:
+                    self.unsent = memoryview(b"%x\r\n%b\n\r\n" % (len(chunk) + 1, chunk))
+            poll.register(self.connection, select.POLLIN | (select.POLLOUT if self.unsent else 0))
+            for _, events in poll.poll(RETRY_MS if self.has_more and not self.unsent else None):
+                if events & select.POLLOUT:
+                    self.send()
+                if events != select.POLLOUT:
+                    return self.connection.recv_into(buffer)
+
+    def send(self) -> None:
+        try:
+            self.unsent = self.unsent[self.connection.send(self.unsent, _socket.MSG_DONTWAIT) :]
+        except BlockingIOError:
+            pass
+        except OSError:
+            self.unsent, self.has_more = memoryview(b""), False  # The response explains why.
 
 
 def receive(response: "BinaryIO") -> "Iterator[Any]":

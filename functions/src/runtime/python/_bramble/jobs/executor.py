@@ -5,14 +5,16 @@ import concurrent.futures
 import threading
 
 from _bramble import Mistake
-from _bramble.jobs import caller, explained, task
-from _bramble.jobs.values import plain
+from _bramble.jobs import caller, explained
+from _bramble.jobs.chunks import Chunk, Program
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
     from concurrent.futures import Future
     from typing import Any
+
+    from _bramble.jobs.modules import Fingerprints
 
 # Calls beyond this number stay in the queue, where they can still be cancelled.
 MAX_RUNNING = 256
@@ -26,24 +28,24 @@ class Executor(concurrent.futures.Executor):
         caller.check_count("max_workers", self._most)
         caller.check_count("nodes", 1 if nodes is None else nodes)
         self._changed = threading.Condition()
-        self._queue: collections.deque[tuple[int, Future[Any], tuple[str, object]]] = collections.deque()
+        self._queue: collections.deque[tuple[Future[Any], Chunk]] = collections.deque()
         self._submitted = 0
-        self._task = ""
+        self._program: Program | None = None
+        # Large variables of other files are examined again only once all calls have finished.
+        self._fingerprints: Fingerprints = {}
         self._is_active = self._is_shut_down = False
 
     def submit(self, function: "Callable[..., Any]", /, *arguments: object, **keywords: object) -> "Future[Any]":
-        packed = task.pack(function)
-        # Consecutive calls of one function share its task, which may be large.
-        last = self._task
-        self._task = packed = last if last == packed else packed
-        body = packed, plain([(arguments, keywords)])
+        self._program = program = Program(function, self._fingerprints, self._program)
+        chunk = Chunk(program, 0, stops=True)
+        chunk.add(arguments, keywords)
         future: Future[Any] = concurrent.futures.Future()
         with self._changed:
             if self._is_shut_down:
                 raise RuntimeError("cannot schedule new futures after shutdown")
-            self._queue.append((self._submitted, future, body))
+            chunk.first = self._submitted
+            self._queue.append((future, chunk))
             self._submitted += 1
-            self._changed.notify_all()
             if not self._is_active:
                 threading.Thread(target=self._work).start()
                 self._is_active = True
@@ -59,7 +61,7 @@ class Executor(concurrent.futures.Executor):
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         with self._changed:
             self._is_shut_down = True
-            for _, future, _ in self._queue if cancel_futures else ():
+            for future, _ in self._queue if cancel_futures else ():
                 future.cancel()
             self._changed.wait_for(lambda: not (wait and self._is_active))
 
@@ -73,38 +75,32 @@ class Executor(concurrent.futures.Executor):
                     return
 
     def _run_job(self) -> None:
-        running: dict[int, tuple[int, Future[Any]]] = {}
-        has_failed = False
+        running: dict[int, tuple[Future[Any], Chunk]] = {}
 
-        def chunks() -> "Iterator[bytes]":
+        def bodies() -> "Iterator[bytes]":
             index = 0
-            while True:
+            while self._queue or running:
+                if not self._queue or len(running) >= self._most:
+                    yield b""
+                    continue
                 with self._changed:
-                    self._changed.wait_for(lambda: has_failed or not running or (self._queue and len(running) < self._most))
-                    if has_failed or not self._queue:
-                        return
-                    number, future, body = self._queue.popleft()
-                    if not future.set_running_or_notify_cancel():
-                        continue
-                    running[index] = number, future
-                index += 1
-                yield caller.chunk(*body)
+                    future, chunk = self._queue.popleft()
+                if future.set_running_or_notify_cancel():
+                    running[index] = future, chunk
+                    index += 1
+                    yield chunk.body()
 
         try:
-            for line in caller.run(chunks(), self._nodes, None):
-                with self._changed:
-                    number, future = running.pop(line["index"])
-                    self._changed.notify_all()
-                result = caller.outcome(line, 0, number)
-                if isinstance(result, Exception):
-                    future.set_exception(result)
-                else:
-                    future.set_result(result)
+            for line in caller.run(bodies(), self._nodes, None):
+                future, chunk = running[line["index"]]
+                [(_, result, has_failed)] = chunk.outcomes(line, is_live=False)
+                del running[line["index"]]
+                if not running and not self._queue:
+                    self._fingerprints = {}
+                (future.set_exception if has_failed else future.set_result)(result)
         except Exception as error:
             with self._changed:
-                has_failed = True
-                queued = [future for _, future, _ in self._queue if future.set_running_or_notify_cancel()]
+                queued = [future for future, _ in self._queue if future.set_running_or_notify_cancel()]
                 self._queue.clear()
-                self._changed.notify_all()
-            for future in [future for _, future in running.values()] + queued:
+            for future in [future for future, _ in running.values()] + queued:
                 future.set_exception(error)

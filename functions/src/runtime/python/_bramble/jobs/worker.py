@@ -1,50 +1,113 @@
-"""Runs chunks. The watchdog gives them an interpreter of their own, so they cannot hold up or stop other calls."""
+"""Runs chunks. The watchdog gives each job interpreters of its own, so it starts clean and cannot hold up or stop other calls."""
 
+import _thread
+import functools
 import sys
 
-from _bramble import folder, jobs, main
-from _bramble.jobs.task import unpack
-from _bramble.jobs.values import encoder, parse, plain
+from _bramble import interactive, jobs, main
+from _bramble.jobs import files, settings, task, values
+from _bramble.jobs.shared import Shared
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from typing import Any
+
+# The runtime's threads have small stacks. If the caller has changed the recursion limit, a chunk gets one as large as a script's.
+LARGE_STACK_BYTES = 8 << 20
 
 
 def respond(head: str, body: bytes) -> tuple[str, bytes]:
-    jobs.is_worker = True
-    main.package()
-    return "200\ncontent-type: application/json", run(body, head.partition("\nx-bramble-job: ")[2].partition("\n")[0])
+    if not jobs.is_worker:
+        jobs.is_worker = True
+        main.package()
+        interactive.install()
+    chunk = values.parse(body)
+    old_program = task.without_version(chunk["task"])
+    job = head.partition("\nx-bramble-job: ")[2].partition("\n")[0]
+    if "program" not in chunk:
+        response = run(load_old(old_program, job), Shared(), chunk["calls"], is_exact=False, stops=False)
+    else:
+        response = with_large_stack(lambda: serve(chunk, job)) if "recursion" in chunk["settings"] else serve(chunk, job)
+        response["receipt"] = chunk["token"]
+    return "200\ncontent-type: application/json", values.encoder.encode(response).encode()
 
 
-def run(body: bytes, job: str) -> bytes:
-    chunk = parse(body)
-    function = unpack(chunk["task"], job)
+def serve(chunk: "dict[str, Any]", job: str) -> "dict[str, Any]":
+    try:
+        # Importing the function's files may both read and change the settings.
+        settings.apply(chunk["settings"])
+        function, program = load(chunk["program"], chunk["exact"], job)
+        if isinstance(function, BaseException):
+            raise function.with_traceback(None)
+        shared, calls = read_items(chunk, program, restores_modules=True)
+        settings.apply(chunk["settings"])
+    except (Exception, SystemExit) as error:
+        from _bramble.failure import original
+
+        return {"declined": original(error)[:300]}
+    response = {} if files.guard.difference() else run(function, shared, calls, chunk["exact"], chunk["stops"])
+    return {"declined": f"the program has changed the file `{name}`"} if (name := files.guard.difference()) else response
+
+
+@functools.lru_cache(1)
+def load(program: str, is_exact: bool, _job: str) -> "tuple[Any, Shared]":
+    """Returns the function and its objects. An error takes the function's place, so that it is cached too."""
+    shared = Shared()
+    try:
+        function, objects = task.unpack(program, restores_modules=True)
+    except (Exception, SystemExit) as error:
+        return error, shared
+    shared.add("", objects, tracks_data=is_exact)
+    # A file that sets a seed when it is imported would give every worker the same numbers.
+    for name in sys.modules.keys() & {"random", "numpy.random"}:
+        sys.modules[name].seed()
+    return function, shared
+
+
+@functools.lru_cache(8)
+def load_old(program: str, _job: str) -> object:
+    """Returns the function of a caller that runs version 0.7."""
+    return task.unpack(program)[0]
+
+
+def read_items(chunk: "dict[str, Any]", program: Shared, restores_modules: bool) -> "tuple[Shared, list[Any]]":
+    """Returns the chunk's objects, and the arguments and keywords of each call."""
+    shared, calls = Shared(program), []
+    for position, item in enumerate(chunk["items"]):
+        (arguments, keywords), objects = values.unpickled(item, shared, restores_modules)
+        if objects:
+            shared.add(position, objects, tracks_data=True)
+        calls.append((arguments, keywords or {}))
+    return shared, calls
+
+
+def run(function: "Any", shared: Shared, calls: "list[Any]", is_exact: bool, stops: bool) -> "dict[str, Any]":
+    """Makes the calls. With `stops`, the first error ends the chunk and is explained."""
     results: list[object] = []
     errors = {}
-    for position, (arguments, keywords) in enumerate(chunk["calls"]):
+    converted: set[str] = set()
+    for position, (arguments, keywords) in enumerate(calls):
         try:
-            results.append(plain(function(*arguments, **keywords)))
+            result = function(*arguments, **keywords)
+            results.append(values.exact_result(result, shared) if is_exact else values.plain(result, converted))
         except (Exception, SystemExit) as error:
+            from _bramble.jobs.errors import describe
+
             results.append(None)
-            errors[position] = described(error, function, arguments)
-    return encoder.encode({"results": results, "errors": errors}).encode()
+            errors[position] = describe(error, function, arguments, shared, explains=stops)
+            if stops:
+                break
+    return {"results": results, "errors": errors, "converted": sorted(converted)}
 
 
-def described(error: BaseException, function: "Any", arguments: list[object]) -> dict[str, object]:
-    from _bramble.failure import is_own, original
+def with_large_stack(action: "Callable[[], dict[str, Any]]") -> "dict[str, Any]":
+    from concurrent.futures import ThreadPoolExecutor
 
-    code = getattr(function, "__code__", None)
-    file, line = (code.co_filename, code.co_firstlineno) if code else ("", 0)
-    trace = error.__traceback__
-    while trace:
-        if is_own(trace.tb_frame):
-            file, line = trace.tb_frame.f_code.co_filename, trace.tb_lineno
-        trace = trace.tb_next
-    built_in = vars(sys.modules["builtins"])
-    return {
-        "kinds": [kind.__name__ for kind in type(error).__mro__ if built_in.get(kind.__name__) is kind],
-        "reason": original(error)[:1000],
-        "item": ", ".join(map(repr, arguments))[:60],
-        "place": [file.removeprefix(folder), line] if file.startswith(folder) else None,
-    }
+    with ThreadPoolExecutor(1) as pool:
+        usual = _thread.stack_size(LARGE_STACK_BYTES)
+        try:
+            future = pool.submit(action)
+        finally:
+            _thread.stack_size(usual)
+        return future.result()
