@@ -3,10 +3,17 @@
 //! The replicated state stores them by function and version. Nodes fetch what their replicas need ([`SourceRequest`]),
 //! and a running replica picks up a new version without being replaced.
 
+mod data;
+
 use std::{collections::BTreeMap, fmt};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+pub use data::{
+    DATA_PREFIX, DataFile, DataFiles, KeptFiles, MAX_DATA_BYTES, MAX_DATA_FILES, RUN_FILES_PATH, RunFiles,
+    check_data_name, check_data_size, too_much_data,
+};
 
 use crate::{Message, ToMessage, ids::FunctionName, images::built_in, message, versioned::Versioned};
 
@@ -188,7 +195,7 @@ impl Source {
 }
 
 /// Whether `text` is free of control characters, which take six bytes each in JSON.
-fn is_text(text: &str) -> bool {
+pub fn is_text(text: &str) -> bool {
     !text
         .chars()
         .any(|c| c.is_ascii_control() && !matches!(c, '\t' | '\n' | '\r' | '\x0c'))
@@ -231,6 +238,9 @@ pub struct SourceAnswer {
     /// The wheels for its `requirements.txt`, if that is locked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packages: Option<crate::packages::WheelsByTarget>,
+    /// The data files, which the node fetches from [`DATA_PREFIX`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub data: DataFiles,
 }
 
 impl Versioned for SourceAnswer {

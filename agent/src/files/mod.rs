@@ -8,8 +8,10 @@
 //! Nothing is written to the SD card. Like containers, the files outlive the agent, but they are lost on power-off.
 //!
 //! [`secrets`] and [`sources`] define the two kinds of files. `packages` installs the wheels that source code needs, which
-//! are stored on the card.
+//! are stored on the card. `data` holds the data files beside the source code, and a [`Keeper`] saves those of a run.
 
+mod data;
+mod keeper;
 pub(crate) mod packages;
 pub mod secrets;
 pub mod sources;
@@ -26,6 +28,7 @@ use std::{
 use api::{
     FunctionName, Message, NodeId,
     packages::WheelsByTarget,
+    source::DataFiles,
     versioned::{Versioned, decode, encode},
 };
 use bytes::Bytes;
@@ -41,6 +44,7 @@ use tracing::warn;
 use transport::{Body, Client, Peer};
 
 use crate::engine::{EngineError, docker::write_through, open_folder};
+pub use keeper::Keeper;
 use packages::Installer;
 
 /// The time limit for the leader's response.
@@ -61,6 +65,15 @@ pub(crate) fn in_memory(node: NodeId) -> PathBuf {
 /// Returns the directory of the sandboxes that mirror the files in `home`.
 pub(crate) fn sandboxes_beside(home: &Path) -> PathBuf {
     home.with_file_name("sandboxes")
+}
+
+fn leader(gateway: &Gateway) -> Option<Peer> {
+    let routes = gateway.routes();
+    let id = routes.leader?;
+    Some(Peer {
+        id,
+        address: *routes.nodes.get(&id)?,
+    })
 }
 
 /// A kind of file that functions receive.
@@ -88,6 +101,14 @@ pub(crate) trait Kind: fmt::Debug + Send + Sync + 'static {
     fn wheels(_: &Self::Answer) -> Option<&WheelsByTarget> {
         None
     }
+
+    /// Returns the data files that must be fetched before a response is written.
+    fn data(_: &Self::Answer) -> Option<&DataFiles> {
+        None
+    }
+
+    /// Frees whatever the directories in `home` no longer refer to.
+    fn tidy(_home: &Path) {}
 
     /// Returns the reason to show when no controller responds.
     fn unavailable() -> Message;
@@ -117,7 +138,7 @@ struct Inner<K: Kind> {
     installer: Installer,
     /// The versions that were written. Starts empty, so the files of an earlier agent are fetched again.
     have: Mutex<Needed<K>>,
-    /// The functions whose latest files are waiting for wheels, each with the reason.
+    /// The functions whose latest files are waiting for wheels or data, each with the reason.
     delayed: watch::Sender<BTreeMap<FunctionName, Message>>,
 }
 
@@ -161,6 +182,11 @@ impl<K: Kind> FunctionFiles<K> {
             if !now.is_empty() {
                 fetched();
             }
+            // After a failure, the next attempt needs the files that have already arrived.
+            if all {
+                let (_have, home) = (self.0.have.lock().await, self.0.home.clone());
+                _ = tokio::task::spawn_blocking(move || K::tidy(&home)).await;
+            }
             tokio::select! {
                 () = stop.cancelled() => return,
                 changed = wanted.changed() => if changed.is_err() { return },
@@ -169,7 +195,7 @@ impl<K: Kind> FunctionFiles<K> {
         }
     }
 
-    /// Returns a receiver of the functions whose latest files are waiting for wheels, each with the reason.
+    /// Returns a receiver of the functions whose latest files are delayed, each with the reason.
     pub(crate) fn delayed(&self) -> watch::Receiver<BTreeMap<FunctionName, Message>> {
         self.0.delayed.subscribe()
     }
@@ -198,7 +224,14 @@ impl<K: Kind> FunctionFiles<K> {
             .ok()
             .flatten()
             .ok_or_else(|| EngineError::Refused(K::unavailable()))?;
-        let installed = K::wheels(&answer).map_or(Ok(()), |wheels| self.0.installer.ensure(wheels));
+        let mut installed = K::wheels(&answer).map_or(Ok(()), |wheels| self.0.installer.ensure(wheels));
+        let files = K::data(&answer).filter(|_| installed.is_ok());
+        if let Some(files) = files {
+            let (bulk, leader) = (self.0.installer.bulk(), leader(&self.0.gateway));
+            installed = data::Cache::beside(&self.0.home)
+                .fill(bulk, leader, function, files)
+                .await;
+        }
         self.0.delayed.send_modify(|delayed| match &installed {
             Ok(()) => _ = delayed.remove(function),
             Err(reason) => _ = delayed.insert(function.clone(), reason.clone()),
@@ -226,12 +259,7 @@ impl<K: Kind> FunctionFiles<K> {
 
     /// Requests the files of `function` from the leader.
     async fn ask(&self, function: &FunctionName) -> Option<K::Answer> {
-        let routes = self.0.gateway.routes();
-        let id = routes.leader?;
-        let peer = Peer {
-            id,
-            address: *routes.nodes.get(&id)?,
-        };
+        let peer = leader(&self.0.gateway)?;
         let question = encode(&K::request(function.clone()));
         let request = Request::post(K::PATH)
             .body(Body::from(Bytes::from(question)))

@@ -156,6 +156,11 @@ impl Installer {
         self.0.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns the client for long transfers.
+    pub(super) fn bulk(&self) -> &Client {
+        &self.0.bulk
+    }
+
     /// Waits until an installation has ended.
     pub(super) async fn ended(&self) {
         self.0.ended.notified().await;

@@ -11,21 +11,23 @@ use std::{
     collections::BTreeMap,
     fs::{self, Permissions},
     io::{self, Write as _},
-    os::unix::fs::PermissionsExt,
+    os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
 use api::{
     FunctionName, Message, NodeId, message,
     packages::WheelsByTarget,
-    source::{MAX_SOURCE_BYTES, SOURCE_PATH, SourceAnswer, SourceRequest, folders, is_file_name},
+    source::{
+        DataFiles, MAX_SOURCE_BYTES, SOURCE_PATH, SourceAnswer, SourceRequest, check_data_name, folders,
+    },
     sync::DesiredReplica,
     text::replace,
 };
 
 use crate::{
     engine::{EngineError, Progress},
-    files::{FunctionFiles, Kind, Needed, in_memory, open_folder, packages},
+    files::{FunctionFiles, Kind, Needed, data::Cache, in_memory, open_folder, packages},
 };
 
 /// The number of versions retained per function. A call that started with an earlier version may still read its files.
@@ -105,6 +107,14 @@ impl Kind for SourceFiles {
         answer.packages.as_ref()
     }
 
+    fn data(answer: &SourceAnswer) -> Option<&DataFiles> {
+        Some(&answer.data)
+    }
+
+    fn tidy(home: &Path) {
+        Cache::beside(home).sweep(&DataFiles::new());
+    }
+
     fn unavailable() -> Message {
         message!(
             "replicas.source-unavailable",
@@ -135,14 +145,23 @@ impl Kind for SourceFiles {
         let wheels = wheels.map_err(io::Error::other)?.unwrap_or_default();
         let list: String = wheels.into_values().map(|folder| folder + "\n").collect();
         let listed = fs::read_to_string(version.join(packages::LIST)).unwrap_or_default();
+        let cache = Cache::beside(directory.parent().unwrap_or(directory));
+        let inode = |path: PathBuf| fs::metadata(path).map(|found| found.ino()).ok();
+        let has_data = answer
+            .data
+            .iter()
+            .all(|(name, file)| inode(version.join(name)) == inode(cache.path(file)));
         // The node's previous bramble may have used the same version number for different code.
-        if !holds(&version, &answer.source.files) || listed != list {
+        if !holds(&version, &answer.source.files) || listed != list || !has_data {
             let unfinished = directory.join(".unfinished");
             // Left over from an interrupted write.
             remove(&unfinished)?;
             open_folder(&unfinished)?;
             for (name, text) in &answer.source.files {
-                write_file(&unfinished, name, text)?;
+                write_readable(&place(&unfinished, name)?, text)?;
+            }
+            for (name, file) in &answer.data {
+                fs::hard_link(cache.path(file), place(&unfinished, name)?)?;
             }
             if !list.is_empty() {
                 write_readable(&unfinished.join(packages::LIST), &list)?;
@@ -174,14 +193,13 @@ fn remove(directory: &Path) -> io::Result<()> {
     }
 }
 
-fn write_file(directory: &Path, name: &str, text: &str) -> io::Result<()> {
-    if !is_file_name(name) {
-        return Err(io::Error::other(format!("`{name}` is not a valid file name")));
-    }
+/// Creates the folders for the file `name`, and returns its path.
+fn place(directory: &Path, name: &str) -> io::Result<PathBuf> {
+    check_data_name(name).map_err(io::Error::other)?;
     for folder in folders(name) {
         open_folder(&directory.join(folder))?;
     }
-    write_readable(&directory.join(name), text)
+    Ok(directory.join(name))
 }
 
 fn write_readable(file: &Path, text: &str) -> io::Result<()> {
@@ -221,6 +239,7 @@ mod tests {
                 version,
                 source,
                 packages: None,
+                data: DataFiles::new(),
             },
         )
     }

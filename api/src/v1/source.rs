@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{MessageId, source::Runtime};
+use crate::{
+    MessageId,
+    source::{DataFiles, Runtime},
+};
 
 /// The language and version of the source code that a function runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -25,6 +28,9 @@ pub struct FunctionSource {
     pub version: u64,
     /// The contents of each file, by path.
     pub files: BTreeMap<String, String>,
+    /// The data files, by path. They have no history, and are read and changed at `…/files/{file}`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub data: DataFiles,
     /// The stored versions, newest first.
     pub versions: Vec<SourceVersion>,
 }
@@ -40,6 +46,9 @@ pub struct SourceVersion {
     pub by: String,
     /// The total size of the files and their names, in bytes.
     pub bytes: usize,
+    /// Whether a console run created this version by writing to a text file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_run: bool,
 }
 
 /// Response to GET `…/source/{version}`.
@@ -61,7 +70,7 @@ pub struct SavedSource {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewSource {
-    /// The contents of each file, by path. Files that are not listed are deleted.
+    /// The contents of each file, by path. Files that are not listed are deleted, except for data files.
     pub files: BTreeMap<String, String>,
     /// The version that was edited. If it is no longer current, the request fails with status 409. Omit it to overwrite
     /// any version.

@@ -367,6 +367,7 @@ fn a_sync_answer_is_written_as_it_always_was() {
         dissolved: None,
         route_changes: None,
         job_callers: [].into(),
+        job_limit_s: None,
         accepts_brief: false,
         brief: false,
         power: None,
@@ -508,6 +509,7 @@ fn what_nodes_ask_of_logs_secrets_code_and_images_is_written_as_it_always_was() 
         files: BTreeMap::from([("handler.py".to_owned(), text)]),
     };
     let mut answer = SourceAnswer {
+        data: Default::default(),
         version: 7,
         source,
         packages: None,
@@ -515,6 +517,26 @@ fn what_nodes_ask_of_logs_secrets_code_and_images_is_written_as_it_always_was() 
     matches_golden("source-answer", &answer);
     answer.packages = Some([("3.13-aarch64-3d914f93".to_owned(), ["ab".repeat(32)].into())].into());
     matches_golden("source-answer-packages", &answer);
+    answer
+        .data
+        .insert("cat.png".to_owned(), api::source::DataFile::of(b"cat"));
+    matches_golden("source-answer-data", &answer);
+    let changes = [
+        ("new.db".to_owned(), Some(vec![0, 255])),
+        ("old.db".to_owned(), None),
+    ];
+    let run = api::source::RunFiles {
+        function: name(),
+        user: "ada".to_owned(),
+        base: 7,
+        changes: changes.into(),
+    };
+    matches_golden("run-files", &run);
+    let kept = api::source::KeptFiles {
+        version: Some(8),
+        ..api::source::KeptFiles::failed("no room".into())
+    };
+    matches_golden("kept-files", &kept);
     matches_golden("key-request", &KeyRequest {});
     let key = KeyAnswer {
         id: "AAECAwQFBgc".to_owned(),

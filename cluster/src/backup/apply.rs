@@ -64,7 +64,7 @@ impl Change<'_> {
             Item::PackageIndex(index) => self.set_package_index(Some(index)),
             Item::Wheel { sha256, wheel } => _ = self.state.packages.wheels.insert(sha256, wheel),
             Item::Lock { key, lock } => _ = self.state.packages.locks.insert(key, lock),
-            Item::Function(function) => {
+            Item::Function(function) | Item::FunctionWithData(function) => {
                 let name = function.spec.name.clone();
                 self.add_function(*function)?;
                 self.queue().restoring.insert(name, backup);

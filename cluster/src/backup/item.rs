@@ -77,6 +77,8 @@ pub enum Item {
     },
     /// A function.
     Function(Box<KeptFunction>),
+    /// A function that has or had data files. Earlier releases refuse this name instead of losing the files.
+    FunctionWithData(Box<KeptFunction>),
 }
 
 /// A function and its data.
@@ -114,7 +116,7 @@ impl ToMessage for Item {
                 "a package list in namespace {name}",
                 name = lock.namespace
             ),
-            Self::Function(function) => message!(
+            Self::Function(function) | Self::FunctionWithData(function) => message!(
                 "backup.item-function",
                 "function {name}",
                 name = function.spec.name
@@ -130,11 +132,24 @@ impl fmt::Display for Item {
 }
 
 impl Item {
+    /// Returns the SHA-256 of the stored files that a backup must contain for this item.
+    pub fn files(&self) -> Vec<String> {
+        match self {
+            Self::Wheel { sha256, .. } => vec![sha256.clone()],
+            Self::FunctionWithData(function) => {
+                let data = function.source.iter().flat_map(|source| source.data.values());
+                data.map(|stored| stored.file.sha256.clone()).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns the first release that can restore this kind of item.
     pub(super) fn first_release(&self) -> Release {
         match self {
             Self::Setting(setting) => setting.first_release(),
             Self::PackageIndex(_) | Self::Wheel { .. } | Self::Lock { .. } => Release::V0_7,
+            Self::FunctionWithData(_) => Release::V0_8,
             _ => Release::V0_6,
         }
     }

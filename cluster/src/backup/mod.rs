@@ -56,7 +56,7 @@ impl Item {
     /// Returns its index in [`KINDS`].
     fn kind(&self) -> usize {
         match self {
-            Self::Function(_) => 0,
+            Self::Function(_) | Self::FunctionWithData(_) => 0,
             Self::Secret { .. } => 1,
             Self::User { .. } => 2,
             Self::Namespace { .. } => 3,
@@ -88,7 +88,11 @@ pub fn items(state: &State) -> Vec<Item> {
         value: secret.value.clone(),
     });
     let functions = state.functions.iter().map(|(name, function)| {
-        Item::Function(Box::new(KeptFunction {
+        let item = match function.sources().any(|source| source.needs_0_8()) {
+            true => Item::FunctionWithData,
+            false => Item::Function,
+        };
+        item(Box::new(KeptFunction {
             spec: Arc::clone(&function.spec),
             // The load may be different by the time of the restore.
             wanted: match function.scaled_by_load {
@@ -156,7 +160,9 @@ pub fn is_there(state: &State, item: &Item) -> bool {
         Item::PackageIndex(_) => state.packages.index.is_some(),
         Item::Wheel { sha256, .. } => state.packages.wheels.contains_key(sha256),
         Item::Lock { key, .. } => state.packages.locks.contains_key(key),
-        Item::Function(function) => state.functions.contains_key(&function.spec.name),
+        Item::Function(function) | Item::FunctionWithData(function) => {
+            state.functions.contains_key(&function.spec.name)
+        }
     }
 }
 
@@ -169,7 +175,7 @@ pub fn with_calls<'a>(
     items: impl Iterator<Item = &'a Item>,
 ) -> BTreeSet<FunctionName> {
     let functions = items.filter_map(|item| match item {
-        Item::Function(function) => Some(&function.spec.name),
+        Item::Function(function) | Item::FunctionWithData(function) => Some(&function.spec.name),
         _ => None,
     });
     let restoring = &state.queue().restoring;

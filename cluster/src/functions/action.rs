@@ -11,7 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Action,
-    functions::secrets::{SecretName, is_global},
+    functions::{
+        data::FileChanges,
+        secrets::{SecretName, is_global},
+    },
     roles::{Permission, Requirement},
     sealed::Sealed,
     state::{
@@ -49,6 +52,15 @@ pub enum FunctionAction {
         /// The version that was edited, which must be the current one; `None` replaces any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         based_on: Option<u64>,
+    },
+    /// Change a function's data files, or keep the files of a console run.
+    ChangeFiles {
+        /// The function.
+        name: FunctionName,
+        /// The version that the changes were checked against, which must be the current one.
+        based_on: u64,
+        /// The changes.
+        changes: FileChanges,
     },
     /// Remove a function and its replicas.
     RemoveFunction {
@@ -125,6 +137,11 @@ impl FeatureAction for FunctionAction {
                 source,
                 based_on,
             } => change.change_source(&name, source, based_on),
+            Self::ChangeFiles {
+                name,
+                based_on,
+                changes,
+            } => change.change_files(&name, based_on, changes),
             Self::RemoveFunction { name } => change.remove_function(&name),
             Self::PutImageFacts { .. } => Ok(()),
             Self::PinImage {
@@ -152,7 +169,7 @@ impl FeatureAction for FunctionAction {
             Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. } => {
                 to_control(spec).deploying(spec)
             }
-            Self::ChangeSource { name, .. } => match state.function(name) {
+            Self::ChangeSource { name, .. } | Self::ChangeFiles { name, .. } => match state.function(name) {
                 Some(function) => to_control(&function.spec),
                 None => Requirement::functions_in([name.namespace()]),
             },
@@ -185,6 +202,7 @@ impl FeatureAction for FunctionAction {
             | Self::RemoveSecret { .. }
             | Self::PutKey { .. } => Release::V0_1,
             Self::DeploySource { .. } | Self::ChangeSource { .. } => Release::V0_6,
+            Self::ChangeFiles { .. } => Release::V0_8,
         }
     }
 
@@ -193,6 +211,9 @@ impl FeatureAction for FunctionAction {
     }
 
     fn takes_space(&self) -> bool {
+        if let Self::ChangeFiles { changes, .. } = self {
+            return changes.source.is_some() || changes.data.values().any(Option::is_some);
+        }
         matches!(
             self,
             Self::PutFunction { .. }
@@ -232,6 +253,7 @@ impl fmt::Display for FunctionAction {
             Self::PutFunction { spec, .. } => write!(f, "put function {}", spec.name),
             Self::DeploySource { spec, .. } => write!(f, "put function {} with its source code", spec.name),
             Self::ChangeSource { name, .. } => write!(f, "change the source code of {name}"),
+            Self::ChangeFiles { name, .. } => write!(f, "change the files of {name}"),
             Self::RemoveFunction { name } => write!(f, "remove function {name}"),
             Self::PutImageFacts { image, .. } => write!(f, "put facts for image {image}"),
             Self::PinImage { function, facts, .. } => match &facts.problem {

@@ -1,7 +1,8 @@
-//! Deployed functions, with their source code, images and secrets.
+//! Deployed functions, with their source code, data files, images and secrets.
 
 mod action;
 pub(crate) mod apply;
+pub mod data;
 mod function;
 pub mod images;
 mod mobility;

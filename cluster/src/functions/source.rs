@@ -1,16 +1,19 @@
 //! Versions of a function's source code, the differences between them, and the rules for which nodes receive them.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use api::{
     FunctionName, FunctionSpec, Message, NodeId, Timestamp, message,
-    source::{Runtime, Source},
+    source::{DataFiles, Runtime, Source},
 };
 use serde::{Deserialize, Serialize};
 use similar::TextDiff;
 
 use crate::{
-    functions::Function,
+    functions::{Function, data::StoredFile},
     state::{State, command::Actor},
 };
 
@@ -28,7 +31,7 @@ pub(crate) const MAX_BYTES: usize = 16 << 20;
 /// One version of a function's source code.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceVersion {
-    /// Revision at which it was saved.
+    /// Revision at which it was saved, or at which its data files last changed.
     pub version: u64,
     /// The source code.
     pub source: Arc<Source>,
@@ -36,12 +39,68 @@ pub struct SourceVersion {
     pub at: Timestamp,
     /// The author.
     pub by: Actor,
+    /// The data files, by path. They pass to the next version, so they have no history.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub data: BTreeMap<String, StoredFile>,
+    /// Its original number, if changes to data files have raised `version` since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved_as: Option<u64>,
+    /// Whether a console run created it by writing to a text file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub by_run: bool,
 }
 
-/// Returns the versions of `function` that are retained alongside a new one, oldest first.
+impl SourceVersion {
+    /// Creates a version without data files.
+    pub fn new(version: u64, source: Arc<Source>, at: Timestamp, by: Actor) -> Self {
+        Self {
+            version,
+            source,
+            at,
+            by,
+            data: BTreeMap::new(),
+            saved_as: None,
+            by_run: false,
+        }
+    }
+
+    /// Whether this was the function's source code at `revision`, apart from its data files.
+    pub fn covers(&self, revision: u64) -> bool {
+        (self.first_version()..=self.version).contains(&revision)
+    }
+
+    /// Returns the number under which the source code was saved.
+    pub fn first_version(&self) -> u64 {
+        self.saved_as.unwrap_or(self.version)
+    }
+
+    /// Lists the data files.
+    pub fn data_files(&self) -> DataFiles {
+        self.data
+            .iter()
+            .map(|(name, stored)| (name.clone(), stored.file.clone()))
+            .collect()
+    }
+
+    /// Whether earlier releases would lose a part of it.
+    pub fn needs_0_8(&self) -> bool {
+        !self.data.is_empty() || self.saved_as.is_some() || self.by_run
+    }
+}
+
+/// Returns the versions of `function` that are retained alongside a new one, oldest first. Of the versions that runs
+/// created, only the newest is retained, so that they do not displace the user's own.
 pub(crate) fn retained_versions(new: &Source, function: &Function) -> Vec<Arc<SourceVersion>> {
     let mut room = MAX_VERSIONS_BYTES.saturating_sub(new.bytes());
-    let newest = function.sources().rev().take(MAX_VERSIONS - 1);
+    let last_run = function
+        .sources()
+        .rfind(|saved| saved.by_run)
+        .map(|saved| saved.version);
+    let worthwhile = function
+        .sources()
+        .rev()
+        .filter(|saved| !saved.by_run || Some(saved.version) == last_run);
+    let newest = worthwhile.take(MAX_VERSIONS - 1);
     let fitting = newest.take_while(|version| {
         let rest = room.checked_sub(version.source.bytes());
         room = rest.unwrap_or_default();
@@ -49,6 +108,9 @@ pub(crate) fn retained_versions(new: &Source, function: &Function) -> Vec<Arc<So
     });
     let mut kept: Vec<_> = fitting.cloned().collect();
     kept.reverse();
+    for version in kept.iter_mut().filter(|version| !version.data.is_empty()) {
+        Arc::make_mut(version).data.clear();
+    }
     kept
 }
 

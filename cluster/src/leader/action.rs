@@ -62,7 +62,7 @@ impl FeatureAction for LeaderAction {
     fn first_release(&self) -> Release {
         match self {
             Self::CheckpointTotals { .. } => Release::V0_1,
-            Self::Admitted { .. } => Release::V0_7,
+            Self::Admitted { action, .. } => action.first_release().max(Release::V0_7),
         }
     }
 

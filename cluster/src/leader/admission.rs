@@ -50,6 +50,11 @@ pub fn admit(state: &State, pending: &[Claim], action: Action) -> Result<Admissi
         Action::Function(FunctionAction::ChangeSource { name, source, .. }) => {
             source_bytes = check.source(name, source)?
         }
+        Action::Function(FunctionAction::ChangeFiles { name, changes, .. }) => {
+            if let Some(source) = &changes.source {
+                source_bytes = check.source(name, source)?;
+            }
+        }
         _ => {}
     }
     let action = match source_bytes.is_some() || is_refused_restore(state, &action) {

@@ -40,9 +40,15 @@ pub fn outdated<'a>(state: &'a State, spec: &FunctionSpec) -> Vec<&'a str> {
     names
 }
 
-/// Returns a reason if the function of `spec` has a lock without wheels for the Python of `node`.
+/// Returns a reason if the function of `spec` has a lock without wheels for the Python of `node`, or data files that
+/// `node` is too old to provide.
 pub(crate) fn lacking(state: &State, node: &Node, spec: &FunctionSpec) -> Option<Reason> {
     let source = state.function(&spec.name)?.source.as_ref()?;
+    if !source.data.is_empty() && Release::of(&node.facts.version) < Release::V0_8 {
+        return Some(Reason::Outdated {
+            version: node.facts.version.clone(),
+        });
+    }
     let (_, lock) = state.packages().lock_of(&source.source)?;
     let python = node.facts.python.as_ref();
     let is_locked = python.is_some_and(|python| lock.targets.contains_key(&python.target()));

@@ -12,7 +12,7 @@ pub enum Release {
     /// Adds shares, schedules without the cron topic, the record of the MQTT session, topic prefixes, system updates,
     /// Python packages and apps.
     V0_7,
-    /// Adds the `.local` name, and app updates that can be rolled back.
+    /// Adds the `.local` name, data files, and app updates that can be rolled back.
     V0_8,
 }
 

@@ -16,11 +16,13 @@ pub fn source(state: &State, name: &FunctionName) -> Option<v1::FunctionSource> 
         at: version.at.to_rfc3339(),
         by: version.by.to_string(),
         bytes: version.source.bytes(),
+        by_run: version.by_run,
     };
     Some(v1::FunctionSource {
         runtime: current.source.runtime,
         version: current.version,
         files: current.source.files.clone(),
+        data: current.data_files(),
         versions: function.sources().rev().map(|version| summary(version)).collect(),
     })
 }
@@ -65,5 +67,5 @@ fn find<'a>(state: &'a State, name: &FunctionName, version: u64) -> Option<&'a S
     let function = state.function(name)?;
     function.source.as_ref()?;
     let mut versions = function.sources().map(AsRef::as_ref);
-    versions.find(|found: &&SourceVersion| found.version == version)
+    versions.find(|found: &&SourceVersion| found.covers(version))
 }

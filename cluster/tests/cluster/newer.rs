@@ -90,7 +90,7 @@ fn an_unknown_value_asks_for_an_update() {
 
 /// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
 /// only when every controller knows it: see docs/internals/decisions/0023-versions-side-by-side.md before you add one.
-const NEW: [&str; 109] = [
+const NEW: [&str; 117] = [
     // `versions::controllers_before`
     "command-admit-node-python",
     "command-admitted",
@@ -121,6 +121,9 @@ const NEW: [&str; 109] = [
     "command-app-update-skip-copy",
     "command-change-namespace",
     "command-change-source",
+    "command-data-change-files",
+    "command-data-keep-files",
+    "command-data-restore",
     "command-delete-keys",
     "command-deploy-source",
     "command-drain-node",
@@ -158,11 +161,13 @@ const NEW: [&str; 109] = [
     "command-restore-settings",
     "command-retry-calls",
     "command-save-user",
+    "command-exempt-from-pause",
     "command-set-gateway",
     "command-set-job-limits",
     "command-set-local-name",
     "command-set-package-index",
     "command-set-portal-name",
+    "command-set-run-limits",
     "command-set-show-code",
     "command-set-sleep",
     "command-set-stick-backups",
@@ -181,13 +186,16 @@ const NEW: [&str; 109] = [
     "state-apps",
     "state-apps-removed",
     "state-card-password",
+    "state-data-files",
     "state-exclusions",
+    "state-exempt-from-pause",
     "state-gateway",
     "state-keys",
     "state-local-name",
     "state-packages",
     "state-people",
     "state-power",
+    "state-run-limits",
     "state-publish",
     "state-queue",
     "state-queue-2",

@@ -1,6 +1,6 @@
 //! Creates a backup and streams it piece by piece.
 
-use std::{io, time::Duration};
+use std::{collections::BTreeSet, io, time::Duration};
 
 use api::{backup::Footer, secrets::SecretBytes, text::hex, versioned::encode};
 use axum::body::Body;
@@ -129,11 +129,7 @@ impl Backups {
             revision: state.revision(),
             images: backup::images(&state),
         });
-        let wheels = items.iter().filter_map(|item| match item {
-            Item::Wheel { sha256, .. } => Some(sha256.clone()),
-            _ => None,
-        });
-        let wheels: Vec<String> = wheels.collect();
+        let files: BTreeSet<String> = items.iter().flat_map(Item::files).collect();
         let items = items.into_iter().map(|item| self.record(&state, item, has_apps));
         let records = items.collect::<Result<Vec<Record>, _>>()?;
         let calls = places(&state);
@@ -156,7 +152,7 @@ impl Backups {
             for record in [about].into_iter().chain(records) {
                 out.record(&record).await?;
             }
-            for sha256 in wheels {
+            for sha256 in files {
                 let mut pieces = Pieces::of(&backups.packages, &sha256).await;
                 while let Some(record) = pieces.next().await {
                     out.record(&record).await?;

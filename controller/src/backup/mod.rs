@@ -112,7 +112,7 @@ enum Record {
     Certificate(KeyedChain),
     /// The addresses of the package indexes, one per line.
     PackageIndex(SecretBytes),
-    /// A piece of a wheel's file. An empty piece ends the file.
+    /// A piece of a wheel or a data file. An empty piece ends the file.
     WheelPiece(Value),
     /// A queued call, with its request as it is stored.
     Call { call: QueuedCall, request: Value },

@@ -1,4 +1,4 @@
-//! Writes the files of wheels to a backup and reads them back, in pieces that fit a small Pi's memory.
+//! Writes wheels and data files to a backup and reads them back, in pieces that fit a small Pi's memory.
 
 use std::{fs::File, sync::Arc};
 
@@ -12,15 +12,15 @@ use crate::{http::ApiError, packages::Packages};
 /// The size of a piece, in bytes.
 const PIECE: u64 = 256 << 10;
 
-/// The records of one wheel's file.
+/// The records of one file.
 pub(super) struct Pieces(Option<tokio::fs::File>);
 
 impl Pieces {
-    /// Opens a wheel. A lost file gives no records, so that it does not prevent the backup of everything else.
+    /// Opens a file. A lost one gives no records, so that it does not prevent the backup of everything else.
     pub(super) async fn of(packages: &Packages, sha256: &str) -> Self {
-        let file = packages.open_wheel(sha256).await;
+        let file = packages.open_file(sha256).await;
         if file.is_none() {
-            warn!(sha256, "no controller has this wheel, so the backup lacks it");
+            warn!(sha256, "no controller has this file, so the backup lacks it");
         }
         Self(file)
     }
@@ -38,7 +38,7 @@ impl Pieces {
 }
 
 impl Backups {
-    /// Stores the wheels in `file`, which has already been validated. Their hashes are their names.
+    /// Stores the wheels and data files in `file`, which has already been validated. Their hashes are their names.
     pub(super) async fn store_wheels(&self, file: Arc<File>, key: PassphraseKey) -> Result<(), ApiError> {
         let (give, mut take) = mpsc::channel(2);
         spawn_blocking(move || {
@@ -51,7 +51,7 @@ impl Backups {
             }
         });
         while let Some(mut piece) = take.recv().await {
-            let mut incoming = self.packages.begin_wheel().await?;
+            let mut incoming = self.packages.begin_file().await?;
             while !piece.bytes().is_empty() {
                 incoming.add(piece.bytes()).await?;
                 let Some(next) = take.recv().await else {
@@ -59,7 +59,7 @@ impl Backups {
                 };
                 piece = next;
             }
-            self.packages.keep_wheel(incoming).await?;
+            self.packages.keep_file(incoming).await?;
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use api::{
     versioned::encode,
 };
 use axum::response::{IntoResponse, Response};
-use cluster::functions::source::granted;
+use cluster::{functions::source::granted, state::versions::Release};
 
 use crate::{http::NodeRequest, leader::Bramble};
 
@@ -19,7 +19,10 @@ pub(super) async fn serve(bramble: Bramble, request: NodeRequest) -> Response {
         return StatusCode::BAD_REQUEST.into_response();
     };
     let state = bramble.state();
-    match granted(&state, from, &question.function) {
+    // A node that has rolled back would run the code without its data files.
+    let node = state.nodes().get(&from);
+    let is_old = node.is_some_and(|node| Release::of(&node.facts.version) < Release::V0_8);
+    match granted(&state, from, &question.function).filter(|found| !is_old || found.data.is_empty()) {
         Some(found) => encode(&SourceAnswer {
             version: found.version,
             source: found.source.as_ref().clone(),
@@ -27,6 +30,7 @@ pub(super) async fn serve(bramble: Bramble, request: NodeRequest) -> Response {
                 .packages()
                 .lock_of(&found.source)
                 .map(|(_, lock)| lock.targets.clone()),
+            data: found.data_files(),
         })
         .into_response(),
         None => StatusCode::NOT_FOUND.into_response(),

@@ -126,12 +126,12 @@ mod tests {
         saves(&mut state, "admin", "ada", "an earlier copy");
         saves(&mut state, "ben", "ben", "of his own");
         saves(&mut state, "cleo", "cleo", "the same");
-        let current = SourceVersion {
-            version: 1,
-            source: source("the same"),
-            at: Timestamp::default(),
-            by: Actor::User("admin".to_owned()),
-        };
+        let current = SourceVersion::new(
+            1,
+            source("the same"),
+            Timestamp::default(),
+            Actor::User("admin".to_owned()),
+        );
         let copies = copies(&state, CODE, &spec(""), &current);
         let expected = copies.iter().map(|(name, copy)| match copy {
             Share::Deploy { spec, expect } => {

@@ -18,13 +18,7 @@ use tar::{Builder, Header};
 /// If a file has a name that no archive can hold.
 pub(super) fn archive(state: &State, code: &str, at: Timestamp) -> io::Result<Vec<u8>> {
     let mut archive = Builder::new(Vec::new());
-    let mut add = |path: &str, text: &str| {
-        let mut header = Header::new_gnu();
-        header.set_mode(0o644);
-        header.set_mtime(at.millis() / 1000);
-        header.set_size(text.len() as u64);
-        archive.append_data(&mut header, path, text.as_bytes())
-    };
+    let mut add = |path: &str, text: &str| append(&mut archive, path, text.as_bytes(), at);
     for (namespace, pupil) in state.pupils(code) {
         let folder = format!("{code}/{namespace}");
         let mut stack = String::new();
@@ -43,6 +37,41 @@ pub(super) fn archive(state: &State, code: &str, at: Timestamp) -> io::Result<Ve
         }
     }
     archive.into_inner()
+}
+
+/// Returns the path in the archive and the SHA-256 of each pupil's data files, which are too large to hold all at once.
+pub(super) fn data_files(state: &State, code: &str) -> Vec<(String, String)> {
+    let mut files = Vec::new();
+    for (namespace, _) in state.pupils(code) {
+        for (name, function) in state
+            .functions()
+            .iter()
+            .filter(|(name, _)| name.namespace() == namespace)
+        {
+            for (path, stored) in function.source.iter().flat_map(|source| &source.data) {
+                files.push((
+                    format!("{code}/{namespace}/{}/{path}", name.name()),
+                    stored.file.sha256.clone(),
+                ));
+            }
+        }
+    }
+    files
+}
+
+/// Returns one file without the archive's end marker, so that it can be sent before [`archive`].
+pub(super) fn leading_entry(path: &str, contents: &[u8], at: Timestamp) -> io::Result<Vec<u8>> {
+    let mut archive = Builder::new(Vec::new());
+    append(&mut archive, path, contents, at)?;
+    Ok(std::mem::take(archive.get_mut()))
+}
+
+fn append(archive: &mut Builder<Vec<u8>>, path: &str, contents: &[u8], at: Timestamp) -> io::Result<()> {
+    let mut header = Header::new_gnu();
+    header.set_mode(0o644);
+    header.set_mtime(at.millis() / 1000);
+    header.set_size(contents.len() as u64);
+    archive.append_data(&mut header, path, contents)
 }
 
 /// A function in a stack file.

@@ -1,19 +1,23 @@
 //! The routes that teachers use to run lessons.
 
-use std::{iter, sync::Arc};
+use std::{io, iter, sync::Arc};
 
-use api::{Cpu, Memory, Quota, message, v1};
+use api::{Cpu, Memory, Quota, Timestamp, message, v1};
 use axum::{
     Extension, Json,
-    body::Bytes,
+    body::{Body, Bytes},
     extract::{Path, Query, State},
     response::{IntoResponse, Response},
 };
-use cluster::{FunctionAction, LessonAction, access::permissions::Permission::Teach, lessons::Lesson};
-use futures_util::future::join_all;
+use cluster::{
+    FunctionAction, LessonAction, access::permissions::Permission::Teach, functions::data::FileChanges,
+    lessons::Lesson,
+};
+use futures_util::{StreamExt as _, future::join_all, stream};
 use http::{StatusCode, header};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use tokio::io::AsyncReadExt as _;
 
 use super::{
     Lessons, codes,
@@ -23,6 +27,7 @@ use super::{
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post, put, read_json},
     leader::Bramble,
+    packages::Packages,
 };
 
 /// The default quota per pupil. It allows several functions at once in any language, and still fits thirty pupils on four 1 GB
@@ -178,6 +183,7 @@ async fn end(
 }
 
 async fn copy(
+    State(packages): State<Packages>,
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(code): Path<String>,
@@ -207,16 +213,24 @@ async fn copy(
         .into());
     }
     let copies = copies(&state, &code, &function.spec, source);
-    let source = Arc::clone(&source.source);
+    let original = Arc::clone(source);
     drop(state);
-    let (bramble, user, source) = (&bramble, &user, &source);
+    let (bramble, packages, user, original) = (&bramble, &packages, &user, &original);
     let shares = copies.into_iter().map(|(pupil, share)| async move {
         let Share::Deploy { spec, expect } = share else {
             return (pupil, None);
         };
-        let source = Arc::clone(source);
+        let (name, source) = (spec.name.clone(), Arc::clone(&original.source));
         let action = FunctionAction::DeploySource { spec, source, expect };
-        (pupil, Some(bramble.change(user, action).await))
+        if let Err(error) = bramble.change(user, action).await {
+            return (pupil, Some(Err(error)));
+        }
+        let copied = packages
+            .change_files(user, &name, Vec::new(), |_, copy| {
+                FileChanges::for_copy(original, copy, name.namespace())
+            })
+            .await;
+        (pupil, Some(copied))
     });
     let mut answer = v1::Copied::default();
     for (pupil, copied) in join_all(shares).await {
@@ -233,15 +247,21 @@ async fn copy(
     Ok(Json(answer))
 }
 
-async fn export(State(bramble): State<Bramble>, Path(code): Path<String>) -> Result<Response, V1Error> {
+async fn export(
+    State(bramble): State<Bramble>,
+    State(packages): State<Packages>,
+    Path(code): Path<String>,
+) -> Result<Response, V1Error> {
     let (state, now) = (bramble.state(), bramble.clock.wall());
     if !state.lessons().contains_key(&code) {
         return Err(no_such_lesson().into());
     }
     let name = format!("attachment; filename=\"{code}.tar\"");
+    let data = stream::iter(export::data_files(&state, &code));
+    let data = data.then(move |(path, sha256)| data_entry(packages.clone(), path, sha256, now));
     // Thirty pupils may have written several megabytes.
     let archive = tokio::task::spawn_blocking(move || export::archive(&state, &code, now)).await;
-    let archive = archive.map_err(std::io::Error::other).flatten();
+    let archive = archive.map_err(io::Error::other).flatten();
     let archive = archive.map_err(|error| {
         ApiError::with_status(
             StatusCode::INTERNAL_SERVER_ERROR,
@@ -257,5 +277,20 @@ async fn export(State(bramble): State<Bramble>, Path(code): Path<String>) -> Res
         (header::CONTENT_DISPOSITION, name),
         (header::CACHE_CONTROL, "no-store".to_owned()),
     ];
-    Ok((headers, archive).into_response())
+    let body = Body::from_stream(data.chain(stream::iter([Ok(archive)])));
+    Ok((headers, body).into_response())
+}
+
+/// Reads a data file for the archive. A lost file leaves a note, so that the rest of the work can still be exported.
+async fn data_entry(packages: Packages, path: String, sha256: String, at: Timestamp) -> io::Result<Vec<u8>> {
+    let Some(mut file) = packages.open_file(&sha256).await else {
+        return export::leading_entry(
+            &format!("{path}.missing"),
+            b"No running controller had this file.\n",
+            at,
+        );
+    };
+    let mut contents = Vec::new();
+    file.read_to_end(&mut contents).await?;
+    export::leading_entry(&path, &contents, at)
 }

@@ -16,6 +16,7 @@ use crate::{
     access::{CodeRateLimiter, auth::Auth},
     http::{Route, bind, provides},
     leader::Bramble,
+    packages::Packages,
 };
 use seats::Joins;
 
@@ -26,6 +27,7 @@ pub(crate) struct Lessons {
     auth: Auth,
     limiter: CodeRateLimiter,
     joins: Joins,
+    packages: Packages,
 }
 
 provides!(Lessons {
@@ -33,15 +35,22 @@ provides!(Lessons {
     auth: Auth,
     limiter: CodeRateLimiter,
     joins: Joins,
+    packages: Packages,
 });
 
 impl Lessons {
-    pub(crate) fn new(bramble: &Bramble, auth: &Auth, limiter: &CodeRateLimiter) -> Self {
+    pub(crate) fn new(
+        bramble: &Bramble,
+        auth: &Auth,
+        limiter: &CodeRateLimiter,
+        packages: &Packages,
+    ) -> Self {
         Self {
             bramble: bramble.clone(),
             auth: auth.clone(),
             limiter: limiter.clone(),
             joins: Joins::default(),
+            packages: packages.clone(),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Gives every controller a copy of each wheel, and serves wheels to nodes and backups.
+//! Gives every controller a copy of each wheel and data file, and serves wheels to nodes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,7 +11,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use cluster::nodes::NodePhase;
-use futures_util::future::join_all;
+use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use http::{Method, Request, StatusCode};
 use http_body_util::BodyExt as _;
 use tokio::time::{Instant, sleep, timeout};
@@ -25,27 +25,27 @@ use crate::http::{ApiError, NodeRequest};
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a file may exist without being in the state. Until then, a save that failed need not download it again.
-const GRACE: Duration = Duration::from_secs(30 * 60);
+pub(super) const GRACE: Duration = Duration::from_secs(30 * 60);
 
 /// How long a change waits for the other controllers to copy its wheels.
 const COPY_LIMIT: Duration = Duration::from_secs(60);
 
 impl Packages {
-    /// Starts to receive a wheel from a backup.
-    pub(crate) async fn begin_wheel(&self) -> Result<Incoming, ApiError> {
+    /// Starts to receive a file from a backup.
+    pub(crate) async fn begin_file(&self) -> Result<Incoming, ApiError> {
         self.store.begin().await
     }
 
-    /// Stores a wheel from a backup on all controllers.
-    pub(crate) async fn keep_wheel(&self, incoming: Incoming) -> Result<(), ApiError> {
+    /// Stores a file on all controllers.
+    pub(crate) async fn keep_file(&self, incoming: Incoming) -> Result<(), ApiError> {
         let sha256 = incoming.sha256();
         self.store.keep(incoming).await?;
         self.spread(&[sha256].into()).await;
         Ok(())
     }
 
-    /// Opens a wheel, after fetching it from another controller if necessary.
-    pub(crate) async fn open_wheel(&self, sha256: &str) -> Option<tokio::fs::File> {
+    /// Opens a file, after fetching it from another controller if necessary.
+    pub(crate) async fn open_file(&self, sha256: &str) -> Option<tokio::fs::File> {
         if let Some(file) = self.store.open(sha256).await {
             return Some(file);
         }
@@ -93,18 +93,44 @@ impl Packages {
     /// Asks the other controllers to copy these wheels now, so that they survive the loss of this one. A controller
     /// that fails to do so catches up later.
     pub(super) async fn spread(&self, wheels: &BTreeSet<String>) {
-        let copies = self.other_controllers().into_iter().map(|peer| async move {
-            for sha256 in wheels {
-                let request = Request::post(format!("{WHEELS_PREFIX}{sha256}"));
-                let request = request.body(transport::Body::empty()).ok()?;
-                self.bulk.request(peer, request).await.ok()?;
-            }
-            Some(())
-        });
+        let copies = self
+            .other_controllers()
+            .into_iter()
+            .map(|peer| self.clone().copy_to(peer, wheels.clone()));
         _ = timeout(COPY_LIMIT, join_all(copies)).await;
     }
 
-    /// Fetches the wheels that the state lists, and deletes all other files. Does not access the card while nothing
+    /// Like [`Self::spread`], but waits only for the first copy. Returns `false` if all other controllers failed.
+    pub(super) async fn spread_to_any(&self, files: &BTreeSet<String>) -> bool {
+        let copy = |peer| tokio::spawn(timeout(COPY_LIMIT, self.clone().copy_to(peer, files.clone())));
+        let mut copies: FuturesUnordered<_> = self.other_controllers().into_iter().map(copy).collect();
+        let is_alone = copies.is_empty();
+        while let Some(copied) = copies.next().await {
+            if matches!(copied, Ok(Ok(Some(())))) {
+                return true;
+            }
+        }
+        is_alone
+    }
+
+    async fn copy_to(self, peer: Peer, files: BTreeSet<String>) -> Option<()> {
+        for sha256 in files {
+            let request = Request::post(format!("{WHEELS_PREFIX}{sha256}"));
+            let request = request.body(transport::Body::empty()).ok()?;
+            if self.bulk.request(peer, request).await.ok()?.status() != StatusCode::OK {
+                return None;
+            }
+        }
+        Some(())
+    }
+
+    fn listed_files(&self) -> BTreeSet<String> {
+        let state = self.bramble.state();
+        let data = state.data_in_use().map(|file| &file.sha256);
+        state.packages().wheels.keys().chain(data).cloned().collect()
+    }
+
+    /// Fetches the files that the state lists, and deletes all other files. Does not access the card while nothing
     /// changes.
     pub(super) async fn keep_files(&self) {
         let mut needed = BTreeSet::new();
@@ -116,14 +142,15 @@ impl Packages {
                 unneeded.values_mut().for_each(|since| *since = Instant::now());
                 continue;
             }
-            let listed: BTreeSet<String> = self.bramble.state().packages().wheels.keys().cloned().collect();
+            let (listed, renewed) = (self.listed_files(), self.store.take_renewed());
             let is_settled = listed == needed && unneeded.is_empty() && self.memory().lost.is_empty();
             if !self.store.has_changed() && is_settled {
                 continue;
             }
             needed = listed;
             let there = self.store.list();
-            unneeded.retain(|name, _| there.contains(name) && !needed.contains(name));
+            unneeded
+                .retain(|name, _| there.contains(name) && !needed.contains(name) && !renewed.contains(name));
             for name in there.difference(&needed) {
                 unneeded.entry(name.clone()).or_insert_with(Instant::now);
             }
@@ -143,12 +170,17 @@ impl Packages {
     }
 }
 
-/// Sends a wheel to any member (GET), or copies it from the controller that asks for that (POST).
+/// Sends a file (GET), or copies it from the controller that asks for that (POST). Nodes without a controller can only
+/// get wheels.
 pub(super) async fn serve(packages: Packages, request: NodeRequest) -> Response {
     let (from, sha256) = (request.from, request.rest);
     if request.http.method() == Method::GET {
+        let is_wheel = packages.bramble.state().packages().wheels.contains_key(&sha256);
+        if !is_wheel && !packages.bramble.raft.members().has(&from) {
+            return StatusCode::NOT_FOUND.into_response();
+        }
         return match packages.store.open(&sha256).await {
-            Some(file) => Body::from_stream(ReaderStream::with_capacity(file, 64 << 10)).into_response(),
+            Some(file) => streamed(file).into_response(),
             None => StatusCode::NOT_FOUND.into_response(),
         };
     }
@@ -157,8 +189,13 @@ pub(super) async fn serve(packages: Packages, request: NodeRequest) -> Response 
         return StatusCode::FORBIDDEN.into_response();
     };
     let peer = Peer { id: from, address };
+    packages.store.renew(&sha256);
     match packages.store.has(&sha256) || packages.copy_from(peer, &sha256).await.is_some() {
         true => StatusCode::OK.into_response(),
         false => StatusCode::BAD_GATEWAY.into_response(),
     }
+}
+
+pub(super) fn streamed(file: tokio::fs::File) -> Body {
+    Body::from_stream(ReaderStream::with_capacity(file, 64 << 10))
 }

@@ -92,7 +92,7 @@ async fn upload(
     };
     // A wheel that does not fit is not copied to any card.
     packages.fitted(action.clone())?;
-    packages.keep_wheel(incoming).await?;
+    packages.keep_file(incoming).await?;
     packages.admit(Some(&user), action).await?;
     Ok(StatusCode::NO_CONTENT)
 }

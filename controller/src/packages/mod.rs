@@ -5,8 +5,11 @@
 //!            │                         ▲  └─► nodes that run the function, backups
 //!            └─► Raft: the lock        └── http: uploads
 //! ```
+//!
+//! Functions' [`data`] files use the same store and the same copies.
 
 mod copies;
+mod data;
 mod http;
 mod index;
 mod locking;
@@ -18,7 +21,10 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use api::packages::WHEELS_PREFIX;
+use api::{
+    packages::WHEELS_PREFIX,
+    source::{DATA_PREFIX, RUN_FILES_PATH},
+};
 use tokio_util::sync::CancellationToken;
 use transport::Client;
 
@@ -34,7 +40,7 @@ use store::Store;
 /// The maximum number of saves and uploads that wait for their packages.
 const MAX_WAITING: usize = 64;
 
-/// The handles for Python packages.
+/// The handles for Python packages and data files.
 #[derive(Clone, Debug)]
 pub(crate) struct Packages {
     bramble: Bramble,
@@ -47,6 +53,7 @@ pub(crate) struct Packages {
     /// Held from checking the storage limits until the change is applied.
     admitting: Arc<tokio::sync::Mutex<()>>,
     memory: Arc<Mutex<locking::Memory>>,
+    data_limits: Arc<data::Limits>,
 }
 
 provides!(Packages {
@@ -65,17 +72,22 @@ impl Packages {
             resolving: Arc::default(),
             admitting: Arc::default(),
             memory: Arc::default(),
+            data_limits: Arc::default(),
         }
     }
 
     /// Returns the feature's management API routes.
     pub(crate) fn routes(&self) -> Vec<Route> {
-        bind(self, [http::routes()])
+        bind(self, [http::routes(), data::http::routes()])
     }
 
     /// Returns the feature's routes on the node-to-node port.
     pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
-        vec![NodeRoute::prefix(WHEELS_PREFIX, self, copies::serve)]
+        vec![
+            NodeRoute::prefix(WHEELS_PREFIX, self, copies::serve),
+            NodeRoute::prefix(DATA_PREFIX, self, data::node::serve),
+            NodeRoute::exact(RUN_FILES_PATH, self, data::node::keep),
+        ]
     }
 
     /// Keeps this controller's files and, on the leader, the locks complete until `stop` is cancelled.

@@ -1,4 +1,4 @@
-//! Stores wheels on this controller's card, each under its SHA-256.
+//! Stores wheels and data files on this controller's card, each under its SHA-256.
 
 use std::{
     collections::BTreeSet,
@@ -7,7 +7,7 @@ use std::{
     pin::pin,
     process::Stdio,
     sync::{
-        Arc,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -48,6 +48,8 @@ pub(super) struct Store {
     dir: Arc<Path>,
     /// Whether a file was added or removed since the last check.
     changed: Arc<AtomicBool>,
+    /// The files that a change has relied on since the last check, which restarts their grace period.
+    renewed: Arc<Mutex<BTreeSet<String>>>,
 }
 
 /// A temporary file or folder, which is removed when this is dropped.
@@ -113,6 +115,7 @@ impl Store {
         Self {
             dir: std::path::absolute(dir).unwrap_or_else(|_| dir.into()).into(),
             changed: Arc::new(AtomicBool::new(true)),
+            renewed: Arc::default(),
         }
     }
 
@@ -130,6 +133,19 @@ impl Store {
         self.changed.swap(false, Relaxed)
     }
 
+    /// Protects a file that the state is about to list from being removed as unneeded.
+    pub(super) fn renew(&self, sha256: &str) {
+        self.renewed
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(sha256.to_owned());
+    }
+
+    /// Returns the files that were renewed since the last call.
+    pub(super) fn take_renewed(&self) -> BTreeSet<String> {
+        std::mem::take(&mut *self.renewed.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
     /// Returns an unused path, if the card has room.
     pub(super) fn temporary(&self) -> Result<Temporary, ApiError> {
         fs::create_dir_all(&self.dir).map_err(unwritable)?;
@@ -137,7 +153,7 @@ impl Store {
         if card.f_bavail.saturating_mul(card.f_frsize) < RESERVE + MAX_WHEEL_BYTES {
             let reason = message!(
                 "packages.card-full",
-                "the leader's card has too little space for packages; remove unused images or wheels"
+                "the leader's card has too little space for packages and data files; remove unused images or wheels"
             );
             return Err(ApiError::with_status(StatusCode::INSUFFICIENT_STORAGE, reason));
         }
@@ -158,6 +174,7 @@ impl Store {
 
     /// Stores a complete file, which is durable when this returns.
     pub(super) async fn keep(&self, incoming: Incoming) -> Result<(), ApiError> {
+        self.renew(&incoming.sha256());
         let keep = async {
             incoming.file.sync_all().await?;
             tokio::fs::rename(&incoming.path.0, self.path(&incoming.sha256())).await?;
@@ -176,7 +193,7 @@ impl Store {
             hasher.update(&piece[..length]);
         }
         if hex(&hasher.finalize()) != sha256 {
-            warn!(sha256, "a stored wheel is damaged; fetching it again");
+            warn!(sha256, "a stored file is damaged; fetching it again");
             self.remove(vec![sha256.to_owned()]).await;
             return None;
         }
@@ -202,7 +219,7 @@ impl Store {
 pub(super) fn unwritable(error: io::Error) -> ApiError {
     let reason = message!(
         "packages.store-failed",
-        "failed to store packages on the leader's card: {error}",
+        "failed to store a file on the leader's card: {error}",
         error
     );
     ApiError::with_status(StatusCode::INSUFFICIENT_STORAGE, reason)

@@ -16,11 +16,11 @@ use tests::{
 
 use super::env;
 
-const PASSPHRASE: &str = "green otter paper violet";
+pub(super) const PASSPHRASE: &str = "green otter paper violet";
 const SOURCE: &str = "/api/v1/functions/openfaas-fn/hello/source";
 
 /// A bramble of one node, whose first visitor has come.
-fn fresh() -> Nodes {
+pub(super) fn fresh() -> Nodes {
     let mut nodes = Nodes::set(1, KEY);
     nodes.power_on(0);
     nodes.first_visit(0);
@@ -33,7 +33,7 @@ fn id(nodes: &mut Nodes) -> NodeId {
 }
 
 /// A new backup.
-fn back_up(nodes: &mut Nodes) -> Bytes {
+pub(super) fn back_up(nodes: &mut Nodes) -> Bytes {
     let answer = nodes.ask(0, "POST", "/api/v1/backup", &json!({"passphrase": PASSPHRASE}));
     assert_eq!(answer.status, 200, "{}", answer.text());
     let name = answer.header("content-disposition").to_owned();
@@ -42,7 +42,7 @@ fn back_up(nodes: &mut Nodes) -> Bytes {
 }
 
 /// Has a bramble restore `file`; returns the status and the answer.
-fn restore(nodes: &mut Nodes, file: Bytes, passphrase: &str, confirmed: bool) -> (u16, Value) {
+pub(super) fn restore(nodes: &mut Nodes, file: Bytes, passphrase: &str, confirmed: bool) -> (u16, Value) {
     let admin = nodes
         .visitor(0)
         .signed_in("admin", PASSWORD)

@@ -14,6 +14,7 @@ mod building;
 mod card_settings;
 mod cards;
 mod clocks;
+mod data_files;
 mod deploying;
 mod doctor;
 mod founding;

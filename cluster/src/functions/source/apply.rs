@@ -1,12 +1,15 @@
 //! State transitions for source code. Saving a new version does not restart the replicas.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use api::{FunctionName, FunctionSpec, NodeId, ToMessage, message, source::Source};
 
 use crate::{
     access::shares::{Exhausted, Resource},
-    functions::source::{MAX_BYTES, SourceVersion, bytes, retained_versions},
+    functions::{
+        data::{FileChanges, StoredFile, check_folders},
+        source::{MAX_BYTES, SourceVersion, bytes, retained_versions},
+    },
     state::{
         activity::{Event, QUIET},
         apply::{Change, Limits},
@@ -14,6 +17,14 @@ use crate::{
         outcome::Refusal,
     },
 };
+
+fn outdated_by(current: &SourceVersion) -> Refusal {
+    Refusal::SourceChanged {
+        version: current.version,
+        at: current.at,
+        by: current.by.clone(),
+    }
+}
 
 impl Change<'_> {
     /// Replaces the replicas, unless nothing but the source code differs.
@@ -29,8 +40,9 @@ impl Change<'_> {
             return self.change_source(&name, source, None);
         }
         let earlier = self.make_room(&name, &source)?;
+        let data = self.data_beside(&name, &source)?;
         self.put_function(spec, expect)?;
-        self.set_source(&name, source, earlier);
+        self.set_source(&name, source, data, earlier);
         Ok(())
     }
 
@@ -42,31 +54,91 @@ impl Change<'_> {
         source: Arc<Source>,
         based_on: Option<u64>,
     ) -> Result<(), Refusal> {
-        let function = self.state.function(name);
-        let function = function.ok_or_else(|| Refusal::NoSuchFunction(name.clone()))?;
-        let current = function.source.as_ref();
-        let current = current.ok_or_else(|| Refusal::NoSource(name.clone()))?;
+        let current = self.state.current_source(name)?;
         if current.source == source {
             return Ok(());
         }
-        if current.source.runtime != source.runtime || based_on.is_some_and(|seen| seen != current.version) {
-            return Err(Refusal::SourceChanged {
-                version: current.version,
-                at: current.at,
-                by: current.by.clone(),
-            });
+        let is_outdated = |seen| {
+            let mut replaced = source.files.keys().filter_map(|file| current.data.get(file));
+            !current.covers(seen) || replaced.any(|stored| stored.version > seen)
+        };
+        if current.source.runtime != source.runtime || based_on.is_some_and(is_outdated) {
+            return Err(outdated_by(current));
         }
-        let version = function.version;
         let earlier = self.make_room(name, &source)?;
-        self.set_source(name, source, earlier);
+        let data = self.data_beside(name, &source)?;
+        self.set_source(name, source, data, earlier);
+        self.update_replicas(name);
+        self.record_change(name);
+        Ok(())
+    }
+
+    /// Raises the version. The history gains an entry only if text files change too.
+    pub(crate) fn change_files(
+        &mut self,
+        name: &FunctionName,
+        based_on: u64,
+        changes: FileChanges,
+    ) -> Result<(), Refusal> {
+        let current = Arc::clone(self.state.current_source(name)?);
+        if current.version != based_on {
+            return Err(outdated_by(&current));
+        }
+        let mut data = current.data.clone();
+        for (path, file) in changes.data {
+            let (version, by) = (self.revision, self.actor.clone());
+            match file {
+                Some(file) => data.insert(path, StoredFile { file, version, by }),
+                None => data.remove(&path),
+            };
+        }
+        let next = match changes.source {
+            Some(source) => {
+                let earlier = self.make_room(name, &source)?;
+                self.set_source(name, Arc::clone(&source), BTreeMap::new(), earlier);
+                SourceVersion {
+                    data,
+                    by_run: changes.by_run,
+                    ..SourceVersion::new(self.revision, source, self.at, self.actor.clone())
+                }
+            }
+            None => SourceVersion {
+                data,
+                version: self.revision,
+                saved_as: Some(current.first_version()),
+                ..Arc::unwrap_or_clone(current)
+            },
+        };
+        if let Some(function) = self.state.functions.get_mut(name) {
+            Arc::make_mut(function).source = Some(Arc::new(next));
+        }
+        self.update_replicas(name);
+        Ok(())
+    }
+
+    /// Returns the data files that remain when `source` is saved. A text file replaces a data file of the same name.
+    fn data_beside(
+        &self,
+        name: &FunctionName,
+        source: &Source,
+    ) -> Result<BTreeMap<String, StoredFile>, Refusal> {
+        let current = self.state.current_source(name);
+        let mut data = current.map(|current| current.data.clone()).unwrap_or_default();
+        data.retain(|path, _| !source.files.contains_key(path));
+        if !data.is_empty() {
+            check_folders(source.files.keys().chain(data.keys())).map_err(Refusal::Quota)?;
+        }
+        Ok(data)
+    }
+
+    fn update_replicas(&mut self, name: &FunctionName) {
+        let version = self.state.function(name).map(|function| function.version);
         let its = self.state.replicas_of(name);
-        let its = its.filter(|(_, replica)| replica.version == version && !replica.is_draining());
+        let its = its.filter(|(_, replica)| Some(replica.version) == version && !replica.is_draining());
         let nodes: Vec<NodeId> = its.map(|(_, replica)| replica.node).collect();
         for node in nodes {
             self.desired_changed(node);
         }
-        self.record_change(name);
-        Ok(())
     }
 
     /// Returns the earlier versions that fit alongside a new one within the total limit. Dropping history lets users
@@ -97,7 +169,13 @@ impl Change<'_> {
     }
 
     /// Does nothing if the function has this source code already.
-    fn set_source(&mut self, name: &FunctionName, source: Arc<Source>, earlier: Vec<Arc<SourceVersion>>) {
+    fn set_source(
+        &mut self,
+        name: &FunctionName,
+        source: Arc<Source>,
+        data: BTreeMap<String, StoredFile>,
+        earlier: Vec<Arc<SourceVersion>>,
+    ) {
         let function = self
             .state
             .functions
@@ -113,10 +191,8 @@ impl Change<'_> {
         let function = Arc::make_mut(function);
         function.earlier_sources = earlier;
         function.source = Some(Arc::new(SourceVersion {
-            version: self.revision,
-            source,
-            at: self.at,
-            by: self.actor.clone(),
+            data,
+            ..SourceVersion::new(self.revision, source, self.at, self.actor.clone())
         }));
         if let Limits::Admitted {
             source_bytes: Some(budget),

@@ -35,12 +35,12 @@ fn items() -> Vec<Item> {
         unreachable!("the helpers return these actions")
     };
     let version = |version, word| {
-        Arc::new(SourceVersion {
+        Arc::new(SourceVersion::new(
             version,
-            source: source(word),
-            at: AT,
-            by: cluster::Actor::User("ada".to_owned()),
-        })
+            source(word),
+            AT,
+            cluster::Actor::User("ada".to_owned()),
+        ))
     };
     let namespace = Namespace {
         created: AT,

@@ -6,6 +6,7 @@
 mod app_updates;
 mod apps;
 mod backups;
+mod data_files;
 mod exclusions;
 mod helpers;
 mod packages;

@@ -153,8 +153,11 @@ async fn save(
                 .function(&full)
                 .ok_or_else(|| no_source(&namespace, &name))?;
             // If nothing changed, the version stays the same.
-            let saved = function.sources().rev().find(|saved| saved.version <= revision.0);
-            let version = saved.map_or(revision.0, |saved| saved.version);
+            let saved = function
+                .sources()
+                .rev()
+                .find(|saved| saved.first_version() <= revision.0);
+            let version = saved.map_or(revision.0, |saved| saved.version.min(revision.0));
             Ok(Json(v1::SourceSaved { version }).into_response())
         }
         Err(refusal) => {

@@ -1,0 +1,261 @@
+//! Holds the contents of local functions' data files in memory, once per hash.
+//!
+//! ```text
+//! <memory>/data/<SHA-256>                          never mounted
+//! <memory>/sources/quiz.ada/7/questions.csv        a hard link to it, which only the replicas of `quiz` see
+//! ```
+//!
+//! The link count shows whether a file is in use, so this needs no records and survives a restart of the agent.
+
+use std::{
+    fs::{self, Permissions},
+    io::{self, Write as _},
+    os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use api::{
+    FunctionName, Message, message,
+    packages::is_sha256,
+    source::{DATA_PREFIX, DataFile, DataFiles, MAX_DATA_BYTES},
+    text::replace,
+};
+use bytes::Bytes;
+use http::{Request, StatusCode};
+use http_body_util::{BodyExt as _, Limited};
+use tokio::{task::spawn_blocking, time::timeout};
+use transport::{Body, Client, Peer};
+
+use super::sandboxes_beside;
+use crate::engine::docker::write_through;
+
+/// The memory that all data files on a node may use, in bytes. On a Pi with 1 GB, this is about half of `/run`.
+const BUDGET: u64 = 96 << 20;
+
+/// The space that must stay free for Docker and the system, which share the file system.
+const RESERVE: u64 = 24 << 20;
+
+/// The time limit for fetching one file.
+const FETCH_LIMIT: Duration = Duration::from_secs(20);
+
+/// How long calls may go on using a replaced version, even if its memory is needed.
+const REPLACED_GRACE: Duration = Duration::from_secs(120);
+
+/// The contents of the data files on this node.
+#[derive(Clone, Debug)]
+pub(super) struct Cache {
+    folder: PathBuf,
+    sources: PathBuf,
+}
+
+impl Cache {
+    /// Returns the cache for the directory of all functions' source code.
+    pub(super) fn beside(sources: &Path) -> Self {
+        Self {
+            folder: sources.with_file_name("data"),
+            sources: sources.to_owned(),
+        }
+    }
+
+    /// Returns the path of `file`. An invalid hash gives a path that does not exist.
+    pub(super) fn path(&self, file: &DataFile) -> PathBuf {
+        self.folder.join(if is_sha256(&file.sha256) {
+            file.sha256.as_str()
+        } else {
+            "invalid"
+        })
+    }
+
+    /// Fetches those of a function's `files` that are missing.
+    pub(super) async fn fill(
+        &self,
+        bulk: &Client,
+        leader: Option<Peer>,
+        function: &FunctionName,
+        files: &DataFiles,
+    ) -> Result<(), Message> {
+        if self.missing_bytes(files) > 0 {
+            let (cache, wanted) = (self.clone(), files.clone());
+            if !spawn_blocking(move || cache.make_room(&wanted, BUDGET))
+                .await
+                .unwrap_or(false)
+            {
+                return Err(message!(
+                    "files.no-room",
+                    "this Pi has too little memory left for data files; delete large files or unused functions"
+                ));
+            }
+        }
+        for (name, file) in files {
+            if self.path(file).exists() {
+                continue;
+            }
+            let contents = timeout(FETCH_LIMIT, download(bulk, leader, function, file))
+                .await
+                .ok()
+                .flatten();
+            let (cache, file) = (self.clone(), file.clone());
+            let stored = spawn_blocking(move || cache.insert(&file, &contents?).ok()).await;
+            stored.ok().flatten().ok_or_else(|| {
+                message!(
+                    "files.unavailable",
+                    "its file {name} cannot be fetched from the controllers; if this continues, delete the file or upload it again",
+                    name = name.as_str()
+                )
+            })?;
+        }
+        Ok(())
+    }
+
+    fn insert(&self, file: &DataFile, contents: &[u8]) -> io::Result<()> {
+        if DataFile::of(contents) != *file {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        self.create()?;
+        replace(&self.path(file), 0o444, |output| {
+            output.write_all(contents)?;
+            output.set_permissions(Permissions::from_mode(0o444))
+        })
+    }
+
+    fn create(&self) -> io::Result<()> {
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&self.folder)
+    }
+
+    fn missing_bytes(&self, files: &DataFiles) -> u64 {
+        files
+            .values()
+            .filter(|file| !self.path(file).exists())
+            .map(|file| file.bytes)
+            .sum()
+    }
+
+    /// Removes the contents that no version links to, unless they are `wanted`. Returns the size of the rest.
+    pub(super) fn sweep(&self, wanted: &DataFiles) -> u64 {
+        let mut used = 0;
+        for path in entries(&self.folder) {
+            let Ok(found) = fs::metadata(&path) else { continue };
+            let is_needed = found.nlink() > 1 || wanted.values().any(|file| self.path(file) == path);
+            if is_needed || fs::remove_file(&path).is_err() {
+                used += found.len();
+            }
+        }
+        used
+    }
+
+    /// Returns whether the `wanted` files fit, if necessary after removing versions that were replaced a while ago.
+    fn make_room(&self, wanted: &DataFiles, budget: u64) -> bool {
+        let needed = self.missing_bytes(wanted);
+        let fits = || {
+            self.sweep(wanted) + needed <= budget
+                && self.create().is_ok()
+                && rustix::fs::statvfs(&self.folder)
+                    .is_ok_and(|space| space.f_bavail.saturating_mul(space.f_frsize) >= needed + RESERVE)
+        };
+        if fits() {
+            return true;
+        }
+        for function in entries(&self.sources) {
+            // A failure only means that less memory is freed.
+            _ = write_through(&sandboxes_beside(&self.sources), &function, || {
+                remove_replaced(&function)
+            });
+        }
+        fits()
+    }
+}
+
+fn entries(folder: &Path) -> Vec<PathBuf> {
+    fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
+        .collect()
+}
+
+fn remove_replaced(function: &Path) -> io::Result<()> {
+    let pointer = function.join("current");
+    if fs::metadata(&pointer)?
+        .modified()?
+        .elapsed()
+        .is_ok_and(|age| age < REPLACED_GRACE)
+    {
+        return Ok(());
+    }
+    let current = function.join(fs::read_to_string(pointer)?);
+    let mut replaced = entries(function)
+        .into_iter()
+        .filter(|path| path.is_dir() && *path != current);
+    replaced.try_for_each(fs::remove_dir_all)
+}
+
+async fn download(
+    bulk: &Client,
+    leader: Option<Peer>,
+    function: &FunctionName,
+    file: &DataFile,
+) -> Option<Bytes> {
+    let request = Request::get(format!("{DATA_PREFIX}{function}/{}", file.sha256));
+    let request = request.body(Body::empty()).ok()?;
+    let response = bulk.request(leader?, request).await.ok()?;
+    if response.status() != StatusCode::OK {
+        return None;
+    }
+    let body = Limited::new(response.into_body(), MAX_DATA_BYTES)
+        .collect()
+        .await
+        .ok()?;
+    Some(body.to_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use api::source::{Runtime, Source, SourceAnswer};
+
+    use super::*;
+    use crate::files::{Kind as _, sources::SourceFiles};
+
+    #[test]
+    fn only_files_of_versions_that_were_replaced_a_while_ago_make_room() {
+        let memory = tempfile::tempdir().unwrap();
+        let cache = Cache::beside(&memory.path().join("sources"));
+        let quiz = cache.sources.join("quiz.ada");
+        fs::create_dir_all(&quiz).unwrap();
+        let files = |contents: &[u8]| DataFiles::from([("my data/größe".to_owned(), DataFile::of(contents))]);
+        for (version, contents) in [(1, b"one"), (2, b"two")] {
+            cache.insert(&DataFile::of(contents), contents).unwrap();
+            let source = Source {
+                runtime: Runtime::Python,
+                files: Default::default(),
+            };
+            let answer = SourceAnswer {
+                version,
+                source,
+                packages: None,
+                data: files(contents),
+            };
+            SourceFiles::write(&quiz, &answer).unwrap();
+        }
+        assert!(cache.insert(&DataFile::of(b"new"), b"bad").is_err());
+        assert!(!cache.make_room(&files(b"new"), 6));
+        assert_eq!(fs::read(quiz.join("1/my data/größe")).unwrap(), b"one");
+
+        let pointer = fs::File::open(quiz.join("current")).unwrap();
+        pointer
+            .set_modified(SystemTime::now() - 2 * REPLACED_GRACE)
+            .unwrap();
+        assert!(cache.make_room(&files(b"new"), 6));
+        assert!(!cache.make_room(&files(b"new"), 5));
+        assert_eq!(fs::read(quiz.join("2/my data/größe")).unwrap(), b"two");
+
+        fs::remove_dir_all(quiz).unwrap();
+        assert_eq!(cache.sweep(&DataFiles::new()), 0);
+    }
+}

@@ -1,0 +1,241 @@
+//! Decides how a function's data files may change (docs/internals/decisions/0052-data-files.md).
+//!
+//! The state lists the files by hash, and the controller stores their contents. As with other
+//! [shares](crate::access::shares), `openfaas-fn` has a pool to itself, and all other namespaces draw on a second one.
+
+pub mod runs;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use api::{
+    FunctionName, Message, ToMessage,
+    ids::DEFAULT_NAMESPACE,
+    message,
+    packages::REQUIREMENTS_FILE,
+    source::{DataFile, Source, SourceError, check_data_name, check_data_size, folders},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    access::shares::Tier,
+    functions::source::SourceVersion,
+    state::{State, command::Actor, outcome::Refusal, versions::Release},
+};
+
+/// The size of each pool, in bytes.
+pub const POOL: u64 = 128 << 20;
+
+/// The storage charged for each name in addition to its contents. This limits the size of the replicated state.
+pub const ENTRY_BYTES: u64 = 16 << 10;
+
+/// A data file of a function.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredFile {
+    /// Its contents.
+    pub file: DataFile,
+    /// The first version that had these contents.
+    pub version: u64,
+    /// The user who uploaded it, or whose run wrote it.
+    pub by: Actor,
+}
+
+/// Changes to the files of one function.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FileChanges {
+    /// The new contents of each data file, or `None` to delete it.
+    pub data: BTreeMap<String, Option<DataFile>>,
+    /// The new source code, if text files change too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<Arc<Source>>,
+    /// Whether a console run made the changes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub by_run: bool,
+}
+
+impl FileChanges {
+    /// Whether nothing changes.
+    pub fn is_empty(&self) -> bool {
+        self.data.is_empty() && self.source.is_none()
+    }
+
+    /// Stores `file` at `path`, or deletes `path` if there is no file. Either replaces a text file of that name.
+    pub fn set(&mut self, current: &SourceVersion, path: &str, file: Option<DataFile>) {
+        if current.source.files.contains_key(path) {
+            let source = self.source.get_or_insert_with(|| Arc::clone(&current.source));
+            Arc::make_mut(source).files.remove(path);
+        }
+        if current.data.get(path).map(|stored| &stored.file) != file.as_ref() {
+            self.data.insert(path.to_owned(), file);
+        }
+    }
+
+    /// Gives a pupil's `copy` the data files of the `original`, except where the pupil has written their own.
+    pub fn for_copy(original: &SourceVersion, copy: &SourceVersion, pupil: &str) -> Self {
+        let (mut changes, pupil) = (Self::default(), Actor::User(pupil.to_owned()));
+        for path in original.data.keys().chain(copy.data.keys()) {
+            if copy.data.get(path).is_none_or(|stored| stored.by != pupil) {
+                changes.set(
+                    copy,
+                    path,
+                    original.data.get(path).map(|stored| stored.file.clone()),
+                );
+            }
+        }
+        changes
+    }
+}
+
+impl State {
+    /// Returns the current source code of the function `name`.
+    ///
+    /// # Errors
+    /// Fails if there is no such function, or if it runs an image.
+    pub fn current_source(&self, name: &FunctionName) -> Result<&Arc<SourceVersion>, Refusal> {
+        let function = self
+            .function(name)
+            .ok_or_else(|| Refusal::NoSuchFunction(name.clone()))?;
+        function
+            .source
+            .as_ref()
+            .ok_or_else(|| Refusal::NoSource(name.clone()))
+    }
+
+    /// Returns the data files that functions need, including those of replicas that are being replaced.
+    pub fn data_in_use(&self) -> impl Iterator<Item = &DataFile> {
+        let sources = self
+            .functions()
+            .values()
+            .flat_map(|function| function.source.iter().chain(function.older_sources.values()));
+        sources
+            .flat_map(|source| source.data.values())
+            .map(|stored| &stored.file)
+    }
+
+    /// Whether data files have left anything in the state that earlier releases cannot read.
+    pub fn uses_data_files(&self) -> bool {
+        let mut sources = self
+            .functions()
+            .values()
+            .flat_map(|function| function.sources().chain(function.older_sources.values()));
+        sources.any(|source| source.needs_0_8())
+    }
+}
+
+/// Checks that an upload or a run may change the file at `path`.
+///
+/// # Errors
+/// Fails for an invalid name, for the handler and for the list of packages.
+pub fn check_path(source: &Source, path: &str) -> Result<(), Message> {
+    if [source.runtime.handler(), REQUIREMENTS_FILE].contains(&path) {
+        return Err(message!(
+            "files.reserved",
+            "{name} is source code; change it in the editor",
+            name = path
+        ));
+    }
+    check_data_name(path)
+}
+
+/// Checks that none of `paths` is also a folder.
+pub(crate) fn check_folders<'a>(paths: impl Iterator<Item = &'a String>) -> Result<(), Message> {
+    let paths: BTreeSet<&str> = paths.map(String::as_str).collect();
+    let clash = paths
+        .iter()
+        .copied()
+        .flat_map(folders)
+        .find(|folder| paths.contains(folder));
+    clash.map_or(Ok(()), |folder| {
+        Err(SourceError::Folder(folder.to_owned()).message())
+    })
+}
+
+/// Checks `changes` to the `current` files of the function `name` against all limits. A change that needs no more
+/// storage always fits the shares.
+///
+/// # Errors
+/// A message that names the limit.
+pub fn admit(
+    state: &State,
+    name: &FunctionName,
+    current: &SourceVersion,
+    changes: &FileChanges,
+) -> Result<(), Message> {
+    let (before, mut after) = (current.data_files(), current.data_files());
+    for (path, file) in &changes.data {
+        after.remove(path);
+        after.extend(file.clone().map(|file| (path.clone(), file)));
+    }
+    let source = changes.source.as_ref().unwrap_or(&current.source);
+    check_folders(source.files.keys().chain(after.keys()))?;
+    check_data_size(after.len(), after.values().map(|file| file.bytes).sum())?;
+    if changes.data.values().any(Option::is_some) {
+        check_nodes(state, name)?;
+    }
+
+    let exceeds = |limit: u64, counts: &dyn Fn(&str) -> bool| {
+        let others = state
+            .functions()
+            .iter()
+            .filter(|(other, _)| *other != name && counts(other.namespace()));
+        let others = others.filter_map(|(_, function)| function.source.as_ref());
+        let others = others
+            .flat_map(|source| source.data.values())
+            .map(|stored| &stored.file);
+        storage(others.clone().chain(after.values())) > limit.max(storage(others.chain(before.values())))
+    };
+    let namespace = name.namespace();
+    let share = match Tier::of(state, namespace) {
+        Tier::Default => POOL,
+        Tier::Ordinary => POOL / 4,
+        Tier::Pupil => 12 << 20,
+    };
+    if exceeds(share, &|other| other == namespace) {
+        return Err(message!(
+            "files.share-full",
+            "the data files of namespace {namespace} would exceed its share of {limit} MiB; delete files that you no longer need",
+            namespace,
+            limit = share >> 20
+        ));
+    }
+    if namespace != DEFAULT_NAMESPACE && exceeds(POOL, &|other| other != DEFAULT_NAMESPACE) {
+        return Err(message!(
+            "files.pool-full",
+            "the data files of all namespaces would exceed the limit of {limit} MiB; ask an admin to remove unused functions",
+            limit = POOL >> 20
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the storage charged for `files`. Identical contents count once.
+fn storage<'a>(files: impl Iterator<Item = &'a DataFile>) -> u64 {
+    let mut seen = BTreeSet::new();
+    files
+        .map(|file| ENTRY_BYTES + if seen.insert(&file.sha256) { file.bytes } else { 0 })
+        .sum()
+}
+
+/// Checks that the controllers can store data files, and that the function's replicas would receive them.
+fn check_nodes(state: &State, name: &FunctionName) -> Result<(), Message> {
+    let hosts: BTreeSet<_> = state.replicas_of(name).map(|(_, replica)| replica.node).collect();
+    let involved = state
+        .nodes()
+        .iter()
+        .filter(|(id, node)| node.controller || hosts.contains(*id));
+    let old = involved.filter(|(_, node)| Release::of(&node.facts.version) < Release::V0_8);
+    let nodes: Vec<&str> = old.map(|(_, node)| node.facts.name.as_str()).collect();
+    match nodes.is_empty() {
+        true => Ok(()),
+        false => Err(message!(
+            "files.nodes-outdated",
+            "data files need version 0.8; ask an admin to update {nodes}",
+            nodes = nodes.join(", ")
+        )),
+    }
+}

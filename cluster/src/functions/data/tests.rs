@@ -1,0 +1,227 @@
+use api::source::{DataFiles, MAX_DATA_FILES, RunFiles, Runtime};
+
+use super::*;
+use crate::{
+    FunctionAction,
+    state::command::Expect,
+    testing::{World, bramble, name, refused, spec},
+};
+
+fn source(files: &[(&str, &str)]) -> Arc<Source> {
+    let files = files
+        .iter()
+        .map(|(path, text)| ((*path).to_owned(), (*text).to_owned()));
+    Arc::new(Source {
+        runtime: Runtime::Python,
+        files: files.collect(),
+    })
+}
+
+fn deploy(function: &str) -> FunctionAction {
+    FunctionAction::DeploySource {
+        spec: spec(&format!(r#"{function},"image":"bramble/python""#)),
+        source: source(&[("handler.py", "one"), ("best.txt", "0")]),
+        expect: Expect::Any,
+    }
+}
+
+fn game() -> World {
+    bramble().current_node(1).does(deploy("game"))
+}
+
+fn edit(files: &[(&str, &str)], based_on: u64) -> FunctionAction {
+    FunctionAction::ChangeSource {
+        name: name("game"),
+        source: source(files),
+        based_on: Some(based_on),
+    }
+}
+
+fn current(world: &World) -> Arc<SourceVersion> {
+    Arc::clone(world.state.current_source(&name("game")).unwrap())
+}
+
+fn commit(world: &mut World, name: FunctionName, changes: FileChanges) -> Result<(), Message> {
+    let current = world.state.current_source(&name).unwrap();
+    admit(&world.state, &name, current, &changes)?;
+    let based_on = current.version;
+    if !changes.is_empty() {
+        world
+            .apply(FunctionAction::ChangeFiles {
+                name,
+                based_on,
+                changes,
+            })
+            .into_result()
+            .unwrap();
+    }
+    Ok(())
+}
+
+/// Keeps the files of a run, and returns its report.
+fn keep(world: &mut World, base: u64, files: &[(&str, Option<&str>)]) -> String {
+    let changes = files
+        .iter()
+        .map(|(path, text)| ((*path).to_owned(), text.map(Vec::from)));
+    let run = RunFiles {
+        function: name("game"),
+        user: "ada".to_owned(),
+        base,
+        changes: changes.collect(),
+    };
+    let written: DataFiles = run
+        .changes
+        .iter()
+        .filter_map(|(path, bytes)| Some((path.clone(), DataFile::of(bytes.as_ref()?))))
+        .collect();
+    let (changes, report) = runs::merge(&world.state, &current(world), &run, &written);
+    commit(world, run.function, changes).unwrap();
+    report.unwrap_or_default().to_string()
+}
+
+/// Uploads a file whose contents are identified by its path.
+fn upload(world: &mut World, function: &str, path: &str, mib: u64) -> Result<(), Message> {
+    let file = DataFile {
+        bytes: mib << 20,
+        ..DataFile::of(path.as_bytes())
+    };
+    let data = [(path.to_owned(), Some(file))].into();
+    commit(
+        world,
+        name(function),
+        FileChanges {
+            data,
+            ..FileChanges::default()
+        },
+    )
+}
+
+#[test]
+fn an_editor_conflicts_only_with_kept_files_that_it_would_overwrite() {
+    let mut world = game();
+    let opened = current(&world).version;
+    keep(&mut world, opened, &[("log.txt", Some("1"))]);
+    let overwrites = edit(&[("handler.py", "two"), ("log.txt", "")], opened);
+    assert!(matches!(
+        refused(&mut world, overwrites),
+        Refusal::SourceChanged { .. }
+    ));
+    world = world.does(edit(&[("handler.py", "two"), ("best.txt", "0")], opened));
+    assert!(current(&world).data.contains_key("log.txt"));
+
+    let opened = current(&world).version;
+    keep(&mut world, opened, &[("best.txt", Some("9"))]);
+    let undoes = edit(&[("handler.py", "three"), ("best.txt", "0")], opened);
+    assert!(matches!(
+        refused(&mut world, undoes),
+        Refusal::SourceChanged { .. }
+    ));
+}
+
+#[test]
+fn a_run_never_overwrites_a_newer_file_and_keeps_the_rest() {
+    let mut world = game();
+    let base = current(&world).version;
+    world = world.does(edit(&[("handler.py", "two"), ("best.txt", "edited")], base));
+    upload(&mut world, "game", "cat.png", 1).unwrap();
+    let files = [
+        ("best.txt", Some("9")),
+        ("cat.png", None),
+        ("handler.py", None),
+        ("../x", Some("")),
+        ("log.txt", Some("1")),
+    ];
+    let report = keep(&mut world, base, &files);
+    assert!(
+        report.starts_with("4 files were not kept") && report.contains("best.txt was changed"),
+        "{report}"
+    );
+    let kept = current(&world);
+    assert_eq!(
+        kept.source,
+        source(&[("handler.py", "two"), ("best.txt", "edited")])
+    );
+    assert_eq!(Vec::from_iter(kept.data.keys()), ["cat.png", "log.txt"]);
+    // The same request again, as after a change of leader.
+    assert_eq!((keep(&mut world, base, &files), current(&world)), (report, kept));
+}
+
+#[test]
+fn frequent_runs_leave_the_history_intact() {
+    let mut world = game();
+    for round in 0..15 {
+        let (base, best, next) = (
+            current(&world).version,
+            round.to_string(),
+            (round + 1).to_string(),
+        );
+        world = world.does(edit(&[("handler.py", &next), ("best.txt", &best)], base));
+        assert_eq!(keep(&mut world, base, &[("best.txt", Some(&next))]), "");
+        upload(&mut world, "game", &next, 0).unwrap();
+    }
+    let function = world.state.function(&name("game")).unwrap();
+    assert_eq!(function.sources().filter(|saved| !saved.by_run).count(), 16);
+    assert!(function.earlier_sources.iter().all(|saved| saved.data.is_empty()));
+}
+
+#[test]
+fn a_text_file_becomes_a_data_file_when_it_outgrows_the_source_code() {
+    let mut world = game();
+    let base = current(&world).version;
+    keep(&mut world, base, &[("best.txt", Some(&"9".repeat(200_000)))]);
+    let kept = current(&world);
+    assert_eq!(
+        (kept.source.files.len(), kept.data["best.txt"].file.bytes),
+        (1, 200_000)
+    );
+    keep(&mut world, kept.version, &[("best.txt", None)]);
+    assert_eq!(world.state.data_in_use().count(), 0);
+}
+
+#[test]
+fn functions_namespaces_and_the_pool_have_limits() {
+    let pupils: Vec<String> = (0..16).map(|number| format!("p{number}")).collect();
+    let mut world = game().lesson(&Vec::from_iter(pupils.iter().map(String::as_str)));
+    for pupil in &pupils {
+        let function = format!("a.{pupil}");
+        world = world.does(deploy(&function));
+        let result = upload(&mut world, &function, pupil, 8);
+        assert_eq!(
+            result.is_err_and(|error| error.contains("all namespaces")),
+            pupil == "p15"
+        );
+    }
+    world = world.does(deploy("b.p0"));
+    assert!(
+        upload(&mut world, "a.p0", "more", 1)
+            .unwrap_err()
+            .contains("total of 8 MiB")
+    );
+    assert!(
+        upload(&mut world, "b.p0", "more", 5)
+            .unwrap_err()
+            .contains("share of 12 MiB")
+    );
+    // Identical contents count once, and `openfaas-fn` has its own pool.
+    upload(&mut world, "a.p15", "p0", 8).unwrap();
+    upload(&mut world, "game", "more", 8).unwrap();
+    let accepted =
+        (0..MAX_DATA_FILES).filter(|number| upload(&mut world, "game", &number.to_string(), 0).is_ok());
+    assert_eq!(accepted.count(), MAX_DATA_FILES - 1);
+}
+
+#[test]
+fn older_nodes_never_run_a_function_without_its_data_files() {
+    let old = |facts: &mut api::NodeFacts| "0.7.0".clone_into(&mut facts.version);
+    let mut world = game().node_with(2, 924, old).scaled("game", 2).settled();
+    assert!(
+        upload(&mut world, "game", "cat.png", 1)
+            .unwrap_err()
+            .contains("need version 0.8")
+    );
+
+    let mut world = game();
+    upload(&mut world, "game", "cat.png", 1).unwrap();
+    let world = world.node_with(2, 924, old).scaled("game", 2).settled();
+    assert_eq!(world.spread("game"), [(1, 2)]);
+}

@@ -1,0 +1,174 @@
+//! The routes for a function's data files. Even reading needs the right to change the function, because its programs can
+//! write anything into them.
+
+use api::{
+    FunctionName, ToMessage,
+    ids::DEFAULT_NAMESPACE,
+    message,
+    source::{DataFile, MAX_DATA_BYTES, too_much_data},
+    v1,
+};
+use axum::{
+    Extension, Json,
+    body::Body,
+    extract::{Path, State},
+    response::{IntoResponse, Response},
+};
+use cluster::{
+    access::permissions::Permission::ChangeFunctions,
+    functions::data::{FileChanges, check_path},
+};
+use http::{StatusCode, header};
+
+use super::check_access;
+use crate::{
+    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, put},
+    packages::{Incoming, Packages, copies::streamed},
+};
+
+const PATH: &str = "/api/v1/functions/{namespace}/{name}/files/{file}";
+
+const BYTES: &str = "application/octet-stream";
+
+pub(in crate::packages) fn routes() -> Vec<Route<Packages>> {
+    vec![
+        get(PATH, ChangeFunctions, download)
+            .doc(Tag::Functions, "Download a data file")
+            .describe(|op| op.returns_file(BYTES)),
+        put(PATH, ChangeFunctions, upload)
+            .doc(Tag::Functions, "Add or replace a data file")
+            .describe(|op| op.file_body(BYTES)),
+        delete(PATH, ChangeFunctions, remove).doc(Tag::Functions, "Delete a data file"),
+    ]
+}
+
+/// A data file that a user may access. It need not exist.
+struct Target {
+    user: String,
+    function: FunctionName,
+    path: String,
+    existing: Option<DataFile>,
+}
+
+impl Target {
+    fn new(
+        packages: &Packages,
+        user: String,
+        (namespace, name, path): (String, String, String),
+    ) -> Result<Self, ApiError> {
+        let function =
+            FunctionName::new(&name, &namespace).map_err(|error| ApiError::not_found(error.message()))?;
+        let state = packages.bramble.state();
+        check_access(&state, &user, &function)?;
+        let current = state.current_source(&function)?;
+        check_path(&current.source, &path).map_err(ApiError::bad_request)?;
+        let existing = current.data.get(&path).map(|stored| stored.file.clone());
+        Ok(Self {
+            user,
+            function,
+            path,
+            existing,
+        })
+    }
+
+    fn existing(&self) -> Result<&DataFile, ApiError> {
+        self.existing.as_ref().ok_or_else(|| {
+            ApiError::not_found(message!(
+                "files.not-found",
+                "there is no data file named {name}",
+                name = self.path
+            ))
+        })
+    }
+
+    async fn set(
+        &self,
+        packages: &Packages,
+        contents: Option<Incoming>,
+    ) -> Result<Json<v1::SourceSaved>, V1Error> {
+        // An upload can take long enough for the user's rights to change.
+        check_access(&packages.bramble.state(), &self.user, &self.function)?;
+        let file = contents.as_ref().map(|incoming| DataFile {
+            sha256: incoming.sha256(),
+            bytes: incoming.bytes,
+        });
+        let changed = packages.change_files(
+            &self.user,
+            &self.function,
+            Vec::from_iter(contents),
+            |_, current| {
+                let mut changes = FileChanges::default();
+                changes.set(current, &self.path, file.clone());
+                changes
+            },
+        );
+        let version = changed.await?;
+        Ok(Json(v1::SourceSaved { version }))
+    }
+}
+
+async fn download(
+    State(packages): State<Packages>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(path): Path<(String, String, String)>,
+) -> Result<Response, V1Error> {
+    let target = Target::new(&packages, user, path)?;
+    let file = packages
+        .open_file(&target.existing()?.sha256)
+        .await
+        .ok_or_else(|| {
+            ApiError::unavailable(message!(
+                "files.lost",
+                "no running controller has the file {name}; switch on all Pis, or upload it again",
+                name = target.path
+            ))
+        })?;
+    // A browser must never treat a user's file as a page of the portal.
+    let headers = [
+        (header::CONTENT_TYPE, BYTES),
+        (header::CONTENT_DISPOSITION, "attachment"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    Ok((headers, streamed(file)).into_response())
+}
+
+async fn upload(
+    State(packages): State<Packages>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(path): Path<(String, String, String)>,
+    body: Body,
+) -> Result<Json<v1::SourceSaved>, V1Error> {
+    let target = Target::new(&packages, user, path)?;
+    let namespace = target.function.namespace();
+    let share = if namespace == DEFAULT_NAMESPACE { 32 } else { 2 };
+    let _permit = packages
+        .data_limits
+        .uploads
+        .take(namespace, 1, share)
+        .ok_or_else(|| {
+            let reason = message!(
+                "files.busy",
+                "other files are still being uploaded; try again when they have finished"
+            );
+            ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, reason)
+        })?;
+    let mut incoming = packages.store.begin().await?;
+    if !incoming
+        .add_all(body.into_data_stream(), MAX_DATA_BYTES as u64)
+        .await?
+    {
+        return Err(ApiError::with_status(StatusCode::PAYLOAD_TOO_LARGE, too_much_data()).into());
+    }
+    target.set(&packages, Some(incoming)).await
+}
+
+async fn remove(
+    State(packages): State<Packages>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(path): Path<(String, String, String)>,
+) -> Result<Json<v1::SourceSaved>, V1Error> {
+    let target = Target::new(&packages, user, path)?;
+    target.existing()?;
+    target.set(&packages, None).await
+}

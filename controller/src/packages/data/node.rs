@@ -1,0 +1,121 @@
+//! Sends data files to the nodes that run their function, and keeps the files of console runs.
+
+use api::{
+    FunctionName, NodeId, message,
+    source::{DataFile, DataFiles, KeptFiles, MAX_DATA_BYTES, MAX_DATA_FILES, RunFiles, too_much_data},
+    versioned::{decode, encode},
+};
+use axum::body::Body;
+use cluster::{
+    State,
+    access::permissions::Denied,
+    functions::{data::runs::merge, source::granted},
+};
+use http::StatusCode;
+use tokio::{task::spawn_blocking, time::timeout};
+
+use super::check_access;
+use crate::{
+    http::{ApiError, NodeRequest},
+    packages::{Packages, copies::streamed, store::SILENCE},
+};
+
+/// Sends a data file, if it belongs to a function that the calling node has to run.
+pub(in crate::packages) async fn serve(packages: Packages, request: NodeRequest) -> Result<Body, StatusCode> {
+    let (from, path) = (request.from, request.rest);
+    let (function, sha256) = path.split_once('/').ok_or(StatusCode::NOT_FOUND)?;
+    let function: FunctionName = function.parse().map_err(|_| StatusCode::NOT_FOUND)?;
+    let is_granted = granted(&packages.bramble.state(), from, &function)
+        .is_some_and(|source| source.data.values().any(|stored| stored.file.sha256 == sha256));
+    if !is_granted {
+        return Err(StatusCode::NOT_FOUND);
+    }
+    packages
+        .open_file(sha256)
+        .await
+        .map(streamed)
+        .ok_or(StatusCode::NOT_FOUND)
+}
+
+/// Keeps the files of a run on the calling node.
+pub(in crate::packages) async fn keep(
+    packages: Packages,
+    request: NodeRequest,
+) -> Result<(StatusCode, Vec<u8>), StatusCode> {
+    const RETRY: StatusCode = StatusCode::SERVICE_UNAVAILABLE;
+    // Waiting with an unread body would hold up the other requests on this connection.
+    let _turn = packages.data_limits.runs.try_acquire().map_err(|_| RETRY)?;
+    if !packages.bramble.is_leader() {
+        return Err(RETRY);
+    }
+    let from = request.from;
+    let body = timeout(SILENCE, request.bytes(MAX_DATA_BYTES / 2 * 3))
+        .await
+        .map_err(|_| RETRY)??;
+    let run = spawn_blocking(move || decode::<RunFiles>(&body).ok()).await;
+    let run = run.ok().flatten().ok_or(StatusCode::BAD_REQUEST)?;
+    Ok(
+        match store(&packages, from, &run).await.map_err(ApiError::into_parts) {
+            Ok(kept) => (StatusCode::OK, encode(&kept)),
+            Err((status, reason)) => (status, encode(&KeptFiles::failed(reason))),
+        },
+    )
+}
+
+fn check_run(state: &State, from: NodeId, run: &RunFiles) -> Result<(), ApiError> {
+    // Pausing a lesson ends its runs and removes its replicas, but must not cost pupils their files.
+    match check_access(state, &run.user, &run.function) {
+        Ok(()) | Err(Denied::Paused { .. }) => {}
+        Err(denied) => return Err(denied.into()),
+    }
+    state.current_source(&run.function)?;
+    let is_stopped = state
+        .function(&run.function)
+        .is_some_and(|function| state.wanted(function) == 0);
+    if !is_stopped
+        && !state
+            .replicas_of(&run.function)
+            .any(|(_, replica)| replica.node == from)
+    {
+        return Err(ApiError::forbidden(message!(
+            "files.function-moved",
+            "the function has moved to another Pi; run it again"
+        )));
+    }
+    Ok(())
+}
+
+async fn store(packages: &Packages, from: NodeId, run: &RunFiles) -> Result<KeptFiles, ApiError> {
+    check_run(&packages.bramble.state(), from, run)?;
+    // Each file stays open until it is stored. The limit leaves room for the text files.
+    if run.changes.values().flatten().count() > 2 * MAX_DATA_FILES {
+        return Err(ApiError::forbidden(too_much_data()));
+    }
+    let (mut written, mut contents) = (DataFiles::new(), Vec::new());
+    for (path, bytes) in &run.changes {
+        let Some(bytes) = bytes else { continue };
+        let mut incoming = packages.store.begin().await?;
+        for piece in bytes.chunks(256 << 10) {
+            incoming.add(piece).await?;
+        }
+        written.insert(
+            path.clone(),
+            DataFile {
+                sha256: incoming.sha256(),
+                bytes: incoming.bytes,
+            },
+        );
+        contents.push(incoming);
+    }
+    let mut problem = None;
+    let changed = packages.change_files(&run.user, &run.function, contents, |state, current| {
+        let (changes, report) = merge(state, current, run, &written);
+        problem = report;
+        changes
+    });
+    let version = changed.await?;
+    Ok(KeptFiles {
+        version: (version != run.base).then_some(version),
+        problem: problem.map(Into::into),
+    })
+}

@@ -1,0 +1,160 @@
+//! Data files, from the API to the controllers' cards and the folders that replicas read.
+
+use std::{fs, io::Read as _, time::Duration};
+
+use api::{NodeId, source::MAX_DATA_BYTES};
+use serde_json::{Value, json};
+use tests::{
+    demo::Answer,
+    in_process::Nodes,
+    table::{KEY, PASSWORD},
+};
+
+use super::{
+    backup::{PASSPHRASE, back_up, fresh, restore},
+    lessons::joined,
+    that,
+};
+
+const SOURCE: &str = "/api/v1/functions/openfaas-fn/quiz/source";
+const FILES: &str = "/api/v1/functions/openfaas-fn/quiz/files";
+const PICTURE: &[u8] = b"\x89PNG\0";
+
+fn quiz(code: &str) -> Value {
+    json!({"service": "quiz", "source": {"runtime": "python", "files": {"handler.py": code}}})
+}
+
+fn upload(nodes: &mut Nodes, name: &str, contents: &[u8]) -> Answer {
+    let admin = nodes.visitor(0).signed_in("admin", PASSWORD);
+    let sent = nodes.send_bytes(&admin, "PUT", &format!("{FILES}/{name}"), contents.to_vec());
+    nodes.answer_to(sent).unwrap()
+}
+
+fn deploy_with_picture(nodes: &mut Nodes) {
+    nodes.change(0, "POST", "/system/functions", &quiz("one"));
+    let uploaded = upload(nodes, "cat.png", PICTURE);
+    assert_eq!(uploaded.status, 200, "{}", uploaded.text());
+}
+
+fn id(node: &Value) -> NodeId {
+    serde_json::from_value(node["id"].clone()).unwrap()
+}
+
+/// Waits until `count` nodes are up, and their replicas can read the picture.
+fn wait_for_picture(nodes: &mut Nodes, through: usize, count: usize) {
+    for node in nodes.wait_for_up(through, count) {
+        let home = agent::files::sources::home(id(&node)).join("quiz.openfaas-fn");
+        nodes.wait("the picture to reach the node", |_| {
+            let current = fs::read_to_string(home.join("current")).ok()?;
+            (fs::read(home.join(current).join("cat.png")).ok()? == PICTURE).then_some(())
+        });
+    }
+}
+
+#[test]
+fn a_data_file_survives_older_clients_and_the_loss_of_the_leader() {
+    let mut nodes = Nodes::set(3, KEY);
+    nodes.power_on_all();
+    nodes.first_visit(0);
+    nodes.wait("three voters", |nodes| {
+        (nodes.up(0).iter().filter(|node| node["votes"] == true).count() == 3).then_some(())
+    });
+    let up = nodes.up(0);
+    deploy_with_picture(&mut nodes);
+    let (leader, other) = (
+        nodes.number(&that(&up, "leader", true)),
+        nodes.number(&that(&up, "leader", false)),
+    );
+    nodes.unplug(leader);
+    nodes.wait("a new leader", |nodes| {
+        let saved = nodes.ask(other, "PUT", SOURCE, &json!({"files": {"handler.py": "two"}}));
+        (saved.status == 200).then_some(())
+    });
+    nodes.wait_for_up(other, 2);
+    let mut everywhere = quiz("three");
+    everywhere["labels"] = json!({"com.openfaas.scale.min": "2"});
+    nodes.change(other, "PUT", "/system/functions", &everywhere);
+    wait_for_picture(&mut nodes, other, 2);
+    up.iter().map(id).for_each(node::traces::forget_secrets);
+}
+
+#[test]
+fn a_data_file_outlasts_the_clean_up_and_is_restored_from_a_backup() {
+    let mut lost = fresh();
+    deploy_with_picture(&mut lost);
+    lost.pass(Duration::from_secs(31 * 60));
+    let file = back_up(&mut lost);
+    node::traces::forget_secrets(id(&lost.up(0)[0]));
+    drop(lost);
+
+    let mut nodes = fresh();
+    let (status, restored) = restore(&mut nodes, file, PASSPHRASE, false);
+    assert_eq!(status, 200, "{restored}");
+    nodes.wait("the function to respond", |nodes| {
+        nodes.invoke(0, "quiz").then_some(())
+    });
+    wait_for_picture(&mut nodes, 0, 1);
+
+    let path = format!("{FILES}/cat.png");
+    nodes.change(0, "DELETE", &path, &Value::Null);
+    assert_eq!(nodes.ask(0, "GET", &path, &Value::Null).status, 404);
+    for (name, bytes, status) in [
+        ("..%2Fx", 1, 400),
+        ("handler.py", 1, 400),
+        ("handler.py%2Fx", 1, 403),
+        ("film", MAX_DATA_BYTES + 1, 413),
+        ("empty", 0, 200),
+    ] {
+        assert_eq!(upload(&mut nodes, name, &vec![0; bytes]).status, status, "{name}");
+    }
+    node::traces::forget_secrets(id(&nodes.up(0)[0]));
+}
+
+#[test]
+fn pupils_get_copies_of_data_files_and_can_reach_only_their_own() {
+    let mut nodes = fresh();
+    deploy_with_picture(&mut nodes);
+    let lesson = nodes.ask(0, "POST", "/api/v1/lessons", &json!({})).json();
+    let code = lesson["code"].as_str().unwrap();
+    let answer = nodes.answer(
+        &nodes.visitor(0),
+        "POST",
+        "/api/v1/join",
+        &json!({"code": code, "name": "Ada"}),
+    );
+    let ada = joined(&nodes, 0, &answer);
+    for method in ["GET", "PUT", "DELETE"] {
+        assert_eq!(
+            nodes
+                .answer(&ada, method, &format!("{FILES}/cat.png"), &Value::Null)
+                .status,
+            403,
+            "{method}"
+        );
+    }
+
+    let (copy, original) = (
+        format!("/api/v1/lessons/{code}/copy"),
+        json!({"function": "quiz.openfaas-fn"}),
+    );
+    let own = "/api/v1/functions/ada/quiz/files/cat.png";
+    nodes.change(0, "POST", &copy, &original);
+    let download = nodes.answer(&ada, "GET", own, &Value::Null);
+    assert_eq!(
+        (&download.body[..], download.header("content-disposition")),
+        (PICTURE, "attachment")
+    );
+    assert_eq!(nodes.answer(&ada, "PUT", own, &json!(42)).status, 200);
+    nodes.change(0, "POST", &copy, &original);
+
+    let export = nodes.ask(0, "GET", &format!("/api/v1/lessons/{code}/export"), &Value::Null);
+    let mut files = json!({});
+    for entry in tar::Archive::new(&export.body[..]).entries().unwrap() {
+        let (mut entry, mut text) = (entry.unwrap(), String::new());
+        entry.read_to_string(&mut text).unwrap();
+        files[entry.path().unwrap().display().to_string()] = json!(text);
+    }
+    assert_eq!(files[format!("{code}/ada/quiz/cat.png")], "42");
+    assert_eq!(files[format!("{code}/ada/quiz/handler.py")], "one");
+    node::traces::forget_secrets(id(&nodes.up(0)[0]));
+}
