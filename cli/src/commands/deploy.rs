@@ -98,15 +98,13 @@ pub(crate) struct HowFlags {
 }
 
 impl HowFlags {
-    /// Updates the function and waits up to `timeout` seconds for it.
-    pub(crate) fn waiting(timeout: u32) -> Self {
-        Self {
-            update: true,
-            replace: false,
-            wait: true,
-            timeout,
-        }
-    }
+    /// Creates or updates the function without waiting for it.
+    pub(crate) const UPDATE: Self = Self {
+        update: true,
+        replace: false,
+        wait: false,
+        timeout: 0,
+    };
 }
 
 /// Deploys a stack file or an image.

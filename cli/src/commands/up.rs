@@ -4,6 +4,7 @@
 //!   folder   collects a function's files
 //!   shared   collects the files that the stack file adds to every function
 //!   source   packages them as source code, which needs no build
+//!   data     uploads those that are not source code, such as pictures
 //!   build    sends them to the bramble to build an image
 //! ```
 //!
@@ -11,6 +12,7 @@
 
 pub(super) mod build;
 mod conventions;
+mod data;
 pub(super) mod folder;
 mod shared;
 mod source;
@@ -19,21 +21,24 @@ use std::{
     collections::BTreeMap,
     env,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use api::{FunctionName, openfaas::FunctionDeployment, source::Source, stack::Configuration, templates};
 use clap::Args;
 
 use super::{
-    connect::Target,
+    connect::{self, Target},
     deploy::{self, HowFlags},
     deployment::SpecFlags,
     failure::Failure,
     logins::LoginFile,
     out::Out,
     stack::{self, Selection, Stack, StackFunction},
+    wait,
 };
 use build::Context;
+use data::Data;
 use folder::Files;
 
 /// Arguments of `up`.
@@ -47,8 +52,8 @@ use folder::Files;
 Without a stack file, a folder that contains a Dockerfile, handler.py, handler.js or handler.sh is
 treated as one function.
 
-Python, JavaScript and shell functions that consist only of text files are deployed as source code,
-with the Python packages in requirements.txt. For anything else, the bramble builds an image.")]
+Python, JavaScript and shell functions are deployed as source code, with up to 8 MiB of data files and
+the Python packages in requirements.txt. For anything else, the bramble builds an image.")]
 pub(crate) struct UpArgs {
     /// Folder or stack file to deploy
     #[arg(value_name = "FOLDER|FILE", default_value = ".")]
@@ -89,12 +94,13 @@ struct Plan {
     deployment: FunctionDeployment,
     /// The build context, if the function needs an image.
     context: Option<Context>,
+    data: Data,
     /// Whether this command, rather than the user, decided on the function's `handler_template`.
     selects_conventions: bool,
 }
 
 /// Builds the images that are needed, deploys the functions and waits until they are ready.
-pub(crate) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
+pub(crate) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
     // Read the logins before changing directory, because their path may be relative, as it is in CI.
     let logins = LoginFile::of_user().read()?;
     let file = enter(&args.path)?;
@@ -119,23 +125,29 @@ pub(crate) async fn up(args: UpArgs, out: &Out) -> Result<(), Failure> {
     };
     // Everything is read and checked before anything is sent.
     let mut plans = Vec::new();
-    for (name, function) in functions {
-        plans.push(plan(&name, function, &project, &args, out)?);
+    for (name, function) in &functions {
+        plans.push(plan(name, function.clone(), &project, &args, out)?);
     }
     let api = args.target.connect_with(&logins, gateway.as_deref()).await?;
-    for Plan {
-        deployment,
-        context,
-        selects_conventions,
-    } in &plans
-    {
-        if *selects_conventions {
+    for (mut planned, (name, function)) in plans.into_iter().zip(functions) {
+        if !planned.data.is_empty() && !data::is_supported(&api).await {
+            out.line(format!(
+                "{name} needs an image after all: data files need version 0.8 on every node."
+            ))?;
+            args.build = true;
+            planned = plan(&name, function, &project, &args, out)?;
+        }
+        let deployment = &planned.deployment;
+        if planned.selects_conventions {
             conventions::report_change(&api, deployment, out).await;
         }
-        if let Some(context) = context {
+        if let Some(context) = &planned.context {
             context.build(&api, &deployment.image, out).await?;
         }
-        deploy::send(&api, deployment, &HowFlags::waiting(args.timeout), out).await?;
+        deploy::send(&api, deployment, &HowFlags::UPDATE, out).await?;
+        let name = connect::function(&deployment.service, Some(&deployment.namespace))?;
+        data::upload(&api, &name, planned.data, out).await?;
+        wait::until_ready(&api, &name, Duration::from_secs(args.timeout.into()), out).await?;
     }
     Ok(())
 }
@@ -209,6 +221,7 @@ fn plan(
         return Ok(Plan {
             deployment: deploy::of_stack(name, function, &args.spec, out)?,
             context: None,
+            data: Data::new(),
             selects_conventions: false,
         });
     }
@@ -233,9 +246,13 @@ fn plan(
     for note in unused_settings(lang, &function, &project.configuration, is_source) {
         out.note(format!("{name}: {note}"));
     }
+    if let Some(notice) = templates::outdated_notice(lang).filter(|_| stack::source::template(lang).is_none())
+    {
+        out.note(format!("{name}: {notice}"));
+    }
     let chosen = Some(lang).filter(|_| !project.is_bare_folder);
     let why = match source {
-        Some(Ok(source)) => {
+        Some(Ok((source, data))) => {
             out.line(format!(
                 "Deploying {name} as source code ({}), without a build.",
                 source.runtime
@@ -249,9 +266,12 @@ fn plan(
             return Ok(Plan {
                 deployment,
                 context: None,
+                data,
                 selects_conventions,
             });
         }
+        // An image would not fix a typing mistake.
+        Some(Err(why)) if why.contains(": invalid requirement `") => return Err(about(Failure::usage(why))),
         Some(Err(why)) => Some(why),
         None => None,
     };
@@ -277,6 +297,7 @@ fn plan(
     Ok(Plan {
         deployment,
         context: Some(context),
+        data: Data::new(),
         selects_conventions,
     })
 }
@@ -332,7 +353,7 @@ fn as_source(
     files: &Files,
     copied: &[String],
     args: &UpArgs,
-) -> Option<Result<Source, String>> {
+) -> Option<Result<(Source, Data), String>> {
     // A template that the user has fetched takes precedence over a built-in one with another name.
     let is_fetched = stack::source::template(lang).is_some();
     let template = if is_fetched {

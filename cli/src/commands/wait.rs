@@ -22,8 +22,10 @@ const STUCK_FOR: Duration = Duration::from_secs(15);
 /// How long to retry an unresponsive bramble, which may be electing a leader.
 const SILENT_FOR: Duration = Duration::from_secs(20);
 
-/// The ids of the reasons that a node reports when it cannot install a function's packages.
-const PACKAGE_FAILURES: [&str; 4] = [
+/// The ids of the reasons that a node reports when it cannot provide a function's packages or data files.
+const PACKAGE_FAILURES: [&str; 6] = [
+    "files.no-room",
+    "files.unavailable",
     "replicas.install-failed",
     "replicas.no-room-for-packages",
     "replicas.packages-not-locked",

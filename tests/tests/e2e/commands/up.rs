@@ -1,6 +1,7 @@
 //! Writing and deploying a function with only the `bramble` command.
 
 use super::operator::{Operator, two_nodes};
+use crate::engines::packages::{file, set_index, wheel};
 
 #[test]
 fn a_function_is_written_deployed_and_changed_without_docker() {
@@ -78,6 +79,51 @@ fn a_function_is_written_deployed_and_changed_without_docker() {
     demo.wait("the classic response", || {
         (operator.type_in(&["invoke", "classic"], "Ada").out == "Hello Ada\n").then_some(())
     });
+}
+
+#[test]
+fn data_files_are_deployed_together_with_packages() {
+    let demo = two_nodes();
+    set_index(&demo, &[]);
+    let uploaded = demo.client().send(
+        "PUT",
+        &format!("/api/v1/packages/wheels/{}", file("dice")),
+        wheel("dice", ""),
+    );
+    assert_eq!(uploaded.status, 204, "{}", uploaded.text());
+    let operator = Operator::new();
+    operator.logs_in(&demo);
+    let folder = operator.home.path().join("quiz");
+    std::fs::create_dir_all(folder.join("my data")).unwrap();
+    operator.file(
+        "quiz/handler.py",
+        "import dice\nprint(dice.NAME, len(open('my data/größe.csv').read()))\n",
+    );
+    operator.file("quiz/my data/größe.csv", &"1,2\n".repeat(750_000));
+
+    operator.file("quiz/requirements.txt", "dice=1.0\n");
+    let typo = operator.does("up quiz");
+    assert!(
+        typo.code == 2 && typo.err.contains("cowsay==6.1") && !typo.err.contains("Internet"),
+        "{typo:?}"
+    );
+
+    std::fs::write(folder.join("requirements.txt"), b"# W\xfcrfel\ndice\n").unwrap();
+    assert!(
+        operator
+            .succeeds("up quiz")
+            .contains("Uploading: my data/größe.csv")
+    );
+    assert_eq!(operator.type_in(&["invoke", "quiz"], "").out, "dice 3000000\n");
+    assert!(!operator.succeeds("up quiz").contains("Uploading"));
+
+    operator.file(
+        "old.yaml",
+        "provider: {name: openfaas}\nfunctions: {old: {lang: python, handler: ./quiz}}\n",
+    );
+    let done = operator.does("up old.yaml");
+    let notice = api::templates::outdated_notice("python").unwrap();
+    assert!(done.code == 0 && done.err.contains(&notice), "{done:?}");
 }
 
 #[test]
