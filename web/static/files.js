@@ -16,8 +16,13 @@ export function files({ names, tools, place }, { locked, changed, ...keys }) {
   const text = editor(place, { locked, changed, ...keys });
   const texts = new Map();
   let shown = null;
+  let reserved = [];
 
   const all = () => [...texts.keys()].sort((one, other) => isHandler(other) - isHandler(one) || (one < other ? -1 : 1));
+
+  function showNames() {
+    names.replaceChildren(...all().map((each) => h("button", { type: "button", "aria-pressed": String(each === shown), onclick: () => choose(each) }, each)));
+  }
 
   function choose(name) {
     if (texts.has(shown)) {
@@ -26,7 +31,7 @@ export function files({ names, tools, place }, { locked, changed, ...keys }) {
     }
     shown = name;
     text.show(texts.get(name));
-    names.replaceChildren(...all().map((each) => h("button", { type: "button", "aria-pressed": String(each === name), onclick: () => choose(each) }, each)));
+    showNames();
     for (const button of [rename, remove]) button.hidden = isHandler(name);
   }
 
@@ -51,7 +56,7 @@ export function files({ names, tools, place }, { locked, changed, ...keys }) {
   naming.addEventListener("submit", (event) => {
     event.preventDefault();
     const name = input.value;
-    if (name !== renamed && texts.has(name)) {
+    if (name !== renamed && (texts.has(name) || reserved.includes(name))) {
       say(problem, t("code.file_exists", { name }));
       return;
     }
@@ -89,14 +94,21 @@ export function files({ names, tools, place }, { locked, changed, ...keys }) {
     },
     /** Replaces or adds a file, or removes it if there is no content. */
     write(name, content) {
-      const before = shown;
-      texts.set(shown, text.shown());
-      shown = null;
       if (content === undefined) texts.delete(name);
       else texts.set(name, text.text(name, content));
-      choose(texts.has(before) ? before : all()[0]);
+      if (name === shown) {
+        shown = null;
+        choose(texts.has(name) ? name : all()[0]);
+      } else {
+        showNames();
+      }
       changed();
     },
+    /** Prevents text files from taking the names of these data files. */
+    reserve(taken) {
+      reserved = taken;
+    },
+    naming,
     mark({ file, line }, words, options) {
       if (!texts.has(file)) return;
       if (file !== shown) choose(file);

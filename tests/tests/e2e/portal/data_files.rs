@@ -1,0 +1,84 @@
+//! Data files in the editor: dropping, viewing and deleting them.
+
+use serde_json::json;
+use tests::browser::Browser;
+
+use super::{
+    code::{shows, write},
+    visit::Visit,
+};
+
+const FUNCTION: &str = "/api/v1/functions/openfaas-fn/quiz";
+
+/// Drops a file whose content is the value of a JavaScript expression.
+fn drop_file(browser: &Browser, name: &str, content: &str) {
+    let script = format!(
+        "const dataTransfer = new DataTransfer();
+        dataTransfer.items.add(new File([{content}], arguments[0]));
+        document.querySelector('.cm-content').dispatchEvent(new DragEvent('drop', {{ dataTransfer, bubbles: true, cancelable: true }}));"
+    );
+    browser.run(&script, vec![json!(name)]);
+}
+
+fn edit(handler: &str) -> Visit {
+    let visit = Visit::signed_in();
+    let source = json!({"runtime": "python", "files": {"handler.py": handler, "best.txt": "0"}});
+    visit.demo.deploy(json!({"service": "quiz", "source": source}));
+    visit.open("/ui/functions/openfaas-fn/quiz/code");
+    shows(&visit.browser, handler);
+    visit
+}
+
+#[test]
+fn dropped_files_are_listed_shown_and_deleted_without_losing_typed_code() {
+    let visit = edit("print(1)");
+    let browser = &visit.browser;
+    write(browser, "print('unsaved')");
+    drop_file(browser, "Größe 1.csv", "'<b>Ada</b>,150'");
+    browser.wait_for_text("#data-files", "Größe 1.csv");
+    drop_file(browser, "dice.py", "'SIDES = 6'");
+    browser.wait_for_text("#names", "dice.py");
+    drop_file(browser, "film.mp4", "new Uint8Array(9 << 20)");
+    browser.wait_for_text("#data-status", "film.mp4 was not added: it is larger than 8 MiB");
+    drop_file(
+        browser,
+        "dot.gif",
+        "Uint8Array.from(atob('R0lGODlhAQABAIAAAAAAAP///yH5BAEAAAAALAAAAAABAAEAAAIBRAA7'), (c) => c.charCodeAt())",
+    );
+    browser.wait_for_text("#data-files", "dot.gif");
+    assert_eq!(browser.barriers(), [""; 0]);
+
+    browser.click("#data-files button");
+    browser.wait_for_text("#data-file pre", "<b>Ada</b>,150");
+    assert_eq!(browser.barriers(), [""; 0]);
+    browser.click("#data-file .risky");
+    browser.click("#data-file .risky");
+    browser.wait("the dialog to close", "!document.querySelector('#data-file')");
+    assert!(!browser.text("#data-files").contains("Größe"));
+    shows(browser, "unsaved");
+    browser.click("#data-files button");
+    browser.wait(
+        "the picture",
+        "document.querySelector('#data-file img')?.naturalWidth === 1",
+    );
+}
+
+#[test]
+fn an_open_editor_does_not_undo_the_files_of_a_run_elsewhere() {
+    let visit = edit("for name in 'best.txt', 'log.txt': open(name, 'w').write('42')");
+    let (browser, client) = (&visit.browser, visit.demo.client());
+    let source = || client.get(&format!("{FUNCTION}/source")).json();
+    write(browser, "print('edited')");
+    let started = client.post_json(&format!("{FUNCTION}/runs"), &json!({}));
+    assert_eq!(started.status, 201, "{}", started.text());
+    visit
+        .demo
+        .wait("the files to be kept", || source()["files"]["best.txt"] == "42");
+
+    browser.click("#send");
+    visit.demo.wait("the edit to be saved", || {
+        source()["files"]["handler.py"] == "print('edited')"
+    });
+    assert_eq!(source()["files"]["best.txt"], "42");
+    browser.wait_for_text("#data-files", "log.txt");
+}
