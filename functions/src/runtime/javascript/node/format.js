@@ -2,7 +2,7 @@
 
 /** @param {unknown} value @param {object} [options] @returns {string} */
 function shown(value, options) {
-  if (typeof value === "number") return Object.is(value, -0) ? "-0" : String(value);
+  if (typeof value === "number" && !options) return Object.is(value, -0) ? "-0" : String(value);
   return require("./inspect.js").inspect(value, options);
 }
 

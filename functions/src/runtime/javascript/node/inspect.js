@@ -2,7 +2,7 @@
 const host = require("./host.js");
 
 const custom = Symbol.for("nodejs.util.inspect.custom");
-const defaultOptions = { showHidden: false, depth: 2, colors: false, customInspect: true, maxArrayLength: 100, maxStringLength: 10_000, breakLength: 80, compact: 3, sorted: false };
+const defaultOptions = { showHidden: false, depth: 2, colors: false, customInspect: true, maxArrayLength: 100, maxStringLength: 10_000, breakLength: 80, compact: 3, sorted: false, numericSeparator: false };
 
 /** @typedef {Record<string, any> & {parents: object[], circular: object[], indent: number, lastLevel: number}} State */
 /**
@@ -33,8 +33,16 @@ function quoted(text) {
 /** @param {number} count @param {string} noun */
 const counted = (count, noun) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
-/** @param {State} state @param {unknown} value */
+/** Groups digits in threes, starting from the decimal point. @param {string} number */
+function separated(number) {
+  if (number.includes("e")) return number;
+  const [whole, fraction] = number.split(".");
+  return whole.replace(/\B(?=(\d{3})+n?$)/g, "_") + (fraction ? `.${fraction.replace(/\d{3}\B/g, "$&_")}` : "");
+}
+
+/** @param {State} state @param {unknown} value @returns {string} */
 function primitive(state, value) {
+  if (state.numericSeparator && (typeof value === "number" || typeof value === "bigint")) return separated(primitive({ ...state, numericSeparator: false }, value));
   if (typeof value === "bigint") return `${value}n`;
   if (typeof value !== "string") return Object.is(value, -0) ? "-0" : String(value);
   const text = value.slice(0, state.maxStringLength ?? Infinity);

@@ -37,9 +37,13 @@ function parse(text, parsesQuery, slashesDenoteHost) {
 }
 
 /** @param {any} url @param {Record<string, boolean>} [options] @returns {string} */
-function format(url, { auth = true, fragment = true, search = true } = {}) {
+function format(url, { auth = true, fragment = true, search = true, unicode = false } = {}) {
   if (typeof url === "string") return parse(url).href;
-  if (url instanceof URL) return String(Object.assign(new URL(url), !auth && { username: "", password: "" }, !fragment && { hash: "" }, !search && { search: "" }));
+  if (url instanceof URL) {
+    /** @type {any} */
+    const { href, hostname } = Object.assign(new URL(url), !auth && { username: "", password: "" }, !fragment && { hash: "" }, !search && { search: "" });
+    return unicode && hostname.includes("xn--") ? href.replace(/(?<=\/\/([^/@]*@)?)[^/@:]+(?=(:\d+)?(\/|$))/, host.domainToUnicode(hostname)) : href;
+  }
   const prefixed = (/** @type {string} */ sign, /** @type {string} */ text) => (!text || text.startsWith(sign) ? text || "" : sign + text);
   const protocol = url.protocol ? url.protocol.replace(/:?$/, ":") : "";
   const name = url.host || (url.hostname ? url.hostname.replace(/^[^[]*:.*/, "[$&]") + prefixed(":", String(url.port ?? "")) : "");
