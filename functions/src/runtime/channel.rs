@@ -80,6 +80,11 @@ impl Inbox {
 }
 
 impl Outbox {
+    /// Returns an outbox for a run in the console, which has no channel.
+    pub(super) fn discarding() -> io::Result<Self> {
+        Ok(Self(Mutex::new(File::options().write(true).open("/dev/null")?)))
+    }
+
     /// Answers a call.
     pub(super) fn answer(&self, call: u32, head: &str, body: &[u8]) {
         self.send(ANSWER, call, head, body);

@@ -29,6 +29,9 @@ use self::host::{Content, Finished};
 use super::channel::{self, ASK, CALL, Frame, Inbox, LOAD, Outbox};
 use crate::tools::Failure;
 
+/// The stack that JavaScript may use, which limits the depth of recursion. Only the part in use takes up memory.
+const ENGINE_STACK: usize = 3584 << 10;
+
 /// An event for the engine's thread.
 enum Event {
     Asked(Frame),
@@ -63,11 +66,35 @@ type Rejections = Rc<RefCell<Option<Persistent<Function<'static>>>>>;
 /// When standard input cannot be used, or there is too little memory for the engine.
 pub(super) fn run() -> Result<u8, Failure> {
     let (inbox, outbox) = channel::open()?;
+    super::working_folder::remove_abandoned();
     let (events, coming) = unbounded_channel();
     let halt = Arc::new(Halt::default());
     let (to, shared) = (events.clone(), halt.clone());
     thread::Builder::new().spawn(move || listen(inbox, &to, &shared))?;
     engine(&events, coming, &halt, &Arc::new(outbox), None).map(|()| 0)
+}
+
+/// Runs the program in the console. console/run.js ends the process with the program's exit code.
+///
+/// # Errors
+/// Fails if there is too little memory for the engine.
+pub(super) fn run_in_console() -> Result<u8, Failure> {
+    let (events, coming) = unbounded_channel();
+    _ = events.send(Event::Asked(Frame {
+        kind: LOAD,
+        call: 0,
+        head: String::new(),
+        body: Vec::new(),
+    }));
+    let outbox = Arc::new(Outbox::discarding()?);
+    engine(
+        &events,
+        coming,
+        &Arc::default(),
+        &outbox,
+        Some("console".to_owned()),
+    )
+    .map(|()| 1)
 }
 
 /// Runs an engine on this thread. With `isolated`, which is the kind of code for calls.js, it stops after one call.
@@ -80,6 +107,7 @@ fn engine(
 ) -> Result<(), Failure> {
     let no_engine = |why: Error| Failure::Usage(format!("the engine cannot start: {why}"));
     let engine = Runtime::new().map_err(no_engine)?;
+    engine.set_max_stack_size(ENGINE_STACK);
     let shared = halt.clone();
     engine.set_interrupt_handler(Some(Box::new(move || shared.is_due())));
     let rejections = Rejections::default();
@@ -127,7 +155,15 @@ fn start<'js>(
     isolated: Option<String>,
 ) -> Result<Object<'js>, Error> {
     let (events, halt, outbox) = (events.clone(), halt.clone(), outbox.clone());
-    let host = host::object(ctx, move |finished| _ = events.send(Event::Finished(finished)))?;
+    let kind = isolated.as_deref();
+    let main = if kind == Some("console") {
+        "./console/run.js"
+    } else {
+        "./calls.js"
+    };
+    let host = host::object(ctx, kind == Some("script"), move |finished| {
+        _ = events.send(Event::Finished(finished))
+    })?;
     let is_isolated = isolated.is_some();
     match isolated {
         Some(kind) => host.set("isolated", kind)?,
@@ -143,7 +179,7 @@ fn start<'js>(
         halt.is_over.store(is_isolated, Relaxed);
     };
     host.set("answer", Func::from(answer))?;
-    modules::install(ctx, &host)?.call(("./calls.js",))
+    modules::install(ctx, &host)?.call((main,))
 }
 
 /// Text where it is that, else bytes.

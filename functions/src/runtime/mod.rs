@@ -8,16 +8,20 @@
 //! ```
 //!
 //! The watchdog starts them in its mode `source`, one process for a version of the code, and sends them calls over their standard
-//! input ([`channel`]). It also decides which version counts, and ends runtimes that hang.
+//! input ([`channel`]). It also decides which version counts, and ends runtimes that hang. For a run in the [`console`], it starts a
+//! separate process that has no channel.
 
 mod channel;
+mod console;
 mod javascript;
 mod python;
 mod shell;
+mod working_folder;
 
 use std::env;
 use std::ffi::OsString;
 
+use self::console::Console;
 use crate::args;
 use crate::tools::Failure;
 
@@ -44,10 +48,12 @@ pub(crate) fn run(arguments: Vec<OsString>) -> Result<u8, Failure> {
         name: folder.clone(),
         source,
     })?;
-    match language.as_str() {
-        "python" => python::run(folder),
-        "javascript" => javascript::run(),
-        "shell" => shell::run(),
+    match (language.as_str(), Console::from_environment()) {
+        ("python", _) => python::run(folder),
+        ("javascript", None) => javascript::run(),
+        ("javascript", Some(_)) => javascript::run_in_console(),
+        ("shell", None) => shell::run(),
+        ("shell", Some(console)) => shell::interactive::run(&console),
         _ => Err(Failure::Usage(format!("unknown runtime `{language}`"))),
     }
 }

@@ -2,8 +2,11 @@
 //! watchdog had started it. Its output is the response.
 
 mod explain;
+mod folders;
+pub(super) mod interactive;
 mod log;
 mod output;
+mod writes;
 
 use std::collections::HashMap;
 use std::io::{self, Read, Write};
@@ -16,6 +19,7 @@ use std::{env, fs, mem};
 use percent_encoding::percent_decode_str;
 
 use self::explain::Response;
+use self::folders::Folders;
 use self::log::Log;
 use self::output::Output;
 use super::TEXT;
@@ -53,6 +57,7 @@ const BASH_NOTICE: &str =
 struct Calls {
     outbox: Outbox,
     state: Mutex<State>,
+    folders: Folders,
 }
 
 #[derive(Default)]
@@ -99,8 +104,12 @@ impl Calls {
 /// When standard input cannot be used.
 pub(super) fn run() -> Result<u8, Failure> {
     let (mut inbox, outbox) = channel::open()?;
-    let state = Mutex::default();
-    let calls = Arc::new(Calls { outbox, state });
+    super::working_folder::remove_abandoned();
+    let calls = Arc::new(Calls {
+        outbox,
+        state: Mutex::default(),
+        folders: Folders::default(),
+    });
     if fs::read_to_string(SCRIPT).is_ok_and(|script| explain::asks_for_bash(&script)) {
         _ = writeln!(io::stderr(), "{BASH_NOTICE}");
     }
@@ -112,7 +121,8 @@ pub(super) fn run() -> Result<u8, Failure> {
                 let (log, output) = (Log::of(&frame.head), Output::default());
                 calls.state().open.insert(call, (log.clone(), output.clone()));
                 let its = calls.clone();
-                let begun = small_thread().spawn(move || its.end(call, answer(&frame, &log, &output)));
+                let begun =
+                    small_thread().spawn(move || its.end(call, answer(&frame, &its.folders, &log, &output)));
                 if let Err(why) = begun {
                     calls.end(call, Err(why));
                 }
@@ -138,8 +148,17 @@ fn small_thread() -> Builder {
     Builder::new().stack_size(STACK)
 }
 
+fn read_script() -> io::Result<String> {
+    // A shell would treat the carriage return of a Windows line ending as part of the last word.
+    Ok(fs::read_to_string(SCRIPT)?.replace("\r\n", "\n"))
+}
+
+fn shell() -> Command {
+    Command::new(if Path::new(SHELL).exists() { SHELL } else { "sh" })
+}
+
 /// Runs the script.
-fn answer(frame: &Frame, log: &Log, mut output: &Output) -> io::Result<Response> {
+fn answer(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) -> io::Result<Response> {
     let template = env::var("handler_template").unwrap_or_default();
     if !matches!(template.as_str(), "" | "bramble") {
         return Ok(explain::failure(
@@ -149,13 +168,22 @@ fn answer(frame: &Frame, log: &Log, mut output: &Output) -> io::Result<Response>
             &[("value", &template)],
         ));
     }
-    // A shell would take the end of a line from Windows for a part of the last word.
-    let script = fs::read_to_string(SCRIPT)?.replace("\r\n", "\n");
+    let script = read_script()?;
     if log.is_marked() && explain::asks_for_bash(&script) {
         log.relay(BASH_NOTICE.as_bytes(), |_| ());
     }
-    let shell = if Path::new(SHELL).exists() { SHELL } else { "sh" };
-    let mut child = Command::new(shell)
+    let mut command = shell();
+    let folder = writes::may_write(&script).then(|| folders.lend());
+    match &folder {
+        Some(Ok(folder)) => _ = command.current_dir(folder.path()),
+        // This call may not need to write at all.
+        Some(Err(why)) => log.relay(
+            format!("The function's files are read-only, because they could not be copied: {why}").as_bytes(),
+            |_| (),
+        ),
+        None => {}
+    }
+    let mut child = command
         .args(["-c", &script, SCRIPT])
         .envs(variables(&frame.head))
         .stdin(Stdio::piped())
@@ -182,6 +210,9 @@ fn answer(frame: &Frame, log: &Log, mut output: &Output) -> io::Result<Response>
         _ = child.kill();
     }
     let status = child.wait()?;
+    if let Some(Ok(folder)) = folder {
+        folders.take_back(folder, &script);
+    }
     // One that prints without end was ended by that.
     if read? == MOST_OUTPUT || status.success() && !explain::is_bash_condition(&error) {
         let output = output.take();

@@ -79,7 +79,8 @@ function encoded(data) {
 function send(method, service, rest, [body, type] = [""], name, more = []) {
   const store = host.environment.find(([variable]) => variable === "kv_url")?.[1] || "http://gateway:8080/kv";
   const url = `${store.replace(/\/kv(\/~[^/]*)?\/?$/, `${service}$1`)}/${rest}`;
-  const passedOn = PASSED_ON.flatMap((header) => {
+  // Work that outlives its call is not bound by the call's deadline.
+  const passedOn = [...PASSED_ON, ...(hooks.callNumber() ? ["x-bramble-deadline"] : [])].flatMap((header) => {
     const value = hooks.header(header) ?? "";
     return /^[\t -~]+$/.test(value) ? [header, value] : [];
   });

@@ -3,6 +3,7 @@
 // QuickJS's errors have no fields apart from the message and the stack, so each rule matches a type and a whole message.
 const { isFromEngine } = require("./calls/origin.js");
 const { codeOf, brackets } = require("./calls/source.js");
+const missing = require("./node/missing.js");
 
 const PYTHON_NAMES = new Map(Object.entries({
   print: "console.log(…)", True: "true", False: "false", None: "null", len: "value.length",
@@ -124,6 +125,7 @@ function byCode(error) {
   const { code, module, file, path } = error;
   if (code === "MODULE_NOT_FOUND" && file) return ["no-file", { file }];
   if (code === "ENOENT" && error.syscall === "open" && typeof path === "string") return ["no-file", { file: path }];
+  if (code === "ERR_MISSING_EXPORT" && missing.lacks(module, error.export)) return ["missing-member", { name: error.export }];
   if (code === "ERR_MISSING_EXPORT") return ["no-export", { module, name: error.export }];
 }
 
@@ -162,6 +164,8 @@ module.exports = function explain(error, text = "", number = 1) {
     if (!found) continue;
     const code = codeOf(text);
     const lines = code.split("\n");
+    const name = /not a (function|constructor)$/.test(error.message) && missing.calledIn(lines[number - 1] ?? "", text);
+    if (name) return ["missing-member", { name }];
     const before = lines.slice(0, number - 1).join("\n");
     return rule(...found.slice(1), { code, number, line: lines[number - 1] ?? "", before, stack, top });
   }

@@ -3,7 +3,9 @@
 mod crypto;
 mod files;
 mod network;
+mod overlay;
 mod tasks;
+mod terminal;
 mod zones;
 
 use std::io::{self, Write};
@@ -15,9 +17,11 @@ use rquickjs::function::{Func, This};
 use rquickjs::promise::PromiseState;
 use rquickjs::{Array, Ctx, Error, FromJs, Function, IntoJs, Object, Promise, TypedArray, Value};
 
+use self::overlay::Overlay;
 pub(super) use self::tasks::Finished;
 use self::tasks::Tasks;
 use super::modules::evaluate;
+use crate::runtime::console::Console;
 
 /// Bytes. JavaScript passes a `Uint8Array` or a string (as UTF-8), and receives a `Uint8Array`.
 pub(super) struct Content(pub(super) Vec<u8>);
@@ -45,7 +49,11 @@ impl<'js> IntoJs<'js> for Content {
 /// Creates the object `host`. `report` receives each timer or request that has finished, for `settle` in node/pending.js.
 ///
 /// Timers and requests need a local Tokio runtime.
-pub(super) fn object<'js>(ctx: &Ctx<'js>, report: impl Fn(Finished) + 'static) -> Result<Object<'js>, Error> {
+pub(super) fn object<'js>(
+    ctx: &Ctx<'js>,
+    has_working_folder: bool,
+    report: impl Fn(Finished) + 'static,
+) -> Result<Object<'js>, Error> {
     let host = Object::new(ctx.clone())?;
     let variables = env::vars_os().map(|(name, value)| {
         let pair = [name, value].map(|text| text.to_string_lossy().into_owned());
@@ -61,10 +69,14 @@ pub(super) fn object<'js>(ctx: &Ctx<'js>, report: impl Fn(Finished) + 'static) -
     host.set("encode", Func::from(|text: Content| text))?;
     host.set("decode", Func::from(decode))?;
     host.set("promiseState", Func::from(promise_state))?;
+    host.set("isProxy", Func::from(|value: Value<'_>| value.is_proxy()))?;
     let tasks = Tasks::new(report);
     tasks.add_to(&host)?;
+    if let Some(console) = Console::from_environment() {
+        terminal::add_to(&host, tasks.clone(), console)?;
+    }
     network::add_to(&host, tasks)?;
-    files::add_to(&host)?;
+    files::add_to(&host, Overlay::new(has_working_folder.then_some(folder)))?;
     crypto::add_to(&host)?;
     zones::add_to(&host)?;
     Ok(host)

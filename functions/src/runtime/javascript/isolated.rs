@@ -14,14 +14,14 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::spawn_local;
 
 use super::host::Content;
-use super::{Event, Halt, engine};
+use super::{ENGINE_STACK, Event, Halt, engine};
 use crate::runtime::channel::{self, CALL, Frame, Outbox, STOP};
 
 /// The most engines at a time. Further calls wait for their turn.
 const MOST: usize = 32;
 
-/// The engine limits itself to 1 MiB of stack, and the host's functions run on top of that.
-const STACK: usize = 4 << 20;
+/// The host's functions run on top of the engine's stack.
+const STACK: usize = ENGINE_STACK + (512 << 10);
 
 enum Call {
     Waiting(Frame),

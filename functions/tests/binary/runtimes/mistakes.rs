@@ -138,7 +138,7 @@ fn mistakes_in_javascript_are_explained_with_their_line() {
         (
             within("const f = () => f() + 1; return f();"),
             2,
-            "a function keeps calling itself and never stops.",
+            "the calls are nested too deeply. If a function keeps calling itself, check that it stops, or use a loop instead.",
         ),
         (
             within("throw new Error('the pump is off');"),

@@ -4,6 +4,7 @@
 mod examples;
 mod handlers;
 mod helpers;
+mod interactive;
 mod javascript;
 mod kit;
 mod limits;
@@ -14,6 +15,7 @@ mod reported;
 mod shell;
 mod svg;
 mod versions;
+mod working_folder;
 
 use std::fs;
 use std::path::Path;

@@ -85,4 +85,10 @@ function timedOut(limit, running, waiting) {
   return failure(504, new Mistake("still-waiting", { limit }), placeIn(waiting));
 }
 
-module.exports = { placeIn, shown, failure, explained, timedOut };
+/** Describes why an item of `bramble.map` failed. @param {unknown} error @param {unknown} item */
+function itemFailure(error, item) {
+  const reason = error instanceof Error ? error.message : shown(error);
+  return { reason: reason.slice(0, 1000), item: shown(item).slice(0, 60), place: placeIn(Object(error).stack) };
+}
+
+module.exports = { placeIn, shown, itemFailure, failure, explained, timedOut };

@@ -1,5 +1,11 @@
 // The part of the request's body that a script has not read yet.
 const { asText } = require("../node/bytes.js");
+const hooks = require("../node/hooks.js");
+
+/**
+ * A source of lines. Only the console's (console/keyboard.js) has to be waited for.
+ * @typedef {Pick<Input, "line" | "rest"> & {pollLine?: (reader: object, retry: () => void) => boolean, forget?: (reader: object) => void}} Lines
+ */
 
 class Input {
   #content;
@@ -27,5 +33,19 @@ class Input {
   }
 }
 
+/** Adds `input`, `prompt` and `alert`. @param {(question?: unknown) => string | null} prompt */
+function addGlobals(prompt) {
+  const globals = {
+    prompt,
+    input(/** @type {unknown} */ question = "") {
+      const line = prompt(question);
+      if (line === null) throw new (require("./mistake.js").Mistake)("no-input");
+      return line;
+    },
+    alert: (/** @type {unknown} */ message = "") => hooks.write(`${message}\n`, false),
+  };
+  for (const [name, value] of Object.entries(globals)) Object.defineProperty(globalThis, name, { value, writable: true, configurable: true });
+}
+
 /** `standard` is empty in a handler. */
-module.exports = { Input, standard: new Input("") };
+module.exports = { Input, addGlobals, standard: /** @type {Lines} */ (new Input("")) };

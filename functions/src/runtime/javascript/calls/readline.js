@@ -5,18 +5,21 @@ const { setImmediate } = require("../node/timers.js");
 const input = require("./input.js");
 
 class Interface extends EventEmitter {
-  /** Undefined until a stream other than standard input has ended. @type {InstanceType<typeof input.Input> | undefined} */
+  /** Undefined until a stream other than standard input has ended. @type {import("./input.js").Lines | undefined} */
   #lines;
+  #stream;
   #output;
   #prompt;
   /** @type {((line: string | null) => void)[]} */
   #questions = [];
+  #isPaused = false;
   closed = false;
 
   /** @param {any} first The options, or the input stream. @param {any} [second] The output stream. */
   constructor(first, second) {
     super();
     const { input: stream, output, prompt = "> " } = first.on ? { input: first, output: second } : first;
+    this.#stream = stream;
     this.#output = output;
     this.#prompt = prompt;
     this.on("newListener", () => this.resume());
@@ -35,7 +38,8 @@ class Interface extends EventEmitter {
 
   /** Lines are only read while something wants them, so none are lost between two questions. */
   #deliver() {
-    while (this.#lines && !this.closed && (this.#questions.length > 0 || this.listenerCount("line") > 0)) {
+    while (this.#lines && !this.closed && !this.#isPaused && (this.#questions.length > 0 || this.listenerCount("line") > 0)) {
+      if (this.#lines.pollLine?.(this, () => this.#deliver()) === false) return;
       const line = this.#lines.line();
       if (line === null) return this.close();
       const question = this.#questions.shift();
@@ -49,6 +53,7 @@ class Interface extends EventEmitter {
     return new Promise((resolve) => {
       if (this.closed) return resolve(null);
       this.#questions.push(resolve);
+      this.#isPaused = false;
       this.#deliver();
     });
   }
@@ -72,17 +77,24 @@ class Interface extends EventEmitter {
   close() {
     if (this.closed) return;
     this.closed = true;
+    this.#lines?.forget?.(this);
+    this.#stream.pause?.();
     for (const question of this.#questions.splice(0)) question(null);
     this.emit("close");
   }
   resume() {
+    this.#isPaused = false;
     setImmediate(() => this.#deliver());
     return this;
   }
+  /** Only the console's input can be paused. */
   pause() {
+    this.#isPaused = this.#lines?.forget !== undefined;
+    this.#lines?.forget?.(this);
     return this;
   }
   prompt() {
+    if (this.#isPaused) this.resume();
     this.#output?.write(this.#prompt);
   }
   /** @param {string} text */
@@ -98,3 +110,4 @@ class Interface extends EventEmitter {
 const createInterface = (first, second) => new Interface(first, second);
 
 module.exports = { Interface, createInterface, promises: { Interface, createInterface } };
+/** @type {any} */ (require("../node/registry.js")).lazy(module.exports, "cursorTo moveCursor clearLine clearScreenDown", () => require("../console/cursor.js"));

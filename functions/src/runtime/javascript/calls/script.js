@@ -37,20 +37,6 @@ function prompt(question = "") {
   return line;
 }
 
-/** Adds `input`, `prompt` and `alert`. */
-function addGlobals() {
-  const globals = {
-    prompt,
-    input(/** @type {unknown} */ question = "") {
-      const line = prompt(question);
-      if (line === null) throw mistake("no-input");
-      return line;
-    },
-    alert: (/** @type {unknown} */ message = "") => hooks.write(`${message}\n`, false),
-  };
-  for (const [name, value] of Object.entries(globals)) Object.defineProperty(globalThis, name, { value, writable: true, configurable: true });
-}
-
 /** @param {string | Uint8Array} printed */
 function withoutQuestions(printed) {
   if (typeof printed === "string") return questions.reduce((rest, question) => rest.replace(question, ""), printed);
@@ -82,7 +68,7 @@ class Run {
     host.environment.push(...variablesOf(call.request));
     if (isScript) {
       input.standard = new input.Input(call.request.content);
-      addGlobals();
+      input.addGlobals(prompt);
     }
     hooks.input = () => input.standard.rest();
     hooks.write = (content, isError) => (isError || !this.printsResponse ? call.log.write(content, isError) : this.#print(content));

@@ -3,6 +3,8 @@
 use std::fs::{self, Metadata, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::Path;
+use std::rc::Rc;
 
 use rquickjs::function::Func;
 use rquickjs::{Ctx, Error, Object, Value};
@@ -10,43 +12,42 @@ use rustix::fs::Access;
 use rustix::io::Errno;
 
 use super::Content;
+use super::overlay::Overlay;
 
-pub(super) fn add_to(host: &Object<'_>) -> Result<(), Error> {
+pub(super) fn add_to(host: &Object<'_>, overlay: Overlay) -> Result<(), Error> {
     let files = Object::new(host.ctx().clone())?;
+    let overlay = Rc::new(overlay);
     macro_rules! add {
-        ($name:literal, |$($argument:ident: $kind:ty),*| $work:expr) => {
-            files.set($name, Func::from(|ctx: Ctx<'_>, $($argument: $kind),*| thrown(&ctx, $work)))?
-        };
+        ($name:literal, |$paths:ident, $($argument:ident: $kind:ty),*| $work:expr) => {{
+            let $paths = overlay.clone();
+            files.set($name, Func::from(move |ctx: Ctx<'_>, $($argument: $kind),*| thrown(&ctx, || $work)))?
+        }};
     }
-    add!("read", |path: String| fs::read(path).map(Content));
-    add!("write", |path: String,
-                   content: Content,
-                   flag: String,
-                   mode: u32| write(
-        &path, &content.0, &flag, mode
-    ));
-    add!("stat", |path: String| fs::metadata(path).map(numbers));
-    add!("lstat", |path: String| fs::symlink_metadata(path).map(numbers));
-    add!("access", |path: String, mode: u32| access(&path, mode));
-    add!("list", |path: String| list(&path));
-    add!("realpath", |path: String| fs::canonicalize(path)
-        .map(|path| path.to_string_lossy().into_owned()));
-    add!("mkdir", |path: String| fs::create_dir(path));
-    add!("rmdir", |path: String| fs::remove_dir(path));
-    add!("unlink", |path: String| fs::remove_file(path));
-    add!("rename", |from: String, to: String| fs::rename(from, to));
+    add! { "read", |paths, path: String| fs::read(paths.for_reading(&path)).map(Content) }
+    add! { "write", |paths, path: String, content: Content, flag: String, mode: u32| {
+        write(&paths.for_writing(&path)?, &content.0, &flag, mode)
+    }}
+    add! { "stat", |paths, path: String| fs::metadata(paths.for_reading(&path)).map(numbers) }
+    add! { "lstat", |paths, path: String| fs::symlink_metadata(paths.for_reading(&path)).map(numbers) }
+    add! { "access", |paths, path: String, mode: u32| access(&paths, &path, mode) }
+    add! { "list", |paths, path: String| list(&paths.for_reading(&path)) }
+    add! { "realpath", |paths, path: String| Ok(paths.canonicalize(&path)?.to_string_lossy().into_owned()) }
+    add! { "mkdir", |paths, path: String| fs::create_dir(paths.for_writing(&path)?) }
+    add! { "rmdir", |paths, path: String| fs::remove_dir(paths.for_writing(&path)?) }
+    add! { "unlink", |paths, path: String| fs::remove_file(paths.for_writing(&path)?) }
+    add! { "rename", |paths, from: String, to: String| fs::rename(paths.for_writing(&from)?, paths.for_writing(&to)?) }
     host.set("files", files)
 }
 
-fn thrown<T>(ctx: &Ctx<'_>, result: io::Result<T>) -> Result<T, Error> {
-    result.map_err(|why| {
+fn thrown<T>(ctx: &Ctx<'_>, work: impl FnOnce() -> io::Result<T>) -> Result<T, Error> {
+    work().map_err(|why| {
         let number = why.raw_os_error().unwrap_or(Errno::INVAL.raw_os_error());
         ctx.throw(Value::new_int(ctx.clone(), number))
     })
 }
 
 /// `flag` is one of Node's flags, such as `w`, `a` or `wx`.
-fn write(path: &str, content: &[u8], flag: &str, mode: u32) -> io::Result<()> {
+fn write(path: &Path, content: &[u8], flag: &str, mode: u32) -> io::Result<()> {
     OpenOptions::new()
         .write(true)
         .append(flag.contains('a'))
@@ -58,17 +59,21 @@ fn write(path: &str, content: &[u8], flag: &str, mode: u32) -> io::Result<()> {
         .write_all(content)
 }
 
-fn access(path: &str, mode: u32) -> io::Result<()> {
+fn access(paths: &Overlay, path: &str, mode: u32) -> io::Result<()> {
     let mut access = Access::EXISTS;
     for (bit, wanted) in [(4, Access::READ_OK), (2, Access::WRITE_OK), (1, Access::EXEC_OK)] {
         if mode & bit != 0 {
             access |= wanted;
         }
     }
-    Ok(rustix::fs::access(path, access)?)
+    if paths.relative(path).is_some() {
+        // The copy will be writable, although the original is not.
+        access.remove(Access::WRITE_OK);
+    }
+    Ok(rustix::fs::access(paths.for_reading(path), access)?)
 }
 
-fn list(path: &str) -> io::Result<Vec<String>> {
+fn list(path: &Path) -> io::Result<Vec<String>> {
     let names = fs::read_dir(path)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
     names.collect()
 }

@@ -1,30 +1,45 @@
 // Runs chunks. The watchdog gives them an interpreter of their own, so they cannot hold up or stop other calls.
 const { asText } = require("../node/bytes.js");
-const { unpack } = require("./task.js");
-const { parse, plain } = require("./values.js");
+const { isExact, parse, plainResult } = require("./values.js");
 
-/** The last job and task, with their function. @type {{key: string, work: Function} | undefined} */
+/** @typedef {{run: (item: any, onConversion: (kind: string) => void) => Promise<unknown>, refusal?: Error}} Program */
+
+/** The last job and task, with their program. @type {{key: string, program: Program} | undefined} */
 let last;
+
+/** @param {{task: string, graph?: string}} chunk @returns {Program} */
+function unpack({ task, graph }) {
+  if (graph) return new (require("./unpack.js").Program)(JSON.parse(graph));
+  const work = require("./legacy.js").unpack(task);
+  return { run: async (item, onConversion) => plainResult(await work(item), onConversion) };
+}
 
 /** Returns the JSON with a chunk's results and errors. @param {string} body @param {string} job */
 async function run(body, job) {
-  const { task, items } = parse(body);
-  const { work } = (last = last?.key === job + task ? last : { key: job + task, work: unpack(task) });
+  const chunk = parse(body);
+  // The variable has just been changed. The caller runs the items that get no result.
+  if (chunk.graph && chunk.isExact !== isExact) return JSON.stringify({ results: [], errors: {} });
+  const key = job + (chunk.graph ?? chunk.task);
+  const { program } = (last = last?.key === key ? last : { key, program: unpack(chunk) });
   const results = [];
   /** @type {Record<number, object>} */
   const errors = {};
-  for (const item of items) {
+  /** @type {string | undefined} */
+  let converted;
+  for (const item of chunk.packed ?? chunk.items) {
+    const earlier = program.refusal;
     try {
-      results.push(plain((await work(item)) ?? null));
+      const result = await program.run(item, (kind) => (converted ??= kind));
+      if (program.refusal !== earlier) throw program.refusal;
+      results.push(result);
     } catch (error) {
       // The time limit ends the whole chunk.
       if (error instanceof Error && error.name === "InternalError" && error.message === "interrupted") throw error;
-      const { placeIn, shown } = require("../calls/failures.js");
-      const reason = error instanceof Error ? error.message : shown(error);
-      errors[results.push(null) - 1] = { reason: reason.slice(0, 1000), item: shown(item).slice(0, 60), place: placeIn(Object(error).stack) };
+      const isRefusal = program.refusal !== earlier;
+      errors[results.push(null) - 1] = { ...require("../calls/failures.js").itemFailure(isRefusal ? program.refusal : error, item), isRefusal };
     }
   }
-  return JSON.stringify({ results, errors });
+  return JSON.stringify({ results, errors, converted });
 }
 
 /** @param {import("../calls/handler.js").Call} call */

@@ -70,8 +70,9 @@ function create(write) {
   const nothing = () => {};
   return {
     ...{ log, info: log, debug: log, dirxml: log, warn: error, error, group, groupCollapsed: group, timeLog },
-    // These affect only a terminal or a debugger.
-    ...{ clear: nothing, profile: nothing, profileEnd: nothing, timeStamp: nothing },
+    clear: () => void (require("./host.js").terminal?.isTTY && write("\x1b[H\x1b[2J", false)),
+    // These affect only a debugger.
+    ...{ profile: nothing, profileEnd: nothing, timeStamp: nothing },
     groupEnd: () => void (indent = indent.slice(2)),
     /** @param {unknown} value @param {object} [options] */
     dir: (value, options) => log(require("./inspect.js").inspect(value, { customInspect: false, ...options })),

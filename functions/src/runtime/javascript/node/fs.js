@@ -49,6 +49,7 @@ function exists(path) {
 
 /** OpenFaaS's templates keep the code in /home/app/function and run it from /home/app, so such paths mean the function's folder. @param {string} path */
 function locate(path) {
+  if (hooks.isWorker && `${path}/`.startsWith(`${hooks.callerFolder}/`)) path = host.folder + path.slice(hooks.callerFolder.length);
   const [prefix] = path.replace(`${host.folder}/`, "./").match(/^(\/home\/app\/|(\.\/)*)function(?=\/|$)/) ?? [];
   return prefix && !exists(prefix) ? `.${path.replace(`${host.folder}/`, "./").slice(prefix.length)}` : path;
 }
@@ -194,7 +195,7 @@ const operations = {
   realpath: (path) => attempt("realpath", path, host.files.realpath),
   unlink: (path) => attempt("unlink", path, host.files.unlink),
   rmdir: (path, options) => (options?.recursive ? rm(path, options) : attempt("rmdir", path, host.files.rmdir)),
-  rename: (from, to) => attempt("rename", from, (name) => host.files.rename(name, nameOf(to))),
+  rename: (from, to) => attempt("rename", from, (name) => host.files.rename(name, locate(nameOf(to)))),
   copyFile: (from, to, mode) => writeFile(to, readFile(from), { flag: mode & constants.COPYFILE_EXCL ? "wx" : "w" }),
   mkdtemp(prefix) {
     const folder = nameOf(prefix) + Math.random().toString(36).slice(2, 8).padEnd(6, "0");

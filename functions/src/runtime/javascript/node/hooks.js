@@ -20,6 +20,9 @@ module.exports = {
   /** Whether this engine runs the items of `bramble.map`. */
   isWorker: false,
 
+  /** The folder of the program whose items this engine runs. Paths into it lead to the worker's own copy. */
+  callerFolder: host.folder,
+
   /** Receives an error that a timer, a listener or another callback has thrown. @type {(error: unknown) => void} */
   uncaught(error) {
     throw error;

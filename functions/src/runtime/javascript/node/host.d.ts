@@ -24,18 +24,19 @@ export function write(content: Content, isError: boolean): void;
 /** Sends the response to a call. */
 export function answer(call: number, head: string, body: Content): void;
 /** The kind of code, in an engine that serves a single call. */
-export const isolated: "script" | "classic" | undefined;
+export const isolated: "script" | "classic" | "console" | undefined;
 /** Passes a call to a fresh engine. */
 export function isolate(kind: "script" | "classic", call: number, head: string, body: Content): void;
 /** Stops such a call. Returns its head if it has not started. */
 export function stopIsolated(call: number, limit: string): string | undefined;
-/** Runs a script and returns its value. */
 /** Pauses or resumes the time limit of a call that waits for a job. */
 export function announceJob(call: number, isStart: boolean): void;
+/** Runs a script and returns its value. */
 export function compile(file: string, text: string): any;
 export function encode(text: string): Uint8Array<ArrayBuffer>;
 export function decode(bytes: Uint8Array, isStrict: false): string;
 export function decode(bytes: Uint8Array, isStrict: boolean): string | undefined;
+export function isProxy(value: unknown): boolean;
 export function promiseState(promise: Promise<unknown>): ["pending" | "fulfilled" | "rejected", unknown];
 
 export function wait(id: number, milliseconds: number): void;
@@ -48,6 +49,20 @@ export function unescape(text: string): string;
 export function parseUrl(text: string, base: string | undefined): string[] | undefined;
 export function changeUrl(href: string, part: string, value: string): string[] | undefined;
 export function domainToUnicode(domain: string): string;
+
+/** Only exists in the console. */
+export const terminal: {
+  args: string[];
+  isTTY: boolean;
+  /** Blocks until there is input. The result is empty at its end. */
+  read(): Uint8Array<ArrayBuffer>;
+  /** Starts a task that finishes when `read` would not block. */
+  awaitInput(id: number): void;
+  /** Starts a task that finishes at the next SIGINT, which no longer ends the process. */
+  awaitInterrupt(id: number): void;
+  reportFailure(headers: string, body: Content): void;
+  exit(code: number): never;
+};
 
 /** These throw the number of the system's error. */
 export const files: {

@@ -7,6 +7,8 @@ const { builtIn } = require("./registry.js");
 
 /** The text of each file that has been compiled, by its name in stack traces. @type {Map<string, string>} */
 const sources = new Map();
+/** Each file as the engine saw it, with `import` and `export` rewritten. @type {Map<string, {text: string, isStrict: boolean}>} */
+const compiled = new Map();
 /** Reads the top-level variables of each file, if the program may use `bramble.map`. @type {Map<string, (name: string) => unknown>} */
 const scopes = new Map();
 /** The modules by their absolute path. @type {Record<string, Module>} */
@@ -172,6 +174,7 @@ function compile(file, text, wrap) {
 
 /** @param {Module} module @param {string} file @param {string} text */
 function compileCommon(module, file, text) {
+  compiled.set(file, { text, isStrict: false });
   const { run, isAsync } = compile(file, text, (keyword, body) => `(function ($mport) { return ${keyword}function (exports, require, module, __filename, __dirname) {${sharing(text)}${body}\n}})`);
   return () => {
     const result = run(importer(module)).call(module.exports, module.exports, requirer(module.path), module, module.filename, module.path);
@@ -184,6 +187,7 @@ function compileCommon(module, file, text) {
  * @param {Module} module @param {string} file @param {ReturnType<typeof import("./esm.js").rewrite>} parsed @returns {Promise<unknown> | undefined}
  */
 function runModule(module, file, { text, requests, exports, hasExports }) {
+  compiled.set(file, { text, isStrict: true });
   const getters = exports.map(([variable]) => `() => ${variable}`).join();
   const wrap = (/** @type {string} */ keyword, /** @type {string} */ body) =>
     `(function ($mport, $export, $value) { with (this) return ${keyword}function* () {"use strict"; $export(${getters}); yield; ${sharing(text)}${body}\n}})`;
@@ -300,4 +304,4 @@ const moduleApi = {
   createRequire: (/** @type {unknown} */ file) => requirer(absolute(host.folder, `${host.unescape(String(file).replace(/^file:\/\//, ""))}x/..`)),
 };
 
-module.exports = { open, sources, scopes, moduleApi };
+module.exports = { open, sources, compiled, scopes, moduleApi };

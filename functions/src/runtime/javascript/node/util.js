@@ -69,16 +69,25 @@ const types = {
   isArrayBufferView: ArrayBuffer.isView,
 };
 
+/** @param {string} text @param {string} style */
+function styled(text, style) {
+  const [, background, name, bright] = /^(bg)?(.*?)(bright)?$/.exec(style.toLowerCase().replace(/gr[ae]y/, "blackbright")) ?? [];
+  const colour = "black red green yellow blue magenta cyan white".split(" ").indexOf(name);
+  if (colour >= 0) return `\x1b[${colour + (background ? 40 : 30) + (bright ? 60 : 0)}m${text}\x1b[${background ? 49 : 39}m`;
+  const effect = { bold: 1, dim: 2, italic: 3, underline: 4, inverse: 7, hidden: 8, strikethrough: 9 }[name];
+  return effect ? `\x1b[${effect}m${text}\x1b[${20 + Math.max(effect, 2)}m` : text;
+}
+
 const util = {
   ...{ format, formatWithOptions, promisify, callbackify, inherits, deprecate, debuglog, types, isArray: Array.isArray },
   isDeepStrictEqual: (/** @type {unknown} */ one, /** @type {unknown} */ other) => require("./equal.js").isDeepEqual(one, other, true),
   toUSVString: (/** @type {unknown} */ text) => require("./bytes.js").asText(String(text)),
   stripVTControlCharacters: (/** @type {string} */ text) => text.replace(/\p{Cc}\[[\d;?]*[A-Za-z]/gu, ""),
   // As in Node.js, output that does not go to a terminal has no colours.
-  styleText: (/** @type {unknown} */ _style, /** @type {string} */ text) => text,
+  styleText: (/** @type {string | string[]} */ style, /** @type {string} */ text) => (require("./host.js").terminal?.isTTY ? [style].flat().reduceRight(styled, text) : text),
 };
 lazy(util, "inspect", () => require("./inspect.js"));
 lazy(util, "TextEncoder TextDecoder", () => require("../web/text.js"));
-unsupported(util, "util", "parseArgs", "A function has no command line; read the request instead");
+unsupported(util, "util", "parseArgs", "Read `process.argv` instead");
 
 module.exports = util;

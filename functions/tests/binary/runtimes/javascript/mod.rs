@@ -2,6 +2,7 @@
 
 mod explanations;
 mod logs;
+mod map;
 mod scripts;
 mod templates;
 

@@ -11,6 +11,10 @@ fn a_script_responds_with_what_it_prints() {
     assert_eq!(told(&function.running.get("")), (200, "", String::new()));
     let cases = [
         ("console.log('Hello')", "Hello\n"),
+        (
+            "const depth = (n) => n && 1 + depth(n - 1); alert(depth(900))",
+            "900\n",
+        ),
         ("console.log(input(), input('Age? '))", "Age? 12\nAda 12\n"),
         ("console.log(`<b>${input('Name? ')}</b>`)", "<b>Ada</b>\n"),
         (

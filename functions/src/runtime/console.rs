@@ -1,0 +1,43 @@
+//! The settings and events of a run in the console (docs/functions/console.md).
+
+use std::env;
+use std::ffi::OsString;
+use std::io::Write;
+use std::os::unix::net::UnixStream;
+
+use serde_json::{Map, json};
+
+/// The most characters of an explanation that are sent, which keeps the event within its size limit.
+const LONGEST_BODY: usize = 8000;
+
+/// The console that this process runs in.
+pub(super) struct Console {
+    socket: OsString,
+    pub(super) arguments: Vec<String>,
+}
+
+impl Console {
+    /// Returns `None` in a process that serves HTTP calls.
+    pub(super) fn from_environment() -> Option<Self> {
+        let arguments = env::var("BRAMBLE_CONSOLE_ARGS").unwrap_or_default();
+        Some(Self {
+            socket: env::var_os("BRAMBLE_CONSOLE")?,
+            arguments: serde_json::from_str(&arguments).unwrap_or_default(),
+        })
+    }
+
+    /// Sends the response that an HTTP call would have given for an error. `head` has one header per line.
+    pub(super) fn report_failure(&self, head: &str, body: &[u8]) {
+        let headers: Map<_, _> = head
+            .lines()
+            .filter_map(|line| line.split_once(": "))
+            .map(|(name, value)| (name.to_owned(), value.into()))
+            .collect();
+        let body: String = String::from_utf8_lossy(body).chars().take(LONGEST_BODY).collect();
+        let event = json!({"type": "failure", "headers": headers, "body": body});
+        // The error has also been printed, so only its explanation can be lost.
+        if let Ok(mut socket) = UnixStream::connect(&self.socket) {
+            _ = socket.write_all(format!("{event}\n").as_bytes());
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Redirects a script's paths to a working folder, which is created when the script first changes something in its folder.
+
+use std::cell::OnceCell;
+use std::io;
+use std::path::{Component, Path, PathBuf};
+
+use crate::runtime::working_folder::WorkingFolder;
+
+pub(super) struct Overlay {
+    /// The function's folder, or `None` if no paths are redirected.
+    original: Option<PathBuf>,
+    copy: OnceCell<WorkingFolder>,
+}
+
+impl Overlay {
+    pub(super) fn new(original: Option<PathBuf>) -> Self {
+        let copy = OnceCell::new();
+        Self { original, copy }
+    }
+
+    pub(super) fn for_reading(&self, path: &str) -> PathBuf {
+        let redirected = || Some(self.copy.get()?.path().join(self.relative(path)?));
+        redirected().unwrap_or_else(|| path.into())
+    }
+
+    pub(super) fn for_writing(&self, path: &str) -> io::Result<PathBuf> {
+        if self.copy.get().is_none() && self.relative(path).is_some() {
+            _ = self.copy.set(WorkingFolder::create()?);
+        }
+        Ok(self.for_reading(path))
+    }
+
+    /// Resolves a path without revealing the working folder.
+    pub(super) fn canonicalize(&self, path: &str) -> io::Result<PathBuf> {
+        let real = self.for_reading(path).canonicalize()?;
+        let inner = self
+            .copy
+            .get()
+            .and_then(|copy| real.strip_prefix(copy.path()).ok());
+        Ok(match (&self.original, inner) {
+            (Some(original), Some(inner)) => original.iter().chain(inner).collect(),
+            _ => real,
+        })
+    }
+
+    /// Returns a path relative to the function's folder, if it is redirected.
+    pub(super) fn relative(&self, path: &str) -> Option<PathBuf> {
+        let original = self.original.as_ref().filter(|_| !path.is_empty())?;
+        let mut absolute = PathBuf::new();
+        for part in original.join(path).components() {
+            match part {
+                Component::ParentDir => _ = absolute.pop(),
+                _ => absolute.push(part),
+            }
+        }
+        absolute.strip_prefix(original).ok().map(Path::to_owned)
+    }
+}

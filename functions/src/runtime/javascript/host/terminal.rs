@@ -1,0 +1,62 @@
+//! What a run in the console needs: its input, its arguments, and ways to end.
+
+use std::io::{self, IsTerminal};
+use std::os::fd::AsFd;
+use std::process;
+use std::rc::Rc;
+
+use rquickjs::function::Func;
+use rquickjs::{Error, Object};
+use rustix::io::retry_on_intr;
+use tokio::net::unix::pipe::Receiver;
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::Content;
+use super::tasks::Tasks;
+use crate::runtime::console::Console;
+
+pub(super) fn add_to(host: &Object<'_>, tasks: Rc<Tasks>, console: Console) -> Result<(), Error> {
+    let terminal = Object::new(host.ctx().clone())?;
+    terminal.set("args", console.arguments.clone())?;
+    terminal.set("isTTY", io::stdout().is_terminal())?;
+    terminal.set("read", Func::from(read))?;
+    terminal.set("exit", Func::from(exit))?;
+    let report = move |head: String, body: Content| console.report_failure(&head, &body.0);
+    terminal.set("reportFailure", Func::from(report))?;
+    let shared = tasks.clone();
+    let await_input = move |id: u32| {
+        shared.start(id, async {
+            // A regular file cannot be watched, but is always ready.
+            _ = input_is_ready().await;
+            None
+        });
+    };
+    terminal.set("awaitInput", Func::from(await_input))?;
+    let await_interrupt = move |id: u32| {
+        if let Ok(mut interrupts) = signal(SignalKind::interrupt()) {
+            tasks.start(id, async move {
+                interrupts.recv().await;
+                None
+            });
+        }
+    };
+    terminal.set("awaitInterrupt", Func::from(await_interrupt))?;
+    host.set("terminal", terminal)
+}
+
+/// Leaves the input in blocking mode, which a terminal shares with the output.
+async fn input_is_ready() -> io::Result<()> {
+    let input = Receiver::from_owned_fd_unchecked(io::stdin().as_fd().try_clone_to_owned()?)?;
+    input.readable().await
+}
+
+fn read() -> Content {
+    let mut bytes = vec![0; 64 << 10];
+    let length = retry_on_intr(|| rustix::io::read(io::stdin(), &mut bytes[..])).unwrap_or(0);
+    bytes.truncate(length);
+    Content(bytes)
+}
+
+fn exit(code: i32) {
+    process::exit(code);
+}

@@ -1,0 +1,64 @@
+//! Runs a script in the console. The shell writes straight to the terminal, so errors are diagnosed after it has exited.
+
+use std::io::{self, Write};
+use std::os::unix::process::ExitStatusExt;
+
+use tokio::runtime::Builder;
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::{BASH_NOTICE, SCRIPT, explain, read_script, shell};
+use crate::runtime::console::Console;
+use crate::tools::Failure;
+
+/// Shares the script's first line, so that line numbers stay the same.
+const PRELUDE: &str = r"clear() { printf '\033[H\033[2J'; }; ";
+
+/// Returns the script's exit code.
+pub(in crate::runtime) fn run(console: &Console) -> Result<u8, Failure> {
+    let script = read_script()?;
+    if explain::asks_for_bash(&script) {
+        _ = writeln!(io::stderr(), "{BASH_NOTICE}");
+    }
+    // Survive Ctrl+C, which the script may trap.
+    let tasks = Builder::new_current_thread().enable_io().build()?;
+    let _interrupts = tasks.block_on(async { signal(SignalKind::interrupt()) })?;
+    let status = shell()
+        .args(["-c", &format!("{PRELUDE}{script}"), SCRIPT])
+        .args(&console.arguments)
+        .status()?;
+    let error = match status.code() {
+        Some(2) => syntax_error(&script),
+        Some(127) => missing_command(&script),
+        _ => None,
+    };
+    if let Some(error) = error {
+        let (head, body) = explain::failed(&script, &status.to_string(), &error);
+        console.report_failure(&head, &body);
+    }
+    let code = status.code().or(status.signal().map(|number| 128 + number));
+    Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
+}
+
+fn syntax_error(script: &str) -> Option<String> {
+    let checked = shell().args(["-n", "-c", script, SCRIPT]).output().ok()?;
+    Some(
+        String::from_utf8_lossy(&checked.stderr)
+            .lines()
+            .next()?
+            .to_owned(),
+    )
+}
+
+/// Returns the shell's error if the last line, which sets the exit code, starts with an unknown command.
+fn missing_command(script: &str) -> Option<String> {
+    let (number, line) = (1..).zip(script.trim_end().lines()).last()?;
+    let name = line.split_whitespace().next()?;
+    let is_defined = format!("{PRELUDE}{script}")
+        .replace(' ', "")
+        .contains(&format!("{name}()"));
+    if is_defined || script.contains("<<") || !name.chars().all(char::is_alphanumeric) {
+        return None;
+    }
+    let found = shell().args(["-c", "command -v \"$0\"", name]).output().ok()?;
+    (!found.status.success()).then(|| format!("{SCRIPT}: {number}: {name}: not found"))
+}

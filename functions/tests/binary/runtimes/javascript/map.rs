@@ -1,0 +1,153 @@
+//! Compares `bramble.map` with the `map` of arrays, using a stand-in for the node that coordinates jobs.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpListener;
+use std::sync::Arc;
+use std::thread;
+
+use serde_json::{Value, json};
+
+use super::super::Written;
+use super::start;
+
+const SETTINGS: (&str, &str) = (
+    "settings.js",
+    "exports.n = 1; exports.times = (x) => x * exports.n;",
+);
+
+/// The start of each case. `check` maps on the workers first, so that the reference cannot affect them.
+const CHECK: &str = "const bramble = require('bramble'); \
+    async function check(work, items = [1, 2, 3]) { \
+      const found = await bramble.map(work, items, { chunkSize: 2 }); \
+      require('assert').deepStrictEqual(found, await Promise.all(items.map(work))); console.log(true) }";
+
+/// Passes each chunk to `work`, with the job's id and version. Returns the value for `kv_url`.
+fn coordinator(work: impl Fn(&str, &str, &str) -> (u16, String) + Send + 'static) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = format!("http://{}/kv", listener.local_addr().unwrap());
+    thread::spawn(move || {
+        for (job, stream) in listener.incoming().enumerate() {
+            let mut stream = BufReader::new(stream.unwrap());
+            let lines = stream.by_ref().lines().map(|line| line.unwrap().to_lowercase());
+            let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+            let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name)).unwrap();
+            let body = stream.by_ref().take(header("content-length: ").parse().unwrap());
+            let mut results = String::new();
+            for (index, chunk) in body.lines().enumerate() {
+                let (status, text) = work(&job.to_string(), header("x-bramble-task: "), &chunk.unwrap());
+                let result = serde_json::from_str(&text).unwrap_or(Value::String(text));
+                results += &format!(
+                    "{}\n",
+                    json!({"index": index, "status": status, "result": result})
+                );
+            }
+            write!(stream.get_mut(), "HTTP/1.0 200 OK\r\n\r\n{results}").unwrap();
+        }
+    });
+    address
+}
+
+fn send_chunk(worker: &Written, job: &str, version: &str, chunk: &str) -> (u16, String) {
+    let headers = [("X-Bramble-Job", job), ("X-Bramble-Task", version)];
+    let response = worker.running.ask("POST", "/", &headers, chunk.as_bytes());
+    (response.status, response.text())
+}
+
+/// Two replicas of one function.
+struct Pair {
+    caller: Written,
+    worker: Arc<Written>,
+    version: u32,
+}
+
+impl Pair {
+    fn start(mode: &str) -> Self {
+        let variables = [("map_mode", mode), ("exec_timeout", "5m")];
+        let worker = Arc::new(start(&variables, &[("handler.js", "")]));
+        let weak = Arc::downgrade(&worker);
+        let address =
+            coordinator(move |job, version, chunk| send_chunk(&weak.upgrade().unwrap(), job, version, chunk));
+        let caller = start(
+            &[variables[0], variables[1], ("kv_url", &address)],
+            &[("handler.js", "")],
+        );
+        caller.running.get("");
+        Self {
+            caller,
+            worker,
+            version: 1,
+        }
+    }
+
+    /// Returns what a program logs, followed by its response.
+    fn run(&mut self, program: &str) -> String {
+        self.version += 1;
+        for replica in [&self.caller, &*self.worker] {
+            replica.save(self.version, &[("handler.js", program), SETTINGS]);
+        }
+        let logged = self.caller.log().len();
+        let response = self.caller.running.get("").text();
+        format!("{}{response}", &self.caller.log()[logged..])
+    }
+}
+
+fn check_cases(mode: &str) {
+    let mut pair = Pair::start(mode);
+    let mut wrong = Vec::new();
+    for section in include_str!("map.txt").split("\n## ").skip(1) {
+        let (heading, cases) = section.split_once('\n').unwrap();
+        let (modes, expected) = heading.split_once(": ").unwrap();
+        let pattern = regex_lite::Regex::new(&format!("(?s){expected}")).unwrap();
+        for case in cases.lines().filter(|_| modes.contains(mode)) {
+            let output = pair.run(&format!("{CHECK}\n{}", case.replace('⏎', "\n")));
+            if !pattern.is_match(output.trim_end()) {
+                wrong.push(format!("{case}\nexpected {expected}, found {output}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn exact_mode_agrees_with_the_map_of_arrays_or_refuses() {
+    check_cases("exact");
+}
+
+#[test]
+fn without_exact_mode_values_are_converted_with_a_notice() {
+    check_cases("plain");
+}
+
+#[test]
+fn seeded_random_values_and_functions_agree_with_the_map_of_arrays() {
+    assert_eq!(
+        Pair::start("exact").run(include_str!("random_maps.js")),
+        "40 jobs agree\n"
+    );
+}
+
+#[test]
+fn a_worker_runs_the_tasks_of_version_0_7() {
+    let main = json!({"$function": {"file": "handler.js", "line": 1, "text": "(x) => x * k", "hidden": []}});
+    let task = json!({"main": main.to_string(), "files": {"handler.js": {"k": "3"}}});
+    let chunk = json!({"task": task.to_string(), "items": [1, 2]});
+    assert_eq!(
+        send_chunk(&Written::javascript(""), "1", "1", &chunk.to_string()),
+        (200, r#"{"results":[3,6],"errors":{}}"#.to_owned())
+    );
+}
+
+#[test]
+fn the_caller_runs_the_items_that_a_worker_of_version_0_7_skips() {
+    let worker = Arc::new(Written::javascript(""));
+    let weak = Arc::downgrade(&worker);
+    let address = coordinator(move |job, version, chunk| {
+        let chunk: Value = serde_json::from_str(chunk).unwrap();
+        let understood = json!({"task": chunk["task"], "items": chunk["items"]});
+        send_chunk(&weak.upgrade().unwrap(), job, version, &understood.to_string())
+    });
+    let program = format!("{CHECK} check((x) => x * 2)");
+    let caller = start(&[("kv_url", &address)], &[("handler.js", &program)]);
+    assert_eq!(caller.running.get("").text(), "true\n");
+    assert!(caller.log().contains("has not been updated"));
+}

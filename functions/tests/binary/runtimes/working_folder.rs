@@ -1,0 +1,105 @@
+//! HTTP calls to JavaScript and shell scripts write to a private copy of the function's files.
+
+use std::fs;
+
+use super::Written;
+
+const JAVASCRIPT: &str = r#"
+const fs = require("fs");
+const name = prompt();
+if (name) {
+  fs.appendFileSync(`${__dirname}/data/names`, name);
+  fs.mkdirSync("new/inner", { recursive: true });
+  fs.writeFileSync("new/inner/a", "1");
+  fs.renameSync("new/inner/a", "b.json");
+  await kv.set(name, require(fs.realpathSync("b.json")));
+  while (!(await kv.get("go"))) await new Promise((done) => setTimeout(done, 10));
+}
+process.stdout.write(fs.readFileSync("data/names"));
+"#;
+
+const SHELL: &str = r#"
+name=$(cat)
+if [ -n "$name" ]; then
+  printf $name >> data/names
+  kv set $name 1
+  until [ "$(kv get go)" = 1 ]; do sleep 0.05; done
+fi
+cat data/names
+"#;
+
+fn start(language: &str, code: &str) -> Written {
+    let file = if language == "shell" {
+        "handler.sh"
+    } else {
+        "handler.js"
+    };
+    Written::start(language, "60s", &[(file, code), ("data/names", "names:")])
+}
+
+/// Returns the number of working folders, or `None` if there has never been one.
+fn copies(function: &Written) -> Option<usize> {
+    Some(
+        fs::read_dir(function.folder.path().join(".bramble/calls"))
+            .ok()?
+            .count(),
+    )
+}
+
+#[test]
+fn what_a_call_writes_is_private_and_is_discarded() {
+    for function in &[start("javascript", JAVASCRIPT), start("shell", SHELL)] {
+        std::thread::scope(|scope| {
+            for name in ["Ada", "Bob"] {
+                scope.spawn(move || {
+                    assert_eq!(
+                        function.running.post("", name.as_bytes()).text(),
+                        format!("names:{name}")
+                    )
+                });
+                function.remembers(name);
+            }
+            assert_eq!(copies(function), Some(2));
+            function.remember("go", "1");
+        });
+        wait::until("the copies to be deleted", || copies(function) == Some(0));
+        assert_eq!(function.running.get("").text(), "names:");
+    }
+}
+
+#[test]
+fn nothing_is_copied_for_a_call_that_only_reads() {
+    for function in [
+        start("javascript", JAVASCRIPT),
+        start("shell", "cat data/names 2>/dev/null"),
+    ] {
+        assert_eq!(function.running.get("").text(), "names:");
+        assert_eq!(copies(&function), None);
+    }
+}
+
+#[test]
+fn a_shell_script_reuses_an_unchanged_copy_until_its_runtime_ends() {
+    let function = start("shell", "false && echo > file; pwd");
+    let folder = function.running.get("").text();
+    assert_eq!(function.running.get("").text(), folder);
+    assert_eq!(copies(&function), Some(1));
+    let mut version = 1;
+    wait::until("a later runtime to delete the copy", || {
+        version += 1;
+        function.save(version, &[("handler.sh", "true")]);
+        function.running.get("");
+        copies(&function) == Some(0)
+    });
+}
+
+#[test]
+fn a_background_command_keeps_its_folder_until_it_exits() {
+    let script = r#"echo later > key
+(until [ "$(kv get go)" = 1 ]; do sleep 0.05; done; kv set $(cat key) 1) >/dev/null 2>&1 &"#;
+    let function = start("shell", script);
+    assert_eq!(function.running.get("").status, 200);
+    function.remember("go", "1");
+    function.remembers("later");
+    wait::until("the copy to be deleted", || copies(&function) == Some(0));
+}
