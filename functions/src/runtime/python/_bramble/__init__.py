@@ -1,7 +1,8 @@
 """The Python runtime. This file imports the modules that python.rs lists, and sets up the module search path.
 
-`main` chooses between `threads`, which serves a handler, and `processes`, which serves a script. An idle replica must stay small, so
-the modules that it needs import only what is part of the interpreter, and everything else is imported when a call needs it.
+`main` chooses between `threads`, which serves a handler, `processes`, which serves a script, and `console`, which runs a program once.
+An idle replica must stay small, so the modules that it needs import only what is part of the interpreter, and everything else is
+imported when a call needs it.
 """
 
 import posix
@@ -85,6 +86,7 @@ class Importer:
         exec(compiled(module.__name__), module.__dict__)
 
 
+in_console = bool(setting("BRAMBLE_CONSOLE"))
 template = setting("handler_template")
 # Whether Flask's conventions apply.
 like_flask = template in ("python3-http", "python3-flask")

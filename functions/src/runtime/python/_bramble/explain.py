@@ -10,7 +10,7 @@ import errno
 import os
 import sys
 
-from _bramble import Mistake, folder, kit_folders, names
+from _bramble import Mistake, folder, in_console, kit_folders, names
 from _bramble.failure import is_own
 
 TYPE_CHECKING = False
@@ -44,7 +44,13 @@ PACKAGES = {
 KIT = {name: "python3-" + name for name in ("requests", "numpy", "pygal", "gpiozero", "smbus2", "serial")}
 KIT.update(PIL="python3-pil", gpiod="python3-libgpiod", paho="python3-paho-mqtt")
 COMMON = "random math time datetime json turtle requests numpy pygal gpiozero bramble string statistics".split()
-WINDOWS = ("tkinter", "_tkinter", "Tkinter", "guizero", "easygui")
+# The libraries that need a screen or special hardware, with the keys of their explanations.
+UNSUPPORTED = {
+    **dict.fromkeys(("tkinter", "_tkinter", "Tkinter", "customtkinter", "guizero", "easygui"), "no-windows"),
+    **dict.fromkeys(("pygame", "pgzero", "pgzrun"), "no-pygame"),
+    **dict.fromkeys(("p5", "py5"), "no-p5"),
+    **dict.fromkeys(("sense_hat", "sense_emu"), "no-sense-hat"),
+}
 # Methods of other languages, and what Python uses instead.
 FOREIGN = {"length": "len(…)", "size": "len(…)", "push": ".append(…)", "toUpperCase": ".upper()", "toLowerCase": ".lower()"}
 UNKNOWN = object()
@@ -96,6 +102,8 @@ def explain(error: BaseException, traces: "list[TracebackType]", handle: object)
     site = Site(traces)
     if site.is_raise:
         return None, None
+    if unsupported := explain_unsupported(error, site):
+        return unsupported, None
     if isinstance(error, RecursionError):
         return (Mistake("recursion") if sum(is_own(trace.tb_frame) for trace in traces) > 100 else None), None
     if isinstance(error, ImportError):
@@ -105,6 +113,18 @@ def explain(error: BaseException, traces: "list[TracebackType]", handle: object)
     return explain_other(error, site), None
 
 
+def explain_unsupported(error: BaseException, site: Site) -> "Mistake | None":
+    """Recognises these libraries whether they are missing, or were added as packages and then fail."""
+    modules = [*(frame.f_globals.get("__name__") for frame in site.below), type(error).__module__]
+    if isinstance(error, ModuleNotFoundError):
+        modules.append(error.name)
+    for module in modules:
+        top = str(module).partition(".")[0]
+        if top in UNSUPPORTED:
+            return Mistake(UNSUPPORTED[top], module=top.lstrip("_"))
+    return None
+
+
 def explain_other(error: "Any", site: Site) -> "Mistake | None":
     kind = f"{type(error).__module__}.{type(error).__name__}"
     if isinstance(error, KeyError) and error.args:
@@ -112,7 +132,8 @@ def explain_other(error: "Any", site: Site) -> "Mistake | None":
     if isinstance(error, EOFError):
         if site.below and site.is_within("_bramble.script", "ask"):
             return Mistake("no-more-input" if sys.modules["_bramble.script"].has_input else "no-input")
-        return Mistake("input-in-handler") if not site.below and "input" in site.frame.f_code.co_names else None
+        key = "input-ended" if in_console else "input-in-handler"
+        return Mistake(key) if not site.below and "input" in site.frame.f_code.co_names else None
     if kind == "json.decoder.JSONDecodeError":
         return Mistake("invalid-json", line=error.lineno, column=error.colno) if error.doc.strip() else Mistake("empty-json")
     if isinstance(error, UnicodeDecodeError) and error.encoding == "utf-8":
@@ -188,8 +209,6 @@ def explain_name(error: NameError, site: Site) -> "Mistake | None":
 def explain_import(error: ImportError, site: Site) -> "Mistake | None":
     module = error.name or ""
     top = module.partition(".")[0]
-    if top in WINDOWS:
-        return Mistake("no-windows", module=top.lstrip("_"))
     if site.step.opname == "IMPORT_FROM" and not site.below and module in sys.modules:
         name, source = site.step.argval, sys.modules[module]
         if getattr(getattr(source, "__spec__", None), "_initializing", False) or source.__name__ in ("handler", "__main__"):

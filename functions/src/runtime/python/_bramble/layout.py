@@ -4,7 +4,7 @@ import builtins
 import posix
 import sys
 
-from _bramble import folder, like_openfaas, names, setting
+from _bramble import folder, in_console, like_openfaas, names, setting
 from _bramble.main import PACKAGE, entries
 
 TYPE_CHECKING = False
@@ -18,9 +18,13 @@ PATH_STARTS = (b'"function/', b"./function", b'"function"', b'"/function/"', b'+
 
 
 def arrange() -> None:
-    if PACKAGE == "function" and (like_openfaas or any(map(names_function_folder, sources()))):
+    if PACKAGE == "function" and ((like_openfaas and not in_console) or any(map(names_function_folder, sources()))):
         try:
-            enter_mirror()
+            if in_console:
+                # A run's folder is writable, and links are never kept.
+                posix.symlink(".", folder + "function")
+            else:
+                enter_mirror()
         except OSError:
             pass  # Without /tmp, only the short paths work.
     if not like_openfaas and (hidden := {name for name in own_modules() if is_hidden(name)}):

@@ -4,9 +4,11 @@
 import errno
 import os
 import select
+import signal
 import threading
 import time
 import traceback
+from contextlib import ExitStack
 from datetime import timedelta
 from typing import Any
 
@@ -14,6 +16,7 @@ import gpiod
 from gpiozero import exc
 from gpiozero.pins.local import LocalPiFactory, LocalPiPin
 
+from _bramble import in_console
 from _bramble.kit import Explained
 from _bramble.pins import PATIENCE, NoPins, TakingTurns, users
 
@@ -31,6 +34,8 @@ BOARDS = {"pinctrl-bcm2835": "a02082", "pinctrl-bcm2711": "c03111", "pinctrl-rp1
 HEADER = range(28)
 PULLED_UP = (2, 3)
 CONSUMER = "gpiozero"
+# Stopping a run interrupts it, and kills it a second later. Its outputs are switched off shortly before that.
+CLEANUP_S = 0.7
 
 
 class InUse(Explained, exc.GPIOPinInUse):
@@ -47,6 +52,9 @@ class LineFactory(TakingTurns, LocalPiFactory):
     def __init__(self, paths: list[str]) -> None:
         super().__init__()
         self.pin_class = LinePin
+        is_main = threading.current_thread() is threading.main_thread()
+        if in_console and is_main and signal.getsignal(signal.SIGINT) is signal.default_int_handler:
+            signal.signal(signal.SIGINT, self._interrupt)
         for path in paths:
             try:
                 self.chip = gpiod.Chip(path)
@@ -56,6 +64,21 @@ class LineFactory(TakingTurns, LocalPiFactory):
                 return
             self.chip.close()
         raise NoPins("pins-other-board")
+
+    def _interrupt(self, *args: object) -> None:
+        threading.Thread(target=self._suspend_outputs, daemon=True).start()
+        raise KeyboardInterrupt
+
+    def _suspend_outputs(self) -> None:
+        """Keeps a program that ignores the interrupt from leaving a motor running. If it was only Ctrl+C, the outputs come back."""
+        time.sleep(CLEANUP_S)
+        with ExitStack() as restore:
+            for pin in list(self.pins.values()):
+                restore.enter_context(pin._lock)
+                if pin._request is not None and pin._function == "output":
+                    pin._request.reconfigure_lines({pin._number: gpiod.LineSettings(direction=Direction.INPUT)})
+                    restore.callback(pin._configure)
+            time.sleep(1)
 
     def _get_revision(self) -> int:
         return int(os.environ.get("BRAMBLE_BOARD_REVISION") or BOARDS[self.chip.get_info().label], 16)

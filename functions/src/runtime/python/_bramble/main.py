@@ -3,7 +3,7 @@
 import posix
 import sys
 
-from _bramble import Mistake, folder, like_openfaas, template
+from _bramble import Mistake, folder, in_console, like_openfaas, template
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -13,6 +13,8 @@ FILE = folder + "handler.py"
 entries = posix.listdir(folder)
 # As in OpenFaaS's templates, the code is a package called `function`, unless it has its own module of that name.
 PACKAGE = "_function" if "function" in entries or "function.py" in entries else "function"
+# Whether the file is a script that happens to call one of its own functions `handle`.
+handle_is_subroutine = False
 
 
 def read() -> bytes:
@@ -47,24 +49,46 @@ def run(code: "CodeType", name: str = "") -> "ModuleType":
     return module
 
 
+def release_memory(error: BaseException) -> None:
+    """Frees what the code holds, to make room for the explanation."""
+    trace = error.__traceback__
+    while trace := trace and trace.tb_next:
+        trace.tb_frame.clear()
+    if "handler" in sys.modules:
+        vars(sys.modules["handler"]).clear()
+
+
+def arrange_files() -> None:
+    if like_openfaas or entries != ["handler.py"] or any(map(read().__contains__, (b"function/", b'function"', b"function'"))):
+        from _bramble.layout import arrange
+
+        arrange()
+
+
 def main() -> None:
+    global handle_is_subroutine
+    sys.argv = [FILE]
+    if in_console:
+        from _bramble import console
+
+        return console.run()
     from _bramble import threads
 
-    sys.argv = [FILE]
     try:
         code = compile_file()
     except Exception:
         threads.serve(None)  # Each call reports the error.
         return
-    if like_openfaas or entries != ["handler.py"] or any(map(read().__contains__, (b"function/", b'function"', b"function'"))):
-        from _bramble.layout import arrange
-
-        arrange()
+    arrange_files()
     defined = any(getattr(constant, "co_name", "") == "handle" for constant in code.co_consts)
-    if template == "python3" or not defined:
+    if defined and not like_openfaas and read().count(b"handle(") > 1:
+        from _bramble.outline import is_subroutine
+
+        handle_is_subroutine = is_subroutine()
+    if template == "python3" or not defined or handle_is_subroutine:
         from _bramble.outline import style
 
-        chosen = style(defined)
+        chosen = "script" if handle_is_subroutine else style(defined)
         if chosen != "handler":
             from _bramble import processes
 

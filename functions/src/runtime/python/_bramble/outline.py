@@ -10,6 +10,8 @@ if TYPE_CHECKING:
     from typing import Any
 
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
+# A `handle` with one of these parameters is meant to receive requests.
+REQUEST_NAMES = {"", "body", "context", "ctx", "data", "event", "payload", "req", "request"}
 
 
 def parse() -> "Any":
@@ -46,6 +48,53 @@ def style(defined: bool) -> str:
             if takes_event(names, optional=len(names) - len(node.args.defaults) < 2):
                 return "handler"
     return "classic"
+
+
+def is_subroutine() -> bool:
+    """Returns whether a script uses `handle` as an ordinary function. Real handlers may also call themselves, as a test."""
+    tree = parse()
+    handle = next((node for node in reversed(tree.body) if isinstance(node, FUNCTIONS) and node.name == "handle"), None)
+    if not handle or handle.decorator_list or handle.args.vararg:
+        return False
+    parameters = [parameter.arg.strip("_") for parameter in handle.args.posonlyargs + handle.args.args]
+    if not parameters or len(parameters) - len(handle.args.defaults) > 2:
+        # No request could be passed to it.
+        return "handle" in reachable(tree, tree.body)
+    on_import = reachable(tree, [node for node in tree.body if not (isinstance(node, ast.If) and reads(node.test, "__name__"))])
+    if "handle" not in on_import or REQUEST_NAMES.intersection(parameters):
+        return False
+    if "input" in on_import:
+        return True
+    inside = [node for statement in handle.body for node in walk(statement, nested=False)]
+    responds = any(isinstance(node, (ast.Return, ast.Yield, ast.YieldFrom)) and node.value for node in inside)
+    draws = any(word in main.read() for word in (b"import turtle", b"from turtle", b"turtle.", b".show("))
+    return "print" in on_import and not responds and not draws
+
+
+def reachable(tree: "Any", statements: "list[Any]") -> set[str]:
+    """Returns the names that these statements call, directly or through the file's functions and classes."""
+    definitions = {node.name: node for node in tree.body if isinstance(node, (*FUNCTIONS, ast.ClassDef))}
+    pending = [node for statement in statements for node in walk(statement, nested=False)]
+    names = set()
+    while pending:
+        node = pending.pop()
+        if isinstance(node, ast.Call):
+            names.add(name := getattr(node.func, "id", ""))
+            if name in definitions:
+                pending += walk(definitions.pop(name))
+    return names
+
+
+def console_hint(has_handle: bool) -> "Mistake | None":
+    """Explains why a run did nothing, if it has only defined functions."""
+    try:
+        tree = parse()
+    except (OSError, SyntaxError, ValueError):
+        return None  # The program has changed its own file.
+    if has_handle:
+        return None if reads(tree, "handle") else Mistake("handler-in-console")
+    forgotten = None if reachable(tree, tree.body) else forgotten_function()
+    return forgotten[1] if forgotten else None
 
 
 def binds_handler(tree: "Any") -> bool:

@@ -11,6 +11,7 @@ from typing import Any
 
 from gpiozero.exc import BadPinFactory
 
+from _bramble import Mistake, in_console
 from _bramble.kit import Explained
 
 # The number of seconds to wait for a pin that another call is using.
@@ -62,18 +63,38 @@ class TakingTurns:
 def mock_factory() -> Any:
     from gpiozero.pins.mock import MockFactory, MockPWMPin
 
+    panel = None
+    if in_console:
+        from _bramble.console.pins import Panel
+
+        panel = Panel()
+
     class Pin(MockPWMPin):
         def close(self) -> None:
             super().close()
             users.pop(self, None)
+            if panel:
+                panel.remove(self)
+
+        def _set_function(self, value: str) -> None:
+            super()._set_function(value)
+            if panel:
+                panel.refresh()
 
         def _change_state(self, value: float) -> Any:
             # A blinking LED would otherwise fill the memory with its history.
             del self.states[:-1000]
-            return super()._change_state(value)
+            has_changed = super()._change_state(value)
+            if panel:
+                panel.refresh()
+            return has_changed
 
     class Factory(TakingTurns, MockFactory):
-        pass
+        def reserve_pins(self, requester: Any, *names: Any) -> None:
+            super().reserve_pins(requester, *names)
+            if panel:
+                for name in names:
+                    panel.add(self.pin(name), requester)
 
     return Factory(pin_class=os.environ.get("GPIOZERO_MOCK_PIN_CLASS", Pin))
 
@@ -87,6 +108,11 @@ def factory() -> Any:
     if chosen not in ("", "lgpio", "native", "rpigpio"):
         return None
     chips = sorted(glob.glob("/dev/gpiochip*"))
+    if not chips and in_console:
+        from _bramble.console import notify
+
+        notify(Mistake("pins-simulated"))
+        return mock_factory()
     if not chips:
         raise NoPins("pins-not-granted")
     from _bramble.lines import LineFactory

@@ -8,7 +8,7 @@ import marshal
 import posix
 import select
 
-from _bramble import MAX_BYTES, TEXT, Mistake, calls, channel, main, media, outline, script
+from _bramble import MAX_BYTES, TEXT, Mistake, calls, channel, main, media, outline, request, script, writes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -22,6 +22,10 @@ STOP_SIGNAL = signal.SIGVTALRM
 MAX_LOGGED = 64 << 10
 # Importing these modules prints text or opens a browser.
 NOT_PRELOADED = ("this", "antigravity", "__hello__", "__phello__", "__main__")
+# Linux ignores this limit, but every descendant inherits it, so its value can mark the processes of a call. A process group would not
+# do: a program can leave it, and the call must stay in the group that the watchdog kills.
+RLIMIT_LOCKS = 10
+FIRST_MARK = int.from_bytes(posix.urandom(4), "big")
 
 
 class Run:
@@ -37,9 +41,12 @@ class Run:
         # Where the data from each open pipe is collected. Standard error goes straight to the log.
         self.pipes: dict[int, bytearray | None] = {}
         self.stopped: tuple[int, Mistake] | None = None
+        self.home = f"{writes.CALLS}/{posix.getpid()}-{number}"
+        self.is_classic = self.has_processes = False
 
     def start(self, code: "CodeType", is_classic: bool, inherited: list[int]) -> None:
         """Starts the child, which closes the descriptors in `inherited`."""
+        self.is_classic, body = is_classic, self.body
         theirs: list[int] = []
         try:
             reader, self.input = posix.pipe()
@@ -48,21 +55,57 @@ class Run:
                 reader, writer = posix.pipe()
                 self.pipes[reader] = collected
                 theirs.append(writer)
+            # After the fork, each page that either process touches has to be copied, so this is cheaper now.
+            for descriptor in self.descriptors():
+                posix.set_blocking(descriptor, False)
+            self.transfer(self.input)
+            inherited += self.descriptors()
+            variables = request.variables(self.head)
             self.pid = posix.fork()
             if not self.pid:
                 try:
                     signal.set_wakeup_fd(-1)
                     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-                    for descriptor in inherited + self.descriptors():
+                    for descriptor in inherited:
                         posix.close(descriptor)
-                    script.run(code, is_classic, self.head, self.body, theirs, STOP_SIGNAL)
+                    writes.copy = self.home + "/files/"
+                    writes.on_first_process = None if is_classic else lambda: self.mark_processes(theirs[3])
+                    script.run(code, is_classic, self.head, variables, body, theirs, STOP_SIGNAL)
                 finally:
                     posix._exit(1)
         finally:
             for descriptor in theirs:
                 posix.close(descriptor)
-        for descriptor in self.descriptors():
-            posix.set_blocking(descriptor, False)
+
+    def mark(self) -> int:
+        return (1 << 30) + (FIRST_MARK + self.number) % (1 << 29)
+
+    def mark_processes(self, reporting: int) -> None:
+        """Runs in the child, and tells the parent that there will be processes to look for."""
+        import resource
+
+        try:
+            resource.setrlimit(RLIMIT_LOCKS, (self.mark(), self.mark()))
+            posix.write(reporting, b"&")
+        except (OSError, ValueError):
+            pass  # The processes then end with the interpreter.
+
+    def kill_processes(self) -> None:
+        import resource
+
+        seen: set[str] = set()
+        found = True
+        # A process may start another just before it is killed.
+        while found:
+            found = False
+            for name in set(filter(str.isdigit, posix.listdir("/proc"))) - seen:
+                seen.add(name)
+                try:
+                    if resource.prlimit(int(name), RLIMIT_LOCKS)[1] == self.mark():
+                        found = True
+                        posix.kill(int(name), signal.SIGKILL)
+                except OSError:
+                    pass  # It has ended, or belongs to another user.
 
     def descriptors(self) -> list[int]:
         return [*self.pipes] if self.input is None else [*self.pipes, self.input]
@@ -76,8 +119,11 @@ class Run:
                     return True
             elif data := posix.read(descriptor, 1 << 16):
                 collected = self.pipes[descriptor]
-                while collected is self.report and not collected and data.startswith((b"+", b"-")):
-                    channel.send(channel.JOB, self.number, "", data[:1])
+                while collected is self.report and not collected and data.startswith((b"+", b"-", b"&")):
+                    if data.startswith(b"&"):
+                        self.has_processes = True
+                    else:
+                        channel.send(channel.JOB, self.number, "", data[:1])
                     data = data[1:]
                 if collected is None:
                     self.log.write(2, data)
@@ -116,6 +162,12 @@ class Run:
             report = script.Report()
             if exit_code and not self.stopped:
                 self.stopped = 500, Mistake("exit-status", status=exit_code) if exit_code > 0 else Mistake("killed", signal=-exit_code)
+        if self.has_processes and not report.has_handler:
+            self.kill_processes()
+        if writes.real_access(self.home, posix.F_OK):
+            from _bramble.workspace import remove
+
+            remove(self.home)
         head, body = self.response(report)
         self.log.end()
         channel.send(channel.ANSWER, self.number, head, body)
@@ -178,6 +230,11 @@ def capacity() -> int:
 
 def serve(code: "CodeType", is_classic: bool) -> None:
     """Serves calls. Returns only for an item or if the code turns out to have a handler, once no call is in progress."""
+    writes.install()
+    if posix.access(writes.CALLS, posix.F_OK):
+        from _bramble.workspace import remove_abandoned
+
+        remove_abandoned()
     preload()
     most = capacity()
     exits, wakeup = posix.pipe2(posix.O_NONBLOCK | posix.O_CLOEXEC)
@@ -243,7 +300,8 @@ def take_message(queued: list[Run], running: list[Run]) -> None:
     elif kind == channel.LOAD:
         channel.send(channel.ANSWER, number)
     for run in [run for run in queued + running if kind == channel.STOP and run.number == number]:
-        run.stop(504, Mistake("timeout" if run.pid else "timeout-queued", limit=body.decode()))
+        key = "timeout-queued" if not run.pid else "timeout" if run.is_classic else "timeout-script"
+        run.stop(504, Mistake(key, limit=body.decode()))
         if run in queued:
             queued.remove(run)
             run.finish(0)

@@ -8,8 +8,7 @@ import marshal
 import posix
 import sys
 
-from _bramble import Mistake, calls, main, outline, setting, template
-from _bramble.request import variables
+from _bramble import Mistake, calls, interactive, main, outline, setting, template
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -36,7 +35,7 @@ class Report:
 
 
 report = Report()
-read_line = input
+read_line, open_stream = input, open
 # Whether the request has a body.
 has_input = False
 # A script that retries after every error would ask for input until it is stopped. It may find none this many times.
@@ -77,12 +76,9 @@ def with_callers(error: BaseException) -> BaseException:
     return error
 
 
-def leave(code: "str | int | None" = None) -> None:
-    """Provides `exit` and `quit`, which the interpreter lacks without the module `site`."""
-    sys.exit(code)
-
-
-def run(code: "CodeType", is_classic: bool, head: str, body: bytes, pipes: list[int], stop_signal: int) -> None:
+def run(
+    code: "CodeType", is_classic: bool, head: str, variables: dict[bytes, bytes], body: bytes, pipes: list[int], stop_signal: int
+) -> None:
     """Runs the call and exits. The pipes are the three standard streams, the report, and the traceback of a crash."""
     global has_input, abort
     pid, has_input = posix.getpid(), bool(body)
@@ -94,12 +90,13 @@ def run(code: "CodeType", is_classic: bool, head: str, body: bytes, pipes: list[
     calls.outside.announce_job = lambda is_start: posix.write(reporting, b"+" if is_start else b"-")
     faulthandler.enable(tracing)
     faulthandler.register(stop_signal, tracing, chain=True)
-    sys.stdin = open(0, encoding="utf-8", errors="replace", closefd=False)
+    sys.stdin = open_stream(0, encoding="utf-8", errors="replace", closefd=False)
     # A script that is stopped must not lose the lines that it has printed.
-    sys.stdout = open(1, "w", 1, "utf-8", "replace", closefd=False)
+    sys.stdout = open_stream(1, "w", 1, "utf-8", "replace", closefd=False)
     vars(sys).update(__stdin__=sys.stdin, __stdout__=sys.stdout)
-    vars(builtins).update(input=ask, exit=leave, quit=leave)
-    for name, value in variables(head).items():
+    vars(builtins)["input"] = ask
+    interactive.install()
+    for name, value in variables.items():
         if posix.environ.setdefault(name, value) is value:
             posix.putenv(name, value)
     if "numpy.random" in sys.modules:
@@ -112,8 +109,9 @@ def run(code: "CodeType", is_classic: bool, head: str, body: bytes, pipes: list[
         shut_down()
         # The script may have forked.
         if posix.getpid() == pid:
-            with open(reporting, "wb") as pipe:
-                marshal.dump(tuple(vars(report).items()), pipe)
+            data = marshal.dumps(tuple(vars(report).items()))
+            while data:
+                data = data[posix.write(reporting, data) :]
         posix._exit(0)
 
     abort = finish
@@ -126,7 +124,7 @@ def run(code: "CodeType", is_classic: bool, head: str, body: bytes, pipes: list[
 
 def report_failure(error: BaseException) -> None:
     if isinstance(error, MemoryError):
-        release_memory(error)
+        main.release_memory(error)
     from _bramble.failure import failed
 
     # The parent logs the traceback after the output that preceded it.
@@ -141,7 +139,7 @@ def execute(code: "CodeType", is_classic: bool, head: str, body: bytes) -> None:
     report.content_type = setting("content_type") if template == "python3" else ""
     try:
         handle = getattr(main.run(code, "" if is_classic else "__main__"), "handle", None)
-        if callable(handle):
+        if callable(handle) and not main.handle_is_subroutine:
             call_handler(handle, head, body)
         elif is_classic:
             raise Mistake("no-handler" if handle is None else "handler-not-callable")
@@ -186,15 +184,6 @@ def call_handler(handle: "Any", head: str, body: bytes) -> None:
             if hasattr(result, "__await__") or hasattr(result, "__next__"):
                 raise
     print(result)
-
-
-def release_memory(error: BaseException) -> None:
-    """Frees what the code holds, to make room for the explanation."""
-    trace = error.__traceback__
-    while trace := trace and trace.tb_next:
-        trace.tb_frame.clear()
-    if "handler" in sys.modules:
-        vars(sys.modules["handler"]).clear()
 
 
 def shut_down() -> None:

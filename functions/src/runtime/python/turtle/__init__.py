@@ -1,7 +1,9 @@
-"""Turtle graphics without a window: the drawing becomes the function's response, as an SVG picture."""
+"""Turtle graphics as an SVG picture, which is the response to a call or is shown live in the console."""
 
-from ._drawing import TurtleGraphicsError, current, take_picture
-from ._navigator import Vec2D
+from _bramble import in_console
+
+from ._drawing import Terminator, TurtleGraphicsError, current, take_picture
+from ._navigator import Navigator, Vec2D
 from ._screen import SCREEN, Screen, Shape, TurtleScreen
 from ._turtle import RawTurtle, Turtle
 
@@ -21,9 +23,10 @@ Pen, RawPen, _Screen = Turtle, RawTurtle, TurtleScreen
 # The runtime calls this at the end of each call.
 _take_picture = take_picture
 
+if in_console:
+    from ._window import window as _live
 
-class Terminator(Exception):
-    """Never raised, because there is no window to close. Programs may still catch it."""
+    _live.watch(Navigator, Turtle, TurtleScreen)
 
 
 def _on_default_turtle(method: "Callable[..., Any]") -> "Callable[..., Any]":

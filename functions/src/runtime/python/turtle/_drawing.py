@@ -8,13 +8,15 @@ from contextvars import ContextVar
 from _bramble.kit import Explained
 
 from . import _colours, _picture
-from ._picture import Part
+from ._picture import Image, Part
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
     from types import FrameType
     from typing import Any
+
+    from ._window import Window
 
     Point = tuple[float, float]
     # The polygons of a shape, each with its fill and outline colours unless it uses the turtle's.
@@ -39,6 +41,10 @@ class TurtleGraphicsError(Exception):
     """A turtle or the screen was given a value that it cannot use."""
 
     __module__ = "turtle"
+
+
+class Terminator(Exception):
+    """The program has kept drawing in the console after `bye()`."""
 
 
 class Refusal(Explained, TurtleGraphicsError):
@@ -95,14 +101,17 @@ class Drawing:
         self.window: Point | None = None
         self.canvas = (400, 300)
         self.world: tuple[float, float, float, float] | None = None
-        self.shapes: dict[str, Polygons] = {
+        self.shapes: dict[str, Polygons | Image] = {
             name: [((*half, *((-x, y) for x, y in reversed(half) if x)), None, None)] for name, half in HALVES.items()
         }
+        # The files that have been loaded, by path.
+        self.images: dict[str, Image] = {}
         self.serial = 0
         self.clear()
 
     def clear(self) -> None:
         self.background, self.tracer, self.delay = "white", 1, 10
+        self.backdrop = "nopic"
         self.colour_mode: float = 1.0
         self.parts: list[Part] = []
         # Each turtle with its state, by the turtle's number.
@@ -114,6 +123,7 @@ class Drawing:
         drawing = object.__new__(Drawing)
         drawing.__dict__.update(self.__dict__)
         drawing.shapes, drawing.parts = dict(self.shapes), [part.copy() for part in self.parts]
+        drawing.images = dict(self.images)
         drawing.pens = {key: (turtle, pen.detached()) for key, (turtle, pen) in self.pens.items()}
         return drawing
 
@@ -137,6 +147,17 @@ class Drawing:
 
     def size(self) -> "Point":
         return self.window or (800, 600)
+
+    def edges(self) -> "_picture.Edges":
+        width, height = self.size()
+        return -width / 2, -height / 2, width / 2, height / 2
+
+    def coordinates(self, x: float, y: float) -> "Point":
+        """Converts the picture's coordinates to a turtle's."""
+        if self.world:
+            (left, bottom, right, top), (width, height) = self.world, self.size()
+            return left + (x / (width - 20) + 0.5) * (right - left), bottom + (y / (height - 20) + 0.5) * (top - bottom)
+        return float(round(x)), float(round(y))
 
     def pixel(self, x: float, y: float) -> "Point":
         """Converts a turtle's coordinates to the picture's."""
@@ -175,25 +196,38 @@ class Drawing:
             across = along = max(1, pen.width / 5)
             outline = pen.width
         x, y = self.pixel(pen.x, pen.y)
+        shape = self.shapes.get(pen.shape, [])
+        if isinstance(shape, Image):
+            return [shape.at(x, y)]
         cos, sin = math.cos(math.radians(pen.angle + tilt)), math.sin(math.radians(pen.angle + tilt))
         parts = []
-        for corners, fill, edge in self.shapes.get(pen.shape, []):
+        for corners, fill, edge in shape:
             stretched = [(across * right + shear * along * ahead, along * ahead) for right, ahead in corners]
             points = [(x + ahead * cos + right * sin, y + ahead * sin - right * cos) for right, ahead in stretched]
             stroke = _picture.stroke(paint(pen.colour if edge is None else edge), outline)
             parts.append(Part("polygon", f'fill="{paint(pen.fill_colour if fill is None else fill)}" {stroke}', points, outline))
         return parts
 
-    def svg(self) -> str:
-        parts, room = self.parts[:], MOST_BYTES // 4
-        for _, pen in self.pens.values():
+    def layers(self, drawn: "list[Part]", pens: "Iterable[Pen]") -> "list[Part]":
+        """Returns the background image, the drawn parts and the turtles."""
+        backdrop = self.images.get(self.backdrop)
+        parts, room = [backdrop.at(0, 0), *drawn] if backdrop else drawn[:], MOST_BYTES // 4
+        for pen in pens:
             if pen.visible and room > 0:
                 figure = self.figure(pen)
                 room -= sum(part.size() for part in figure)
                 parts += figure
-        width, height = self.size()
-        edges = (-width / 2, -height / 2, width / 2, height / 2) if self.window or self.world else _picture.frame(parts)
-        return _picture.document(parts, edges, paint(self.background), self.title)
+        return parts
+
+    def document(self, parts: "list[Part]", edges: "_picture.Edges", render: "Callable[[Part], str]" = Part.svg) -> str:
+        used = {part.markup.partition(" ")[0] for part in parts if part.tag == "use"}
+        elements = [image.definition for image in self.images.copy().values() if image.reference in used]
+        elements += (render(part) for part in parts if part.points)
+        return _picture.document(elements, edges, paint(self.background), self.title)
+
+    def svg(self) -> str:
+        parts = self.layers(self.parts, (pen for _, pen in self.pens.values()))
+        return self.document(parts, self.edges() if self.window or self.world else _picture.frame(parts))
 
 
 def paint(colour: str) -> str:
@@ -212,10 +246,15 @@ _current: "ContextVar[Drawing | None]" = ContextVar("drawing", default=None)
 # The drawing that the handler's module created at import time. Each call starts with a copy.
 _prepared: "Drawing | None" = None
 
+# Set only in the console.
+live: "Window | None" = None
+
 
 def current() -> Drawing:
     """Returns this call's drawing."""
     global _prepared
+    if live:
+        return live.drawing
     drawing = _current.get()
     if drawing is None:
         if _is_importing_handler():

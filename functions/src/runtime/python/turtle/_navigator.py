@@ -3,7 +3,7 @@
 import math
 from itertools import count
 
-from . import _picture
+from . import _drawing, _picture
 from ._drawing import TURTLE_BYTES, Drawing, Pen, current, finite, paint
 from ._picture import POINT_BYTES, Part
 
@@ -82,9 +82,11 @@ class Navigator:
         pen.history.append((pen.copy(), drawing.serial, len(pen.line.points) if pen.line else 0, len(pen.corners)))
         return pen
 
-    def _move_pen(self, x: float, y: float) -> None:
+    def _move_pen(self, x: float, y: float, is_animated: bool = True) -> None:
         drawing, pen, number = self._handles()
         end = drawing.pixel(finite(x), finite(y))
+        if _drawing.live and is_animated:
+            _drawing.live.move(pen, x, y)
         if pen.down:
             # Continues the last line unless something has been drawn over it.
             if pen.line and drawing.parts and drawing.parts[-1] is pen.line:
@@ -103,9 +105,9 @@ class Navigator:
             pen.polygon.append(Vec2D(x, y))
         pen.x, pen.y = x, y
 
-    def _step_pen(self, pen: Pen, distance: float) -> None:
+    def _step_pen(self, pen: Pen, distance: float, is_animated: bool = True) -> None:
         angle = math.radians(pen.angle)
-        self._move_pen(pen.x + math.cos(angle) * distance, pen.y + math.sin(angle) * distance)
+        self._move_pen(pen.x + math.cos(angle) * distance, pen.y + math.sin(angle) * distance, is_animated)
 
     def _to_heading(self, angle: float) -> float:
         """Converts degrees from east to the turtle's units and the screen's mode."""
@@ -120,7 +122,10 @@ class Navigator:
 
     def left(self, angle: float) -> None:
         pen = self._change_pen()
-        pen.angle = (pen.angle + finite(angle) * 360 / pen.full_circle) % 360
+        degrees = finite(angle) * 360 / pen.full_circle
+        if _drawing.live:
+            _drawing.live.turn(pen, degrees)
+        pen.angle = (pen.angle + degrees) % 360
 
     def right(self, angle: float) -> None:
         Navigator.left(self, -finite(angle))
@@ -138,7 +143,10 @@ class Navigator:
     def setheading(self, to_angle: float) -> None:
         pen = self._change_pen()
         angle = finite(to_angle) * 360 / pen.full_circle
-        pen.angle = (90 - angle if current().mode == "logo" else angle) % 360
+        angle = (90 - angle if current().mode == "logo" else angle) % 360
+        if _drawing.live:
+            _drawing.live.turn(pen, (angle - pen.angle + 180) % 360 - 180)
+        pen.angle = angle
 
     def home(self) -> None:
         Navigator.goto(self, 0, 0)
@@ -154,7 +162,7 @@ class Navigator:
         side, start = 2 * radius * math.sin(math.radians(turn / 2)), pen.angle
         for step in range(steps):
             pen.angle = start + (step + 0.5) * turn
-            self._step_pen(pen, side)
+            self._step_pen(pen, side, is_animated=bool(pen.speed) or not step)
         pen.angle = (start + steps * turn) % 360
 
     def position(self) -> Vec2D:

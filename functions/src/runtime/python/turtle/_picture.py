@@ -6,6 +6,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    # Left, bottom, right and top.
+    Edges = tuple[float, float, float, float]
+
 # The approximate number of bytes that a point and an element add to the picture.
 POINT_BYTES, ELEMENT_BYTES = 16, 120
 
@@ -44,12 +47,30 @@ class Part:
     def size(self) -> int:
         return ELEMENT_BYTES + len(self.markup.encode()) + POINT_BYTES * len(self.points) // 2
 
+    def covers(self, x: float, y: float, margin: float) -> bool:
+        """Returns whether a point is within the part's bounding box."""
+        xs, ys = self.points[::2], self.points[1::2]
+        return bool(xs) and min(xs) - margin <= x <= max(xs) + margin and min(ys) - margin <= y <= max(ys) + margin
+
     def svg(self) -> str:
         if self.tag not in ("polyline", "polygon"):
             return f"<{self.tag} {self.markup}"
         values = self.points
         points = " ".join(f"{number(values[at])},{number(-values[at + 1])}" for at in range(0, len(values), 2))
         return f'<{self.tag} points="{points}" {self.markup}/>'
+
+
+class Image:
+    """An image file, which a picture contains once however often it appears."""
+
+    def __init__(self, name: str, width: int, height: int, address: str) -> None:
+        self.reference, self.width, self.height = f'href="#{name}"', width, height
+        self.definition = f'<defs><image id="{name}" width="{width}" height="{height}" href="{address}"/></defs>'
+
+    def at(self, x: float, y: float) -> Part:
+        left, top = x - self.width / 2, y + self.height / 2
+        corners = [(left, top), (left + self.width, top - self.height)]
+        return Part("use", f'{self.reference} x="{number(left)}" y="{number(-top)}"/>', corners)
 
 
 def stroke(colour: str, width: float) -> str:
@@ -82,10 +103,9 @@ def text(x: float, y: float, content: str, align: str, font: "tuple[str, float, 
     return Part("text", markup + "</text>", [(left, y), (left + width, y + 1.2 * height * len(lines))]), left + width
 
 
-def frame(parts: "list[Part]") -> "tuple[float, float, float, float]":
-    """Returns the left, bottom, right and top edges of a picture that shows all parts."""
-    left = bottom = -float(LEAST)
-    right = top = float(LEAST)
+def frame(parts: "list[Part]", least: "Edges" = (-LEAST, -LEAST, LEAST, LEAST)) -> "Edges":
+    """Returns the edges of a picture that shows all parts."""
+    left, bottom, right, top = least
     for part in parts:
         if part.points:
             xs, ys, room = part.points[::2], part.points[1::2], part.reach + MARGIN
@@ -94,7 +114,7 @@ def frame(parts: "list[Part]") -> "tuple[float, float, float, float]":
     return left, bottom, right, top
 
 
-def document(parts: "list[Part]", edges: "tuple[float, float, float, float]", background: str, title: str) -> str:
+def document(elements: "Iterable[str]", edges: "Edges", background: str, title: str) -> str:
     left, bottom, right, top = edges
     scale = min(1, LARGEST_SIDE / max(right - left, top - bottom))
     x, y, width, height = map(number, (left, -top, right - left, top - bottom))
@@ -103,7 +123,7 @@ def document(parts: "list[Part]", edges: "tuple[float, float, float, float]", ba
         f' viewBox="{x} {y} {width} {height}" fill="none" fill-rule="evenodd" stroke-linecap="round" stroke-linejoin="round">',
         *([f"<title>{escaped(title)}</title>"] if title else []),
         f'<rect x="{x}" y="{y}" width="{width}" height="{height}" fill="{background}"/>',
-        *(part.svg() for part in parts if part.points),
+        *elements,
         "</svg>\n",
     ]
     return "\n".join(lines)

@@ -1,5 +1,7 @@
 """The screen, and the shapes that can be registered with it."""
 
+from _bramble import in_console
+
 from . import _drawing
 from ._drawing import Refusal, TurtleGraphicsError, choice, current, finite
 
@@ -7,13 +9,35 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
+    from ._picture import Image
+
+
+def load_image(path: str) -> "Image":
+    from ._images import load
+
+    return load(path)
+
+
+def bind(kind: str, target: object, function: object, button: object = 1, add: object = None) -> None:
+    """Binds a function to an event of the console, which has only the first mouse button."""
+    if _drawing.live and str(button) == "1":
+        _drawing.live.bind(kind, target, function, add)
+
+
+def parse_number(line: str, least: "float | None", most: "float | None") -> float:
+    value = float(line)
+    if least is not None and not value >= least:
+        raise Refusal("turtle-input-small", value=line, limit=least)
+    if most is not None and not value <= most:
+        raise Refusal("turtle-input-large", value=line, limit=most)
+    return value
+
 
 class Shape:
-    """A polygon, or a compound of coloured polygons."""
+    """An image, a polygon, or a compound of coloured polygons."""
 
     def __init__(self, type_: str, data: "Any" = None) -> None:
-        if type_ not in ("polygon", "compound"):
-            raise Refusal("turtle-images")
+        self._image = load_image(data) if choice(type_, ("polygon", "compound", "image")) == "image" else None
         self._polygons: _drawing.Polygons = []
         if type_ == "polygon":
             self._polygons.append((tuple((finite(x), finite(y)) for x, y in data), None, None))
@@ -24,7 +48,7 @@ class Shape:
 
 
 class TurtleScreen:
-    """The surface that the turtles draw on, which becomes the response."""
+    """The surface that the turtles draw on. Keys, clicks and timers work only in the console."""
 
     def bgcolor(self, *args: "Any") -> "Any":
         drawing = current()
@@ -33,9 +57,11 @@ class TurtleScreen:
         drawing.background = drawing.colour(args)
 
     def bgpic(self, picname: "str | None" = None) -> str:
-        if picname not in (None, "nopic"):
-            raise Refusal("turtle-images")
-        return "nopic"
+        if picname is not None:
+            if picname != "nopic":
+                load_image(picname)
+            current().backdrop = picname
+        return current().backdrop
 
     def colormode(self, cmode: "float | None" = None) -> "Any":
         if cmode is None:
@@ -82,6 +108,8 @@ class TurtleScreen:
 
     def clear(self) -> None:
         current().clear()
+        if _drawing.live:
+            _drawing.live.bindings.clear()
 
     def reset(self) -> None:
         for turtle in self.turtles():
@@ -92,8 +120,10 @@ class TurtleScreen:
 
     def register_shape(self, name: str, shape: "Any" = None) -> None:
         if shape is None or isinstance(shape, str):
-            raise Refusal("turtle-images")
-        current().shapes[name] = (shape if isinstance(shape, Shape) else Shape("polygon", shape))._polygons
+            shape = Shape("image", shape or name)
+        elif not isinstance(shape, Shape):
+            shape = Shape("polygon", shape)
+        current().shapes[name] = shape._image or shape._polygons
 
     def getshapes(self) -> "list[str]":
         return sorted(current().shapes)
@@ -110,13 +140,19 @@ class TurtleScreen:
         current().delay = int(delay)
 
     def no_animation(self) -> "Any":
-        from contextlib import nullcontext
+        from contextlib import ExitStack
 
-        return nullcontext()
+        restore = ExitStack()
+        restore.callback(self.tracer, self.tracer())
+        self.tracer(0)
+        return restore
 
     def textinput(self, title: str, prompt: str) -> "str | None":
-        """Reads the next line of the request. Returns None if there is none, as if the dialogue had been cancelled."""
+        """Reads a line of input. Returns None if there is none, as if the dialogue had been cancelled."""
         try:
+            if _drawing.live:
+                _drawing.live.show()
+                return input(f"{prompt or title}".rstrip() + " ")
             return input()
         except EOFError:
             return None
@@ -124,21 +160,55 @@ class TurtleScreen:
     def numinput(
         self, title: str, prompt: str, default: "float | None" = None, minval: "float | None" = None, maxval: "float | None" = None
     ) -> "float | None":
-        """Reads a number from the next line of the request. Returns the default if the line is empty or missing."""
-        line = (self.textinput(title, prompt) or "").strip()
-        if not line:
-            return None if default is None else float(default)
-        value = float(line)
-        if minval is not None and not value >= minval:
-            raise Refusal("turtle-input-small", value=line, limit=minval)
-        if maxval is not None and not value <= maxval:
-            raise Refusal("turtle-input-large", value=line, limit=maxval)
-        return value
+        """Reads a number. Returns the default if the line is empty or missing. The console asks again after a mistake."""
+        while line := (self.textinput(title, prompt if default is None else f"{prompt} [{default}]") or "").strip():
+            try:
+                return parse_number(line, minval, maxval)
+            except (ValueError, Refusal) as error:
+                if not _drawing.live:
+                    raise
+                from _bramble.console import notify
 
-    def update(self, *args: object, **kwargs: object) -> None:
-        """Does nothing, because a picture has no animation, keyboard, mouse or timer."""
+                notify(error if isinstance(error, Refusal) else Refusal("not-number", value=repr(line)))
+        return None if default is None else float(default)
 
-    mainloop = done = exitonclick = bye = listen = onkey = onkeypress = onkeyrelease = onclick = onscreenclick = ontimer = update
+    def listen(self, *args: object, **kwargs: object) -> None:
+        """Does nothing, because the console sends keys as soon as one is bound."""
+
+    def update(self) -> None:
+        if _drawing.live:
+            _drawing.live.update()
+
+    def mainloop(self) -> None:
+        if _drawing.live:
+            _drawing.live.mainloop()
+
+    def exitonclick(self) -> None:
+        if _drawing.live:
+            _drawing.live.exit_on_click()
+
+    def bye(self) -> None:
+        if _drawing.live:
+            _drawing.live.close()
+
+    def ontimer(self, fun: object, t: float = 0) -> None:
+        if _drawing.live:
+            _drawing.live.schedule(fun, t)
+
+    def onkey(self, fun: object, key: str) -> None:
+        bind("key-up", key, fun)
+
+    def onkeypress(self, fun: object, key: "str | None" = None) -> None:
+        bind("key-down", key or None, fun)
+
+    def onclick(self, fun: object, btn: int = 1, add: object = None) -> None:
+        bind("click", None, fun, btn, add)
+
+    if not in_console:
+        # A call ignores these, whatever their arguments are.
+        update = mainloop = exitonclick = bye = ontimer = onkey = onkeypress = onclick = listen  # noqa: F811
+
+    done, onkeyrelease, onscreenclick = mainloop, onkey, onclick
     clearscreen, resetscreen, addshape = clear, reset, register_shape
 
 

@@ -1,12 +1,13 @@
 """A turtle's pen, fills, text, shape and stamps."""
 
+import math
 from collections import deque
 
 from . import _picture
-from ._drawing import Pen, choice, current, finite, paint
+from ._drawing import Pen, TurtleGraphicsError, choice, current, finite, paint
 from ._navigator import Navigator, Vec2D
 from ._picture import POINT_BYTES, Part
-from ._screen import SCREEN, TurtleScreen
+from ._screen import SCREEN, TurtleScreen, bind
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ def parse_font(font: "Any") -> "tuple[str, float, str]":
 
 
 class Turtle(Navigator):
-    """A turtle that draws on the response."""
+    """A turtle that draws on the screen."""
 
     screen = SCREEN
 
@@ -116,7 +117,7 @@ class Turtle(Navigator):
         if splits:
             Turtle.end_fill(self)
         pen.down = False
-        self._move_pen(pen.x if x is None else x, pen.y if y is None else y)
+        self._move_pen(pen.x if x is None else x, pen.y if y is None else y, is_animated=False)
         pen.down = was_down
         if splits:
             Turtle.begin_fill(self)
@@ -243,6 +244,30 @@ class Turtle(Navigator):
     def tilt(self, angle: float) -> None:
         Turtle.tiltangle(self, Turtle.tiltangle(self) + angle)
 
+    def shapetransform(
+        self, t11: "float | None" = None, t12: "float | None" = None, t21: "float | None" = None, t22: "float | None" = None
+    ) -> "Any":
+        pen, given = self._read_pen(), (t11, t12, t21, t22)
+        first, second = Vec2D(pen.stretch[0], 0).rotate(pen.tilt), Vec2D(pen.shear * pen.stretch[1], pen.stretch[1]).rotate(pen.tilt)
+        matrix = first[0], second[0], first[1], second[1]
+        if given == (None,) * 4:
+            return matrix
+        a, b, c, d = (matrix[index] if value is None else finite(value) for index, value in enumerate(given))
+        if a * d == b * c:
+            raise TurtleGraphicsError("this matrix would flatten the shape; its determinant must not be 0")
+        tilt = math.degrees(math.atan2(c, a))
+        slant, along = Vec2D(b, d).rotate(-tilt)
+        self._restyle_pen(resize_mode="user", stretch=(math.hypot(a, c), along), shear=slant / along, tilt=tilt)
+
+    def get_shapepoly(self) -> "Any":
+        pen = self._read_pen()
+        shape = current().shapes[pen.shape]
+        if not isinstance(shape, list) or len(shape) != 1:
+            return None
+        scale = max(1, pen.width / 5) if pen.resize_mode == "auto" else 1
+        a, b, c, d = Turtle.shapetransform(self) if pen.resize_mode == "user" else (scale, 0, 0, scale)
+        return tuple((a * x + b * y, c * x + d * y) for x, y in shape[0][0])
+
     def begin_poly(self) -> None:
         pen = self._read_pen()
         pen.polygon, pen.is_recording = [Vec2D(pen.x, pen.y)], True
@@ -267,10 +292,16 @@ class Turtle(Navigator):
         return SCREEN
 
     def onclick(self, fun: object, btn: int = 1, add: object = None) -> None:
-        """Does nothing, because a picture has no mouse."""
+        bind("click", self._read_pen(), fun, btn, add)
+
+    def onrelease(self, fun: object, btn: int = 1, add: object = None) -> None:
+        bind("release", self._read_pen(), fun, btn, add)
+
+    def ondrag(self, fun: object, btn: int = 1, add: object = None) -> None:
+        bind("drag", self._read_pen(), fun, btn, add)
 
     pd, down, pu, up, width, st, ht = pendown, pendown, penup, penup, pensize, showturtle, hideturtle
-    turtlesize, settiltangle, getpen, onrelease, ondrag = shapesize, tiltangle, getturtle, onclick, onclick
+    turtlesize, settiltangle, getpen = shapesize, tiltangle, getturtle
 
 
 class RawTurtle(Turtle):

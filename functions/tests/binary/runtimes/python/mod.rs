@@ -1,16 +1,19 @@
 //! Tests the Python runtime. Most tests exchange the watchdog's messages with it directly, which lets them read its log.
 
 mod byte_code;
+mod console;
+mod console_kit;
 mod handlers;
 mod mistakes;
 mod scripts;
+mod workspace;
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::process::Child;
+use std::process::{Child, Command};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::TempDir;
@@ -24,6 +27,14 @@ const STOP: u32 = 2;
 const TEXT: &str = "text/plain; charset=utf-8";
 const HTML: &str = "text/html; charset=utf-8";
 const RUN: &str = "x-function-run: 0123abcd";
+const KIT: (&str, &str) = ("BRAMBLE_PYTHON_KIT", "/usr/lib/python3/dist-packages");
+
+fn functions() -> Command {
+    thread_local! {
+        static PROGRAMS: Programs = Programs::find();
+    }
+    PROGRAMS.with(Programs::functions)
+}
 
 /// A running interpreter, with its code in `code` and its log in `log`.
 struct Runtime {
@@ -65,14 +76,12 @@ impl Runtime {
     }
 
     fn with(files: &[(&str, &str)], env: &[(&str, &str)]) -> Self {
-        thread_local! {
-            static PROGRAMS: Programs = Programs::find();
-        }
         let folder = TempDir::new().unwrap();
         let code = folder.path().join("code");
-        fs::create_dir(&code).unwrap();
         for (name, text) in files {
-            fs::write(code.join(name), text).unwrap();
+            let file = code.join(name);
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, text).unwrap();
         }
         let log = File::options()
             .create(true)
@@ -81,8 +90,7 @@ impl Runtime {
             .unwrap();
         let (socket, theirs) = UnixStream::pair().unwrap();
         socket.set_read_timeout(Some(wait::LIMIT)).unwrap();
-        let child = PROGRAMS
-            .with(Programs::functions)
+        let child = functions()
             .args(["runtime", "python"])
             .arg(code)
             .env("TMPDIR", folder.path())

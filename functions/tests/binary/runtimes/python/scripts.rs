@@ -187,3 +187,41 @@ fn a_handler_can_be_assigned_imported_or_decorated() {
     let mut function = Runtime::new("globals()['handle'] = lambda req: req");
     assert_eq!([function.post("a").body, function.post("b").body], ["a", "b"]);
 }
+
+#[test]
+fn a_script_may_have_a_subroutine_called_handle() {
+    for (code, output) in [
+        (
+            "def handle(command):\n  print('doing', command)\nhandle('north')\nprint('bye')",
+            "doing north\nbye\n",
+        ),
+        (
+            "def handle(word):\n  return word * 2\ndef main():\n  print(handle(input()))\nmain()",
+            "aa\n",
+        ),
+        (
+            "def handle():\n  print(1)\nif __name__ == '__main__':\n  handle()",
+            "1\n",
+        ),
+        // These are handlers that test themselves.
+        ("def handle(name):\n  return name\nprint(handle('test'))", "a"),
+        ("def handle(req):\n  print(req)\nhandle('test')", ""),
+        (
+            "def handle(name):\n  return name\nif __name__ == '__main__':\n  print(handle(input()))",
+            "a",
+        ),
+    ] {
+        let mut function = Runtime::new(code);
+        assert_eq!(
+            [function.post("a").body, function.post("a").body],
+            [output; 2],
+            "{code}"
+        );
+    }
+}
+
+#[test]
+fn a_script_can_ask_for_help() {
+    let body = Runtime::new("help(len)").post("").body;
+    assert!(body.starts_with("Help on built-in function len"), "{body}");
+}

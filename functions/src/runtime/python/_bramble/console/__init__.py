@@ -1,0 +1,102 @@
+"""Runs handler.py once for the live console, as `python3 handler.py` would (docs/functions/console.md).
+
+Text uses the standard streams. Pictures, pins, keys and clicks go through `events`, which is imported only if the program needs it.
+"""
+
+import posix
+import sys
+
+from _bramble import Mistake, calls, folder, interactive, main, setting
+from _bramble.console import terminal
+
+# `signal` would import `enum`.
+signal = __import__("_signal")
+
+
+def run() -> None:
+    """Runs the program, and lets the interpreter exit as usual, which closes its files and devices."""
+    prepare()
+    try:
+        try:
+            status = execute()
+            if "threading" in sys.modules:
+                sys.modules["threading"]._shutdown()
+        finally:
+            if "turtle._window" in sys.modules:
+                sys.modules["turtle._window"].window.show()
+            if "_bramble.console.events" in sys.modules:
+                sys.modules["_bramble.console.events"].close()
+    except KeyboardInterrupt:
+        status = 128 + signal.SIGINT
+    sys.exit(status)
+
+
+def prepare() -> None:
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    interactive.install()
+    terminal.install()
+    # A run has no time limit to pause.
+    calls.outside.announce_job = lambda is_start: None
+    # Otherwise matplotlib would warn about the read-only home folder, and list the fonts again on every run.
+    posix.environ.setdefault(b"MPLCONFIGDIR", posix.environ.get(b"TMPDIR", b"/tmp") + b"/.matplotlib")
+    if (arguments := setting("BRAMBLE_CONSOLE_ARGS")) not in ("", "[]"):
+        import json
+
+        sys.argv += json.loads(arguments)
+
+
+def execute() -> "str | int | None":
+    """Returns the argument for `sys.exit`."""
+    try:
+        code = main.compile_file()
+        main.arrange_files()
+        module = main.run(code, "__main__")
+        if "turtle._window" in sys.modules:
+            # In Thonny and IDLE, keys and timers work without `mainloop()`.
+            sys.modules["turtle._window"].window.mainloop()
+    except SystemExit as error:
+        return error.code
+    except KeyboardInterrupt:
+        raise
+    except BaseException as error:
+        if type(error) is getattr(sys.modules.get("turtle"), "Terminator", None):
+            return 0
+        report(error)
+        return 1
+    if "handle" in vars(module) or any(hasattr(constant, "co_name") for constant in code.co_consts):
+        from _bramble.outline import console_hint
+
+        if hint := console_hint(callable(vars(module).get("handle"))):
+            notify(hint)
+    return 0
+
+
+def notify(notice: Mistake) -> None:
+    from _bramble.texts import TEXTS
+
+    print("Note:", TEXTS[notice.key].format_map(notice.values), file=sys.stderr)
+
+
+def report(error: BaseException) -> None:
+    if isinstance(error, MemoryError):
+        main.release_memory(error)
+    from _bramble.console import events
+    from _bramble.failure import failed
+
+    head, body = failed(error, None, is_logged=False)
+    if type(error) is Mistake:
+        sys.stderr.write(body.decode())
+    else:
+        print_traceback(error)
+    headers = dict(line.partition(": ")[::2] for line in head.split("\n")[1:])
+    events.publish("failure", lambda: [{"type": "failure", "headers": headers, "body": body.decode()[:10_000]}])
+
+
+def print_traceback(error: BaseException) -> None:
+    """Prints only the frames of the function's own files."""
+    import traceback
+
+    frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename.startswith(folder)]
+    lines = ["Traceback (most recent call last):\n", *traceback.format_list(frames[-20:])] if frames else []
+    lines += [f"Error: {error}\n"] if isinstance(error, Mistake) else traceback.format_exception_only(type(error), error)
+    sys.stderr.write("".join(lines).replace(folder, ""))

@@ -1,0 +1,204 @@
+//! Starts the runtime as the watchdog does for a console, and tests text, files and errors.
+
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process_group};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::{KIT, functions};
+
+/// A running program, with its files in `code` and both of its output streams in `output`.
+pub(super) struct Console {
+    child: Child,
+    listener: UnixListener,
+    events: Option<BufReader<UnixStream>>,
+    folder: TempDir,
+}
+
+impl Console {
+    pub(super) fn new(code: &str) -> Self {
+        Self::with(functions(), &[("handler.py", code)])
+    }
+
+    pub(super) fn with(mut command: Command, files: &[(&str, &str)]) -> Self {
+        let folder = TempDir::new().unwrap();
+        let [code, socket, output] = ["code", "socket", "output"].map(|name| folder.path().join(name));
+        fs::create_dir(&code).unwrap();
+        for (name, text) in files {
+            fs::write(code.join(name), text).unwrap();
+        }
+        let listener = UnixListener::bind(&socket).unwrap();
+        listener.set_nonblocking(true).unwrap();
+        let output = File::create(output).unwrap();
+        let child = command
+            .args(["runtime", "python"])
+            .arg(code)
+            .env("TMPDIR", folder.path())
+            .env("BRAMBLE_CONSOLE", socket)
+            .envs([KIT])
+            .stdin(Stdio::piped())
+            .stdout(output.try_clone().unwrap())
+            .stderr(output)
+            .process_group(0)
+            .spawn()
+            .unwrap();
+        Self {
+            child,
+            listener,
+            events: None,
+            folder,
+        }
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.folder.path().join(name)).unwrap()
+    }
+
+    pub(super) fn shows(&self, text: &str) {
+        wait::until(&format!("the output {text:?}"), || {
+            let output = self.read("output");
+            output.contains(text).then_some(()).ok_or(output)
+        });
+    }
+
+    pub(super) fn enter(&mut self, line: &str) {
+        writeln!(self.child.stdin.as_mut().unwrap(), "{line}").unwrap();
+    }
+
+    fn events(&mut self) -> &mut BufReader<UnixStream> {
+        self.events.get_or_insert_with(|| {
+            let (stream, _) = wait::until("the program to connect", || self.listener.accept());
+            stream.set_read_timeout(Some(wait::LIMIT)).unwrap();
+            BufReader::new(stream)
+        })
+    }
+
+    pub(super) fn event(&mut self) -> Value {
+        let mut line = String::new();
+        _ = self.events().read_line(&mut line);
+        assert!(line.len() < 200 << 10);
+        serde_json::from_str(&line).unwrap_or_else(|_| panic!("no event; output: {}", self.read("output")))
+    }
+
+    pub(super) fn send(&mut self, event: &Value) {
+        let line = format!("{event}\n");
+        self.events().get_mut().write_all(line.as_bytes()).unwrap();
+    }
+
+    pub(super) fn interrupt(&self) {
+        kill_process_group(Pid::from_child(&self.child), Signal::INT).unwrap();
+    }
+
+    /// Ends the input, checks the exit code and returns the output.
+    pub(super) fn exits_with(&mut self, code: i32) -> String {
+        self.child.stdin = None;
+        let status = wait::until("the program to exit", || self.child.try_wait().unwrap());
+        let output = self.read("output");
+        assert_eq!(status.code(), Some(code), "{output}");
+        output
+    }
+}
+
+impl Drop for Console {
+    fn drop(&mut self) {
+        _ = self.child.kill();
+        _ = self.child.wait();
+    }
+}
+
+#[test]
+fn a_program_converses_saves_a_file_and_returns_its_exit_code() {
+    let code = "
+import sys
+print(__name__, sys.argv[1:], end=' ')
+name = sys.stdin.readline().strip()
+scores = open('function/scores.txt', 'a')
+scores.write(name + input('Score? '))
+exit(3)
+";
+    let mut command = functions();
+    command.env("BRAMBLE_CONSOLE_ARGS", r#"["a b","ü"]"#);
+    let mut console = Console::with(command, &[("handler.py", code), ("scores.txt", "Bo1 ")]);
+    console.shows("__main__ ['a b', 'ü'] ");
+    console.enter("Ada");
+    console.shows("Score? ");
+    console.enter("7");
+    console.exits_with(3);
+    assert_eq!(console.read("code/scores.txt"), "Bo1 Ada7");
+}
+
+#[test]
+fn a_terminal_hides_passwords_and_can_be_cleared() {
+    let code = "
+import getpass, os, subprocess
+length = len(getpass.getpass())
+print(length, os.system('clear'), os.system('cls'), subprocess.call(['clear']))
+help(str)
+print('Bye')
+";
+    let (runtime, mut terminal) = (functions(), Command::new("python3"));
+    terminal
+        .args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])"])
+        .arg(runtime.get_program())
+        .args(runtime.get_args());
+    let mut console = Console::with(terminal, &[("handler.py", code)]);
+    console.shows("Password: ");
+    console.enter("secret");
+    console.shows(&format!(
+        "Password: \r\n{}6 0 0 0\r\nHelp on class str",
+        "\x1b[H\x1b[2J".repeat(3)
+    ));
+    console.shows("Bye");
+}
+
+#[test]
+fn an_error_has_a_short_traceback_and_an_explanation() {
+    for (code, id, exception) in [
+        ("import json\njson.loads('')", "empty-json", "JSONDecodeError"),
+        ("\nif True", "missing-colon", "SyntaxError"),
+        ("\ninput()", "input-ended", "EOFError"),
+        (
+            "import turtle\nturtle.color('rot')",
+            "turtle-colour-name",
+            "`rot`",
+        ),
+    ] {
+        let mut console = Console::new(code);
+        let output = console.exits_with(1);
+        assert!(
+            output.contains("File \"handler.py\", line 2") && output.contains(exception),
+            "{output}"
+        );
+        assert_eq!(output.matches("File ").count(), 1, "{output}");
+        let failure = std::iter::repeat_with(|| console.event()).find(|event| event["type"] == "failure");
+        let headers = &failure.unwrap()["headers"];
+        assert_eq!(headers["x-function-error"], "handler.py:2");
+        assert!(
+            headers["x-function-error-i18n"].as_str().unwrap().contains(id),
+            "{headers}"
+        );
+    }
+}
+
+#[test]
+fn an_interrupt_ends_a_program_quietly_and_closes_its_files() {
+    let mut console =
+        Console::new("log = open('log', 'w')\nlog.write('kept')\nprint('on')\nwhile True:\n  pass");
+    console.shows("on\n");
+    console.interrupt();
+    assert_eq!(console.exits_with(130), "on\n");
+    assert_eq!(console.read("code/log"), "kept");
+}
+
+#[test]
+fn a_program_that_only_defines_functions_gets_a_hint() {
+    let output = |code| Console::new(code).exits_with(0);
+    assert!(output("def handle(req):\n  return 1").contains("send the function a request"));
+    assert!(output("def main():\n  print(1)").contains("`main` is defined but never called"));
+    assert_eq!(output("def handle(req):\n  print(req)\nhandle(1)"), "1\n");
+}

@@ -1,0 +1,193 @@
+//! Drawings, charts and pins in the console.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+use super::console::Console;
+use super::functions;
+
+/// Returns the next picture's last event, and its content.
+fn picture(console: &mut Console) -> (Value, String) {
+    let mut data = String::new();
+    loop {
+        let event = console.event();
+        data += event["data"].as_str().unwrap_or_else(|| panic!("{event}"));
+        if event["more"] == false {
+            return (
+                event,
+                String::from_utf8_lossy(&BASE64_STANDARD.decode(data).unwrap()).into_owned(),
+            );
+        }
+    }
+}
+
+/// Waits for a picture that contains this text.
+fn draws(console: &mut Console, text: &str) -> Value {
+    let mut pictures = std::iter::repeat_with(|| picture(console));
+    pictures.find(|(_, svg)| svg.contains(text)).unwrap().0
+}
+
+fn tap(console: &mut Console, key: &str) {
+    for down in [true, false] {
+        console.send(&json!({"type": "key", "key": key, "down": down}));
+    }
+}
+
+#[test]
+fn a_drawing_appears_before_each_question_and_at_the_end() {
+    let mut console =
+        Console::new("from turtle import *\nfd(30)\nsety(numinput('', 'Height?', maxval=50))\nexitonclick()");
+    assert_eq!(draws(&mut console, "\"0,0 30,0\"")["listens"], false);
+    console.enter("tall\n99\n40");
+    draws(&mut console, "\"0,0 30,0 30,-40\"");
+    assert_eq!(console.exits_with(0).matches("Height? ").count(), 3);
+}
+
+#[test]
+fn a_line_is_shown_while_it_is_being_drawn() {
+    draws(
+        &mut Console::new("import turtle\nturtle.forward(1e9)"),
+        "<polyline",
+    );
+}
+
+#[test]
+fn without_the_tracer_only_finished_frames_are_shown() {
+    let code = "
+from turtle import *
+tracer(0)
+for frame in range(10 ** 9):
+    write(frame)
+    update()
+    clear()
+    sum(range(10 ** 6))
+";
+    let mut console = Console::new(code);
+    for _ in 0..3 {
+        assert!(picture(&mut console).1.contains("<text"));
+    }
+}
+
+#[test]
+fn keys_clicks_and_timers_run_their_functions() {
+    let code = "
+from turtle import *
+def play():
+    write('playing')
+    while True:
+        update()
+open('cat.gif', 'wb').write(b'GIF89a\\x28\\0\\x14\\0;')
+setup(400, 200); addshape('cat.gif')
+cat = Turtle('cat.gif')
+cat.onclick(lambda x, y: print('cat', x, y))
+onscreenclick(goto)
+onkeypress(lambda: 1 / 0, 'x')
+onkeypress(play, 'space')
+onkey(lambda: sety(70), 'Up')
+onkey(bye, 'q')
+ontimer(lambda: write('ready'), 10)
+listen(); mainloop()
+print('over')
+";
+    let mut console = Console::new(code);
+    assert_eq!(draws(&mut console, "ready")["listens"], true);
+    console.send(&json!({"type": "click", "x": "left"}));
+    console.send(&json!({"type": "click", "x": 0.75, "y": 0.25}));
+    draws(&mut console, "<use href=\"#image-0\" x=\"-20\" y=\"-10\"/>");
+    console.send(&json!({"type": "click", "x": 0.525, "y": 0.5}));
+    draws(&mut console, "\"0,0 100,-50 10,0\"");
+    tap(&mut console, "x");
+    tap(&mut console, " ");
+    draws(&mut console, "playing");
+    tap(&mut console, "ArrowUp");
+    draws(&mut console, "10,-70\"");
+    tap(&mut console, "q");
+    let output = console.exits_with(0);
+    assert!(
+        output.starts_with("cat 10.0 0.0\nTraceback") && output.ends_with("by zero\nover\n"),
+        "{output}"
+    );
+}
+
+#[test]
+fn every_picture_is_shown_and_large_ones_are_reduced() {
+    let code = "
+import os, pygal
+from PIL import Image
+Image.new('RGB', (9, 9)).show()
+chart = pygal.Bar()
+chart.add('a', [1])
+chart.render_to_file('chart.svg')
+Image.frombytes('RGB', (800, 800), os.urandom(800 * 800 * 3)).show()
+";
+    let mut console = Console::new(code);
+    for (id, media) in [
+        ("chart-1", "image/png"),
+        ("chart-2", "image/svg+xml"),
+        ("chart-3", "image/jpeg"),
+    ] {
+        let (event, _) = picture(&mut console);
+        assert_eq!([&event["id"], &event["media"]], [id, media]);
+    }
+    console.exits_with(0);
+}
+
+#[test]
+fn a_simulated_button_switches_a_simulated_led() {
+    // The machine that runs this test may have pins.
+    let code = "
+import glob, signal
+from gpiozero import LED, Button
+glob.glob = lambda pattern: []
+led, button = LED(17), Button(2)
+button.when_pressed, button.when_released = led.on, led.off
+print('ready')
+signal.pause()
+";
+    let mut console = Console::new(code);
+    console.shows("the pins are simulated");
+    console.shows("ready");
+    for (pressed, value) in [(true, 1.0), (false, 0.0)] {
+        console.send(&json!({"type": "press", "pin": 99, "pressed": pressed}));
+        console.send(&json!({"type": "press", "pin": 2, "pressed": pressed}));
+        let expected = json!([
+            {"pin": 2, "mode": "input", "value": value, "device": "Button"},
+            {"pin": 17, "mode": "output", "value": value, "device": "LED"},
+        ]);
+        while console.event()["pins"] != expected {}
+    }
+    console.interrupt();
+    console.exits_with(130);
+}
+
+#[test]
+fn real_pins_are_switched_off_even_if_the_program_ignores_the_interrupt() {
+    let code = "
+import atexit, gpiod, time
+atexit.register(lambda: print('held', list(gpiod.held)))
+from gpiozero import LED, Device
+from _bramble.lines import LineFactory
+Device.pin_factory = LineFactory(['header'])
+led = LED(17, initial_value=True)
+configure = gpiod.held[17].reconfigure_lines
+gpiod.held[17].reconfigure_lines = lambda lines: (configure(lines), print(lines[17].direction.name))
+def loop():
+    while True:
+        time.sleep(0.01)
+try:
+    print('on')
+    loop()
+except KeyboardInterrupt:
+    loop()
+";
+    let files = [
+        ("handler.py", code),
+        ("gpiod.py", include_str!("../kit/fake_gpiod.py")),
+    ];
+    let mut console = Console::with(functions(), &files);
+    console.shows("on\n");
+    console.interrupt();
+    console.shows("INPUT\nOUTPUT\n");
+    console.interrupt();
+    assert!(console.exits_with(130).contains("held []"));
+}
