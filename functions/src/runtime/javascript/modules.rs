@@ -34,6 +34,7 @@ const FILES: &[(&str, &str)] = files![
     "calls/source.js",
     "console/cursor.js",
     "console/keyboard.js",
+    "console/keys.js",
     "console/run.js",
     "console/streams.js",
     "explain.js",

@@ -189,6 +189,17 @@ fn programs_can_clear_a_terminal() {
 }
 
 #[test]
+fn javascript_reads_single_keys_in_raw_mode() {
+    let code = "require('readline').emitKeypressEvents(process.stdin.setRawMode(true));
+        process.stdin.on('keypress', (_, key) => (key.name === 'q' ? process.stdin.pause() : alert(key.name)));
+        alert(typeof process.stdout.columns)";
+    let mut run = Run::on_terminal("javascript", code);
+    run.reply("number\r\n", "\x1b[A");
+    run.reply("up\r\n", "\rq");
+    assert_eq!(run.finish(), (0, "number\r\nup\r\nreturn\r\n".to_owned()));
+}
+
+#[test]
 fn programs_can_catch_an_interrupt() {
     for (language, code) in [
         (

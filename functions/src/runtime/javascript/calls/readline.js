@@ -1,6 +1,7 @@
 // The modules `readline` and `readline/promises`.
 const { asBytes, concat } = require("../node/bytes.js");
 const EventEmitter = require("../node/events.js");
+const { lazy } = /** @type {any} */ (require("../node/registry.js"));
 const { setImmediate } = require("../node/timers.js");
 const input = require("./input.js");
 
@@ -110,4 +111,5 @@ class Interface extends EventEmitter {
 const createInterface = (first, second) => new Interface(first, second);
 
 module.exports = { Interface, createInterface, promises: { Interface, createInterface } };
-/** @type {any} */ (require("../node/registry.js")).lazy(module.exports, "cursorTo moveCursor clearLine clearScreenDown", () => require("../console/cursor.js"));
+lazy(module.exports, "emitKeypressEvents", () => require("../console/keys.js"));
+lazy(module.exports, "cursorTo moveCursor clearLine clearScreenDown", () => require("../console/cursor.js"));

@@ -1,5 +1,4 @@
 // The standard streams of `process` in the console.
-const { unsupported } = require("../node/errors.js");
 const EventEmitter = require("../node/events.js");
 const { terminal } = require("../node/host.js");
 const pending = require("../node/pending.js");
@@ -9,6 +8,7 @@ const { keyboard } = require("./keyboard.js");
 class LiveInput extends EventEmitter {
   fd = 0;
   readable = true;
+  isRaw = false;
   /** @type {any} */
   #decoder;
   #isFlowing = false;
@@ -35,8 +35,15 @@ class LiveInput extends EventEmitter {
     this.#decoder = new (require("../web/text.js").StringDecoder)(encoding);
     return this;
   }
+  /** @param {unknown} isRaw */
+  setRawMode(isRaw) {
+    this.isRaw = terminal.setRawMode(Boolean(isRaw)) && Boolean(isRaw);
+    return this;
+  }
   read() {
-    const buffer = require("../node/buffer.js").Buffer.from(keyboard.take());
+    // The terminal still turns Enter into a newline, for `prompt`. In raw mode, programs expect a carriage return.
+    const bytes = this.isRaw ? keyboard.take().map((byte) => (byte === 10 ? 13 : byte)) : keyboard.take();
+    const buffer = require("../node/buffer.js").Buffer.from(bytes);
     return buffer.length === 0 ? null : (this.#decoder?.write(buffer) ?? buffer);
   }
   resume() {
@@ -72,9 +79,9 @@ function attach(process) {
   process.stdin = new LiveInput();
   if (!terminal.isTTY) return;
   process.stdin.isTTY = true;
-  unsupported(process.stdin, "process.stdin", "setRawMode", "Read whole lines with `prompt` or `readline`");
   for (const stream of [process.stdout, process.stderr]) {
-    Object.assign(stream, { isTTY: true, columns: 80, rows: 24 });
+    stream.isTTY = true;
+    Object.defineProperties(stream, { columns: { get: () => terminal.size()[0] }, rows: { get: () => terminal.size()[1] } });
     for (const [name, move] of Object.entries(require("./cursor.js"))) stream[name] = /** @type {Function} */ (move).bind(null, stream);
   }
 }

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use rquickjs::function::Func;
 use rquickjs::{Error, Object};
 use rustix::io::retry_on_intr;
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcgetwinsize, tcsetattr};
 use tokio::net::unix::pipe::Receiver;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -20,6 +21,8 @@ pub(super) fn add_to(host: &Object<'_>, tasks: Rc<Tasks>, console: Console) -> R
     terminal.set("args", console.arguments.clone())?;
     terminal.set("isTTY", io::stdout().is_terminal())?;
     terminal.set("read", Func::from(read))?;
+    terminal.set("setRawMode", Func::from(|is_raw| set_raw_mode(is_raw).is_ok()))?;
+    terminal.set("size", Func::from(size))?;
     terminal.set("exit", Func::from(exit))?;
     let report = move |head: String, body: Content| console.report_failure(&head, &body.0);
     terminal.set("reportFailure", Func::from(report))?;
@@ -55,6 +58,19 @@ fn read() -> Content {
     let length = retry_on_intr(|| rustix::io::read(io::stdin(), &mut bytes[..])).unwrap_or(0);
     bytes.truncate(length);
     Content(bytes)
+}
+
+/// Unlike in Node.js, Ctrl+C still interrupts the program.
+fn set_raw_mode(is_raw: bool) -> rustix::io::Result<()> {
+    let mut settings = tcgetattr(io::stdin())?;
+    settings
+        .local_modes
+        .set(LocalModes::ICANON | LocalModes::ECHO, !is_raw);
+    tcsetattr(io::stdin(), OptionalActions::Now, &settings)
+}
+
+fn size() -> Vec<u16> {
+    tcgetwinsize(io::stdout()).map_or_else(|_| Vec::new(), |size| vec![size.ws_col, size.ws_row])
 }
 
 fn exit(code: i32) {

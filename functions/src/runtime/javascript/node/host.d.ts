@@ -60,6 +60,9 @@ export const terminal: {
   awaitInput(id: number): void;
   /** Starts a task that finishes at the next SIGINT, which no longer ends the process. */
   awaitInterrupt(id: number): void;
+  /** Turns line editing and echo off or on. Returns false if the input is not a terminal. */
+  setRawMode(isRaw: boolean): boolean;
+  size(): [columns: number, rows: number];
   reportFailure(headers: string, body: Content): void;
   exit(code: number): never;
 };

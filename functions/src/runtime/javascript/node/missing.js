@@ -34,7 +34,6 @@ const MEMBERS = {
   path: "matchesGlob",
   perf_hooks: "PerformanceObserver createHistogram monitorEventLoopDelay",
   process: "availableMemory constrainedMemory getActiveResourcesInfo getBuiltinModule getegid geteuid getgroups loadEnvFile openStdin resourceUsage setgid setuid umask",
-  readline: "emitKeypressEvents",
   url: "urlToHttpOptions",
   util: "MIMEParams MIMEType aborted debug getCallSites getSystemErrorMap getSystemErrorName log parseEnv transferableAbortController transferableAbortSignal",
 };
