@@ -131,6 +131,27 @@ fn stopped_sandboxes_are_replaced_and_do_not_fail_a_call() {
 }
 
 #[test]
+fn a_script_leaves_no_files_or_processes_in_its_container() {
+    let code = "
+import fcntl, sqlite3, subprocess
+# This waits for as long as the previous call's process lives.
+lock = open('/tmp/lock', 'w')
+fcntl.flock(lock, fcntl.LOCK_EX)
+subprocess.Popen(['sleep', '600'], stdout=lock, start_new_session=True)
+sqlite3.connect('club.db').execute('create table members(name)')
+open(__file__, 'a').write('mistake')
+help(len)
+";
+    let demo = Demo::builder().nodes(1).engine("docker").start();
+    demo.deploy(python("club", "openfaas-fn", code));
+    demo.wait_for_ready("club", 1);
+    for _ in 0..2 {
+        let text = demo.client().get("/function/club").text();
+        assert!(text.starts_with("Help on built-in function len"), "{text}");
+    }
+}
+
+#[test]
 fn a_replica_in_a_sandbox_starts_again_after_a_reboot_without_failing() {
     let demo = Demo::builder().nodes(1).engine("docker").start();
     demo.deploy(python("first", "openfaas-fn", "print(1)"));
