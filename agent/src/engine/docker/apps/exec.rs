@@ -140,8 +140,14 @@ impl Process<'_> {
 
     /// Returns its id on the node, while it runs.
     pub(crate) async fn pid(&self) -> Option<i64> {
-        let found = self.inspect().await?;
-        found.pid.filter(|pid| *pid > 1 && found.running == Some(true))
+        loop {
+            let found = self.inspect().await?;
+            // Docker learns the id some time after the process has started, and may deliver its output first.
+            if found.exit_code.is_some() || found.pid.is_some_and(|pid| pid > 0) {
+                return found.pid.filter(|pid| *pid > 1 && found.running == Some(true));
+            }
+            sleep(EXIT_WAIT.1).await;
+        }
     }
 
     /// Returns its exit code, once its output has ended. There is none if its container has been removed.
