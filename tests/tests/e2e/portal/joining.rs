@@ -1,0 +1,35 @@
+//! Joining a lesson while the bramble has no leader.
+
+use serde_json::json;
+
+use super::visit::Visit;
+
+/// Refuses two requests as a controller does during an election, and notes what the page shows in between.
+const ELECTION: &str = "const real = fetch;
+    window.refusals = 0;
+    window.fetch = async (...request) => {
+        if (refusals === 2) return real(...request);
+        if (++refusals === 2) sessionStorage.shown = document.querySelector('#join').innerText;
+        return new Response('there is no leader', { status: 503 });
+    };";
+
+#[test]
+fn a_pupil_waits_for_an_election_without_seeing_an_error() {
+    let visit = Visit::start();
+    let browser = &visit.browser;
+    let lesson = visit
+        .demo
+        .client()
+        .post_json("/api/v1/lessons", &json!({"title": "7b"}))
+        .json();
+    visit.open(&format!("/join?code={}", lesson["code"].as_str().unwrap()));
+    browser.run(ELECTION, Vec::new());
+    browser.type_into("[name=name]", "Ada\n");
+    let shown = browser
+        .wait(
+            "the editor",
+            "location.pathname === '/ui/new' && sessionStorage.shown",
+        )
+        .to_string();
+    assert!(shown.contains("Joining…") && !shown.contains("leader"), "{shown}");
+}
