@@ -141,6 +141,8 @@ export function callTimeline(headers, tookMs) {
   const own = metrics.filter(({ name }) => name && !name.startsWith(PREFIX)).slice(0, MAX_OWN);
   const [total] = spans;
   if (total?.kind !== "total") return null;
+  // The Pi that received the call only passes on the function's error.
+  if (spans.some(({ kind, status }) => ["function", "remote"].includes(kind) && status === total.status)) total.status = 0;
   const omitted = spans.find(({ kind }) => kind === "omitted");
   const notes = [
     omitted && t("timeline.omitted", { count: omitted.count }),

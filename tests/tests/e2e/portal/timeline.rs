@@ -114,4 +114,5 @@ fn run_shows_where_a_call_went_and_what_it_called() {
         text.contains(&format!("broken lief auf {here}")) && text.contains("fehlgeschlagen"),
         "{text}"
     );
+    assert!(!browser.text("[data-kind=total]").contains("fehlgeschlagen"));
 }
