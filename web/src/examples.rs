@@ -37,6 +37,9 @@ const EXAMPLES: &[(Runtime, &str, &str)] = examples! {
 /// Lines that start like this are meant for the repository's linters, and are not shown to users.
 const DIRECTIVES: [&str; 4] = ["# mypy:", "# shellcheck ", "/* global ", "/** @"];
 
+/// The first program that a beginner sees. It is shown without its title, so that it is only two lines long.
+const STARTER: &str = "hello";
+
 /// One example.
 #[derive(Serialize)]
 struct Example {
@@ -64,9 +67,10 @@ fn comment(line: &str) -> Option<&str> {
 }
 
 /// Returns an example's code as users see it.
-fn code(text: &str, language: Language) -> String {
+fn code(name: &str, text: &str, language: Language) -> String {
     let mut code = String::new();
-    for line in text.lines() {
+    let title_lines = if name == STARTER { 2 } else { 0 };
+    for line in text.lines().skip(title_lines) {
         if DIRECTIVES.iter().any(|start| line.starts_with(start)) {
             continue;
         }
@@ -93,9 +97,9 @@ fn all(language: Language) -> Vec<Example> {
         },
         source: Source {
             runtime,
-            files: BTreeMap::from([(runtime.handler().to_owned(), code(text, language))]),
+            files: BTreeMap::from([(runtime.handler().to_owned(), code(name, text, language))]),
         },
-        env_vars: BTreeMap::from([("handler_template", "bramble")]),
+        env_vars: BTreeMap::from([("handler_template", "bramble"), ("map_mode", "exact")]),
     };
     EXAMPLES.iter().map(example).collect()
 }

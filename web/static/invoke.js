@@ -41,15 +41,19 @@ function when(date) {
  * Minds the page's request, answer and history for a function. The form begins with `example`, unless the user wrote a request here
  * before. Each call waits for `prepare()`, which may answer headers to add; `answered(answer, blob)` is told what came.
  * A form in the preview is sent with the headers of `prepareForm()` instead, so that a function's page can never cause a save.
+ * If `script.isChosen()`, Run waits for `script.run(place, page, signal)` instead of making a call.
  *
  * Answers `{ aim(fn), example(example), isOwn(), reset(), run(), forget() }`: `aim` chooses another function, whose printed output
  * is shown if it `hasSource`, `isOwn` tells whether the request is the user's, `reset` puts the example in its place, and
  * `forget` deletes all that this browser keeps of it.
  */
-export function invokePanel({ name, namespace, example, prepare, prepareForm = () => [], answered = () => {} }) {
+export function invokePanel({ name, namespace, example, prepare, prepareForm = () => [], answered = () => {}, script }) {
   const [form, place, send, problem] = [$("invoke"), $("answer"), $("send"), $("request-problem")];
   let fn = { name, namespace };
   let running = null;
+  /** Settles when the latest call or run has ended. */
+  let finished;
+  let isInConsole = false;
   let free = () => {};
   let shown = null;
   let isOwn = false;
@@ -110,6 +114,7 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
   }
 
   async function reopen(call) {
+    if (isInConsole) await stop();
     // The stored entry also has the printed output, which arrives after the response.
     const { id, at, request, took, status, statusText, headers, size, whole, data, printed } = callsOf(fn).find((one) => one.id === call.id) ?? call;
     const draft = drafts.read(about());
@@ -147,9 +152,25 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
 
   async function callWithFields(signal) {
     const added = (await prepare()) ?? [];
+    if (script?.isChosen()) return runScript(signal);
     const [request, options] = [fields.read(), fields.sent()];
     delete form.dataset.typed;
     await call(request, options, added, signal);
+  }
+
+  async function runScript(signal) {
+    signal.throwIfAborted();
+    reading?.abort();
+    shown = null;
+    showHistory();
+    isInConsole = true;
+    say($("send-words"), t("console.restart"));
+    await script.run(place, { fn, base: base(), open: base(), submit }, signal).finally(() => { isInConsole = false; });
+  }
+
+  function stop() {
+    running?.abort();
+    return finished;
   }
 
   /** Sends a form from the preview, and leaves the request's fields unchanged. */
@@ -205,16 +226,20 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
     }
   }
 
-  form.addEventListener("submit", (event) => {
+  form.addEventListener("submit", async (event) => {
     event.preventDefault();
-    perform(callWithFields);
+    // The next run needs the files and pins of this one.
+    if (isInConsole) await stop();
+    if (!running) finished = perform(callWithFields);
   });
-  form.addEventListener("keydown", (event) => {
-    if (event.key !== "Enter" || !(event.ctrlKey || event.metaKey)) return;
-    event.preventDefault();
-    form.requestSubmit();
-  });
-  $("stop").addEventListener("click", () => running?.abort());
+  for (const part of script ? [form, place] : [form]) {
+    part.addEventListener("keydown", (event) => {
+      if (event.key !== "Enter" || !(event.ctrlKey || event.metaKey)) return;
+      event.preventDefault();
+      form.requestSubmit();
+    });
+  }
+  $("stop").addEventListener("click", stop);
   $("reset").addEventListener("click", reset);
   $("forget").addEventListener("click", () => {
     forgetCalls(fn);

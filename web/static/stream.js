@@ -1,17 +1,22 @@
-// Shows the output of a process on any Pi. `api/src/streams.rs` defines the frames.
+// The stream to and from a process on any Pi. `api/src/streams.rs` defines the frames.
 
 import { Refusal, json } from "./api.js";
-import { h } from "./dom.js";
+import { terminal } from "./console/terminal.js";
 import { t } from "./texts.js";
 
 const HEADER_BYTES = 5;
-const [OUTPUT, ERRORS, EXIT] = [1, 2, 5];
+export const KIND = { input: 0, output: 1, errors: 2, resize: 4, exit: 5, event: 7, position: 8 };
 
-/** The most characters that stay on the page. */
-const MAX_CHARACTERS = 200_000;
+/** @param {number} kind @param {Uint8Array<ArrayBuffer>} payload */
+export function frameOf(kind, payload) {
+  const header = new DataView(new ArrayBuffer(HEADER_BYTES));
+  header.setUint8(0, kind);
+  header.setUint32(1, payload.length);
+  return new Blob([header, payload]);
+}
 
 /** @param {ReadableStream<Uint8Array>} body */
-async function* framesOf(body) {
+export async function* framesOf(body) {
   const reader = body.getReader();
   let bytes = new Uint8Array();
   for (;;) {
@@ -37,20 +42,17 @@ async function* framesOf(body) {
  * @returns {Promise<number>}
  */
 export async function showOutput(response, place) {
-  const decoders = new Map([OUTPUT, ERRORS].map((kind) => [kind, new TextDecoder()]));
-  let length = 0;
-  place.replaceChildren();
+  const decoders = new Map([KIND.output, KIND.errors].map((kind) => [kind, new TextDecoder()]));
+  const output = terminal(place);
   for await (const { kind, payload } of framesOf(/** @type {ReadableStream<Uint8Array>} */ (response.body))) {
-    if (kind === EXIT) {
+    if (kind === KIND.exit) {
+      output.draw();
       const { code, error } = await json(new Response(payload));
       if (error) throw new Refusal(0, error.text);
       return code;
     }
     const text = decoders.get(kind)?.decode(payload, { stream: true });
-    if (!text) continue;
-    place.append(kind === ERRORS ? h("span", { class: "stderr" }, text) : text);
-    for (length += text.length; length > MAX_CHARACTERS && place.firstChild; place.firstChild.remove()) length -= place.firstChild.textContent?.length ?? 0;
-    place.scrollTop = place.scrollHeight;
+    if (text) output.write(text);
   }
   throw new Refusal(0, t("app_access.interrupted"));
 }

@@ -1,6 +1,4 @@
 // Say hello
 
-// Type your name in the "Input" box, then select "Run".
-const name = prompt() || "world";
-
+const name = prompt("What is your name? ");
 console.log(`Hello, ${name}!`);

@@ -1,10 +1,4 @@
 # Say hello
 
-# Type your name in the "Input" box, then select "Run".
-try:
-    name = input()
-except EOFError:
-    # The box is empty.
-    name = "world"
-
+name = input("What is your name? ")
 print(f"Hello, {name}!")

@@ -1,6 +1,4 @@
 # Say hello
 
-# Type your name in the "Input" box, then select "Run".
-read -r name
-
-echo "Hello, ${name:-world}!"
+printf "What is your name? "; read -r name
+echo "Hello, $name!"

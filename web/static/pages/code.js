@@ -5,6 +5,9 @@ import { $, h, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
 import { HOME, Refusal, get, may, send } from "../api.js";
 import { clash } from "../clash.js";
+import { runMode } from "../console/mode.js";
+import { runInConsole } from "../console/view.js";
+import { dataFiles } from "../data-files.js";
 import { failureOf, parsePlace } from "../failure.js";
 import { files } from "../files.js";
 import { attempt } from "../form.js";
@@ -13,6 +16,7 @@ import { handlerStyle } from "../handler-style.js";
 import { invokePanel } from "../invoke.js";
 import { kept } from "../kept.js";
 import { logView } from "../logs.js";
+import { merge } from "../merge.js";
 import { announcePackages, offerPackage, packagesInstalled } from "../packages.js";
 import { start } from "../start.js";
 import { t } from "../texts.js";
@@ -46,10 +50,12 @@ const text = files({ names: $("names"), tools: $("tools"), place: $("text") }, {
   run: () => panel.run(),
   save: () => attempt(save),
 });
+const data = dataFiles({ fn, text, locked, save, refresh: look });
+const mode = runMode();
 let opened;
 /** Who presses Run before the code is there waits for it. */
 const loaded = new Promise((resolve) => { opened = resolve; });
-const panel = invokePanel({ ...fn, example: { method: "GET" }, prepare, prepareForm: callHeaders, answered });
+const panel = invokePanel({ ...fn, example: { method: "GET" }, prepare, prepareForm: callHeaders, answered, script: { isChosen: mode.isConsole, run: runScript } });
 const showVersions = versions($("versions"), { source, locked, takeBack });
 $("earlier").open = false;
 fitViewport();
@@ -68,6 +74,7 @@ function changed() {
 function settle() {
   clearTimeout(pause);
   if (!begun || locked) return;
+  mode.follow(text.read());
   const typed = isTyped();
   set($("text"), "data-typed", typed);
   if (!typed) own.forget();
@@ -79,6 +86,7 @@ addEventListener("pagehide", settle);
 /** Puts code into the editor as what this person begins with. */
 function open(code) {
   text.open(code.files);
+  data.show(code.data);
   begun = { runtime: code.runtime, version: code.version, files: text.read() };
   settle();
 }
@@ -98,7 +106,7 @@ function offer() {
       one.forget();
       fresh?.language(one.runtime);
       // With the version that it began with, so that nothing that was saved since is overwritten unseen.
-      begun = { ...begun, runtime: one.runtime, version: one.version };
+      begun = { ...begun, runtime: one.runtime, version: one.version, draftOf: one.version === begun.version ? undefined : one.version };
       text.open(one.files);
       settle();
       offer();
@@ -127,6 +135,12 @@ async function prepare() {
 function callHeaders() {
   // A replica that has not heard of this version yet waits for it.
   return begun.version ? [["x-function-version", String(begun.version)]] : [];
+}
+
+async function runScript(place, page, signal) {
+  const { exit, failed } = await runInConsole(place, page, begun.version, signal);
+  if (exit.version) await look();
+  if (failed) await answered(failed.answer, failed.body);
 }
 
 /** Adds any hint to the response, and marks an error at its line. */
@@ -182,6 +196,7 @@ async function store() {
     }
   } catch (error) {
     if (installs) settle();
+    if (error.status === 409 && fn.name && adopt(await get(source()))) return await store();
     if (error.status === 409 && fn.name) await choose();
     throw error;
   } finally {
@@ -274,10 +289,21 @@ async function choose() {
   });
 }
 
+/** Adopts a version that differs only in data files or in what a run wrote, and keeps what is being typed. Returns whether it could. */
+function adopt(newest) {
+  data.show(newest.data);
+  const merged = merge(text, begun, newest);
+  if (!merged) return false;
+  begun = { ...begun, version: newest.version, files: merged };
+  settle();
+  return true;
+}
+
 /** Shows what somebody else has saved since; whoever is writing is only told of it. */
 async function look() {
   const newest = await get(source()).catch(() => null);
-  if (saving || !newest || !(newest.version > begun.version)) return;
+  if (newest?.version >= begun.version) data.show(newest.data);
+  if (saving || !newest || !(newest.version > begun.version) || adopt(newest)) return;
   const typed = isTyped();
   if (!typed) open(newest);
   const [{ by }] = newest.versions;

@@ -10,6 +10,7 @@ use tests::browser::{Browser, Screen};
 
 use super::{
     code::{run, shows, write},
+    console::{self, STARTER, answer, ends, greet},
     visit::Visit,
 };
 
@@ -18,7 +19,7 @@ const BACKSPACE: &str = "\u{e003}";
 /// What the portal shows in one language.
 struct Wording {
     language: &'static str,
-    comment: &'static str,
+    done: &'static str,
     heading: &'static str,
     explanation: &'static str,
     /// The quotes that a tablet's keyboard produces.
@@ -28,14 +29,14 @@ struct Wording {
 const WORDINGS: [Wording; 2] = [
     Wording {
         language: "en",
-        comment: r#"in the "Input" box, then select "Run""#,
+        done: "Done",
         heading: "Error in the program: handler.py, line 2",
         explanation: "is not defined",
         quotes: ['“', '”'],
     },
     Wording {
         language: "de",
-        comment: r#"in das Feld "Eingabe" und drücke auf "Ausführen""#,
+        done: "Fertig",
         heading: "Fehler im Programm: handler.py, Zeile 2",
         explanation: "nicht definiert",
         quotes: ['„', '“'],
@@ -72,17 +73,19 @@ fn a_beginner_goes_from_print_through_input_to_a_turtle_drawing_on_a_tablet() {
         let [open, close] = wording.quotes;
         browser.speak(wording.language);
         visit.open("/ui/new");
-        shows(browser, wording.comment);
-        run(&visit, "Hello, world!");
+        shows(browser, STARTER);
+        greet(browser);
+        ends(browser, wording.done);
 
         write(browser, &format!("print({open}Good morning{close})"));
         run(&visit, "Good morning");
         assert!(browser.is_in_view("#answer pre"));
 
-        write(browser, "name = input()\nprint(nmae)");
-        browser.fill("#body", "Zoë");
-        run(&visit, wording.explanation);
-        assert_eq!(browser.text("#answer .status"), wording.heading);
+        write(browser, "name = input('Name: ')\nprint(nmae)");
+        browser.click("#send");
+        answer(browser, "Name: ", "Zoë");
+        ends(browser, wording.heading);
+        browser.wait_for_text("#answer .failure", wording.explanation);
         assert_eq!(browser.text("#answer pre code"), "nmae");
         assert_eq!(browser.text(".cm-line.wrong"), "print(nmae)");
         let why = browser.text(".why-wrong");
@@ -90,10 +93,13 @@ fn a_beginner_goes_from_print_through_input_to_a_turtle_drawing_on_a_tablet() {
         assert_eq!(browser.barriers(), [""; 0]);
 
         write(browser, &format!("name = input()\nprint({open}Hi{close}, name)"));
+        browser.click("#over-http");
+        browser.fill("#body", "Zoë");
         run(&visit, "Hi Zoë");
         assert_eq!(browser.typed("#method"), "POST");
         browser.type_into("#body", &BACKSPACE.repeat(3));
         assert_eq!(browser.typed("#method"), "GET");
+        browser.click("#over-http");
 
         write(
             browser,
@@ -104,11 +110,11 @@ fn a_beginner_goes_from_print_through_input_to_a_turtle_drawing_on_a_tablet() {
             "the drawing",
             "document.querySelector('#answer img.picture')?.naturalWidth > 0",
         );
-        prints(browser, "4 sides\n");
+        console::prints(browser, "4 sides\n");
         assert!(browser.is_in_view("#answer img.picture"));
         assert_eq!(browser.barriers(), [""; 0]);
     }
-    visit.no_complaints("first programs", &["500 (Internal Server Error)"]);
+    visit.no_complaints("first programs", &[]);
 }
 
 const TALKATIVE: &str = r#"
@@ -192,7 +198,7 @@ fn curly_quotes_are_straightened_only_in_code() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     visit.open("/ui/new");
-    shows(browser, "Say hello");
+    shows(browser, STARTER);
     let check = |cases: &[(&str, &str)]| {
         for &(entered, stored) in cases {
             write(browser, entered);

@@ -6,7 +6,10 @@ use tests::{
     demo::{Client, Demo},
 };
 
-use super::visit::Visit;
+use super::{
+    console::{STARTER, greet},
+    visit::Visit,
+};
 
 /// Complaints of the browser about answers that belong to these tests.
 const EXPECTED: [&str; 2] = ["409 (Conflict)", "500 (Internal Server Error)"];
@@ -72,13 +75,13 @@ fn lesson(visit: &Visit, lesson: &Lesson, screen: Screen, name: &str) {
     let browser = &visit.browser;
     browser.screen(screen);
     visit.open("/ui/new");
-    shows(browser, "Say hello");
+    shows(browser, STARTER);
     let run_is = "document.querySelector('#send')";
     let is_seen =
         format!("{run_is}?.checkVisibility() && {run_is}.getBoundingClientRect().bottom < innerHeight");
     browser.wait("Run, without scrolling", &is_seen);
     browser.choose("#language", lesson.language);
-    run(visit, "Hello, world!");
+    greet(browser);
 
     write(browser, lesson.wrong);
     run(visit, "nmae");
@@ -295,10 +298,10 @@ fn every_example_responds() {
     }
     for example in examples {
         let name = name_of(example);
-        let answer = client.get(&format!("/function/{name}"));
+        let answer = client.post(&format!("/function/{name}"), "Ada");
         assert_eq!(answer.status, 200, "{name}: {}", answer.text());
         let expected = match example["name"].as_str() {
-            Some("hello") => "Hello",
+            Some("hello") => "Hello, Ada!",
             Some("weather") => "It is 17.5 °C.",
             Some("page") => "<h1>Hello",
             Some("form") => "<form",

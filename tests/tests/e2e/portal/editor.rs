@@ -186,7 +186,7 @@ fn the_editor_suggests_what_the_runtimes_offer() {
     visit.no_complaints("suggestions", &[]);
 }
 
-fn code_and_output_are_visible_together(visit: &Visit) {
+fn code_and_output_are_visible_together(visit: &Visit, input: &str) {
     let browser = &visit.browser;
     for (width, height) in SIZES {
         browser.screen(Screen {
@@ -199,15 +199,13 @@ fn code_and_output_are_visible_together(visit: &Visit) {
             "Math.abs(document.body.offsetHeight - innerHeight) < 2",
         );
         run(visit, "Hello");
-        for part in [".cm-line", "#body", "#send", "#answer pre", "#page"] {
+        for part in [".cm-line", input, "#send", "#answer pre", "#page"] {
             assert!(browser.is_in_view(part), "{part} at {width}×{height}");
         }
         let text = browser.text("main");
         assert_eq!(text.contains("Ctrl"), width > 1000, "{text}");
         assert!(!text.contains("200 OK") && !text.contains("/function/"), "{text}");
     }
-    browser.click("#answer .http summary");
-    says(browser, "#answer .http", "200 OK");
 }
 
 /// Runs `code`, and checks the heading and the kind of its error.
@@ -253,14 +251,19 @@ fn the_editor_shows_code_output_and_errors_without_http() {
     let visit = Visit::signed_in();
     let browser = &visit.browser;
     open(&visit, "python", "handler.py", "print('Hello')");
-    code_and_output_are_visible_together(&visit);
-    an_error_leads_to_its_line_from_the_history_and_the_functions_page(&visit);
+    code_and_output_are_visible_together(&visit, "#over-http");
     fails(
         &visit,
         "if True\n    pass",
         ": handler.py, line 1",
         Some("SyntaxError"),
     );
+    paste(browser, "print('Hello')");
+    browser.click("#over-http");
+    code_and_output_are_visible_together(&visit, "#body");
+    browser.click("#answer .http summary");
+    says(browser, "#answer .http", "200 OK");
+    an_error_leads_to_its_line_from_the_history_and_the_functions_page(&visit);
     fails(
         &visit,
         "raise MemoryError",
@@ -274,6 +277,7 @@ fn the_editor_shows_code_output_and_errors_without_http() {
     fails(&visit, "\nnull.size;", ": handler.js, line 2", Some("TypeError"));
     open(&visit, "shell", "handler.sh", "echo 1");
     fails(&visit, "shout", ": handler.sh, line 1", None);
+    browser.click("#over-http");
     browser.click("#request summary");
     browser.fill("#headers", "X-Timeout: 1s");
     fails(&visit, "sleep 100", "", Some("Time limit exceeded"));

@@ -88,7 +88,8 @@ fn run_is_in_view_and_stays_where_it_is(visit: &Visit) {
             browser.run(DISTURB, Vec::new());
             shows(browser, "#banners > *", 0);
             assert!(browser.is_in_view("#send"), "{here}");
-            assert!(browser.is_in_view("#body"), "{here}");
+            let input = if page == FIGLET { "#body" } else { "#over-http" };
+            assert!(browser.is_in_view(input), "{here}");
             assert_eq!(browser.value("places.size"), 1, "{here}");
             shows(browser, "#method, #path, #type, #headers", 0);
         }

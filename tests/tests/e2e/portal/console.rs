@@ -1,0 +1,291 @@
+//! The editor's console, in which scripts run.
+
+use serde_json::{Value, json};
+use tests::browser::{Browser, Screen};
+
+use super::{
+    beginner::paste,
+    code::{run, shows},
+    visit::Visit,
+};
+
+/// The question in every language's starter program.
+pub(crate) const STARTER: &str = "What is your name?";
+
+const OUTPUT: &str = "document.querySelector('#console .screen').textContent";
+const PICTURE: &str = "document.querySelector('#answer img.picture')?.naturalWidth";
+
+/// Replaces the code and presses *Run*.
+pub(crate) fn start(browser: &Browser, code: &str) {
+    paste(browser, code);
+    browser.click("#send");
+}
+
+pub(crate) fn prints(browser: &Browser, text: &str) {
+    browser.wait_for_text("#console", text);
+}
+
+/// Waits for a question from a running program, and answers it.
+pub(crate) fn answer(browser: &Browser, question: &str, reply: &str) {
+    browser.wait_for_text("#console:has(input)", question);
+    browser.type_into("#console-input", &format!("{reply}\n"));
+}
+
+/// Waits until the run has ended with this status.
+pub(crate) fn ends(browser: &Browser, status: &str) {
+    browser.wait("the run's end", "!document.querySelector('#send[aria-busy]')");
+    let shown = browser.text("#answer .status");
+    assert_eq!(shown, status, "{}", browser.text("#answer"));
+}
+
+/// Runs the starter program to its end.
+pub(crate) fn greet(browser: &Browser) {
+    browser.click("#send");
+    answer(browser, STARTER, "Zoë");
+    prints(browser, "Hello, Zoë!");
+    browser.wait("the run's end", "!document.querySelector('#send[aria-busy]')");
+}
+
+fn open_starter(language: &str) -> Visit {
+    let visit = Visit::signed_in();
+    visit.browser.screen(Screen::TABLET);
+    visit.open("/ui/new");
+    shows(&visit.browser, STARTER);
+    visit.browser.choose("#language", language);
+    visit
+}
+
+/// Returns the value of `expression` for each case. It can use `input`, and the exports of a `module` of the console.
+fn evaluate(browser: &Browser, module: &str, expression: &str, inputs: Value) -> Value {
+    let script = format!(
+        "const address = new URL('../console/{module}.js', document.querySelector('script[type=module]').src);
+        return import(address).then((module) => arguments[0].map((input) => {expression}));"
+    );
+    browser.run(&script, vec![inputs])
+}
+
+fn escape_sequences_work_however_they_are_split(browser: &Browser) {
+    let cases = [
+        ("10%\r100%", "100%"),
+        ("long line\r\x1b[Kshort", "short"),
+        ("ab\x08c\td", "ac      d"),
+        ("one\r\ntwo\r\n\x1b[2A\x1b[1CX", "oXe\ntwo\n"),
+        ("old\n\x1b[H\x1b[2J\x1b[3Jnew", "new"),
+        ("old\n\x1bc\x1b[2;3Hx", "\n  x"),
+        ("\x1b7a\x1b8b", "b"),
+        ("\x1b[?25l\x1b]0;title\x07\x1b(B\x1b[38;5;9ma\x07", "a"),
+    ];
+    let shown = "[[input], [...input]].map((pieces) => {
+        const screen = new module.Screen();
+        pieces.forEach((piece) => screen.write(piece));
+        return screen.lines.map(({ cells }) => cells.map((cell) => cell.character).join('')).join('\\n');
+    })";
+    assert_eq!(
+        evaluate(browser, "screen", shown, json!(cases.map(|case| case.0))),
+        json!(cases.map(|case| [case.1; 2]))
+    );
+}
+
+fn handlers_are_told_from_scripts(browser: &Browser) {
+    let cases = [
+        ("handler.py", "async def handle(event): pass", true),
+        ("handler.py", "from app import main as handle", true),
+        ("handler.py", "handle = lambda req: req", true),
+        ("handler.py", "handle = name.lower()\nprint(handle)", false),
+        ("handler.py", "def handle(move): pass\nhandle(input())", false),
+        ("handler.py", "def handle(req): pass\nhandle('test')", true),
+        ("handler.py", "class Door:\n  def handle(self): pass", false),
+        ("handler.py", "'''\ndef handle(req):\n'''", false),
+        ("handler.js", "export default () => 1;", true),
+        ("handler.js", "// module.exports = f;", false),
+        ("handler.sh", "echo module.exports = f", false),
+    ];
+    let files = cases.map(|(name, code, _)| json!({name: code}));
+    assert_eq!(
+        evaluate(browser, "mode", "module.hasHandler(input)", json!(files)),
+        json!(cases.map(|case| case.2))
+    );
+}
+
+fn output_is_coloured_text_of_limited_length(browser: &Browser) {
+    start(browser, r"print('x' * 150_000, '\n\033[31m<b>red</b>\033[0m')");
+    ends(browser, "Done");
+    assert_eq!(browser.text("#console [style]"), "<b>red</b>");
+    assert_eq!(browser.value(&format!("{OUTPUT}.length < 101_000")), true);
+    assert!(browser.is_in_view("#console [style]"));
+}
+
+/// Lets the test cut the run's stream, and loses the response to the first input.
+const UNRELIABLE: &str = "const real = fetch;
+    window.fetch = async (path, options) => {
+        if (/runs.*from=/.test(path)) options.signal = (window.stream = new AbortController()).signal;
+        const response = await real(path, options);
+        if (!/sequence=/.test(path) || !options.body.size || window.hasLost) return response;
+        window.hasLost = true;
+        throw new TypeError('lost');
+    };";
+
+fn a_lost_connection_neither_drops_nor_repeats_anything(browser: &Browser) {
+    browser.run(UNRELIABLE, Vec::new());
+    start(browser, "print(input('First: ') + input('Second: '))");
+    prints(browser, "First: ");
+    browser.run("stream.abort();", Vec::new());
+    answer(browser, "First: ", "a");
+    prints(browser, "Second: ");
+    // An on-screen keyboard shrinks the window, and inserts text without any key events.
+    browser.screen(Screen {
+        height: 600,
+        ..Screen::TABLET
+    });
+    browser.wait("the page to fit", "document.body.offsetHeight === 600");
+    browser.click("#console");
+    browser.cdp("Input.insertText", json!({"text": "李"}));
+    assert!(browser.is_in_view("#console-input") && browser.is_in_view("#stop"));
+    browser.press("\n");
+    ends(browser, "Done");
+    assert_eq!(browser.value(OUTPUT), "First: a\nSecond: 李\na李\n");
+    browser.screen(Screen::TABLET);
+}
+
+const COUNTER: &str = "with open('runs.txt', 'a') as file:
+    file.write('x')
+input(f\"Run {len(open('runs.txt').read())}: \")
+";
+
+fn restarting_and_leaving_end_the_run_and_keep_its_files(visit: &Visit) {
+    let browser = &visit.browser;
+    start(browser, COUNTER);
+    prints(browser, "Run 1: ");
+    browser.click("#send");
+    prints(browser, "Run 2: ");
+    paste(browser, &format!("{COUNTER}# unsaved"));
+    browser.click("#stop");
+    ends(browser, "Stopped");
+    browser.wait_for_text(".editor", "runs.txt");
+    shows(browser, "# unsaved");
+
+    browser.click("#send");
+    prints(browser, "Run 3: ");
+    let version = || {
+        let source = visit
+            .demo
+            .client()
+            .get("/api/v1/functions/openfaas-fn/hello/source");
+        source.json()["version"].as_u64()
+    };
+    let before = version();
+    visit.open("/ui/functions");
+    visit
+        .demo
+        .wait("the last run's files", || (version() > before).then_some(()));
+}
+
+#[test]
+fn a_script_talks_to_its_user() {
+    let visit = open_starter("Python");
+    let browser = &visit.browser;
+    assert_eq!(browser.text(".cm-content").trim().lines().count(), 2);
+    greet(browser);
+    assert_eq!(visit.function("hello")["envVars"]["map_mode"], "exact");
+    escape_sequences_work_however_they_are_split(browser);
+    handlers_are_told_from_scripts(browser);
+    output_is_coloured_text_of_limited_length(browser);
+    a_lost_connection_neither_drops_nor_repeats_anything(browser);
+    restarting_and_leaving_end_the_run_and_keep_its_files(&visit);
+    visit.no_complaints("the console", &[]);
+}
+
+const TURTLE: &str = "import turtle
+turtle.forward(100)
+turtle.onkey(lambda: print('went up'), 'Up')
+turtle.onkey(lambda: print('typed a'), 'a')
+turtle.onscreenclick(lambda x, y: print('clicked'))
+turtle.listen()
+turtle.done()";
+
+const PINS: &str = "from gpiozero import LED, Button
+from signal import pause
+led, button = LED(17), Button(2)
+button.when_pressed = led.on
+print('Ready')
+pause()";
+
+/// Sends invalid events, followed by a valid one.
+const INVALID_EVENTS: &str = r#"import json, os, socket
+console = socket.socket(socket.AF_UNIX)
+console.connect(os.environ["BRAMBLE_CONSOLE"])
+for event in [
+    {"type": "picture", "id": "a", "media": "text/html", "data": "AAAA"},
+    {"type": "picture", "id": "b", "media": "image/png", "data": "AAAA", "part": 3},
+    {"type": "failure", "headers": {"no name": 1}},
+    {"type": "pins", "pins": [None, {"pin": 4, "value": 1, "device": "<b>"}]},
+]:
+    console.sendall(json.dumps(event).encode() + b"\n")
+input("Sent: ")"#;
+
+#[test]
+fn drawings_and_simulated_pins_react_while_a_script_runs() {
+    let visit = open_starter("Python");
+    let browser = &visit.browser;
+    start(browser, TURTLE);
+    browser.wait("the drawing", PICTURE);
+    browser.click(".key-pad :nth-child(2)");
+    prints(browser, "went up");
+    browser.click("#answer img");
+    prints(browser, "clicked");
+    browser.press("a");
+    prints(browser, "typed a");
+    assert_eq!(browser.barriers(), [""; 0]);
+
+    start(browser, PINS);
+    prints(browser, "Ready");
+    browser.wait_for_text("[data-pin='17']", "LED 17 off");
+    assert_eq!(browser.text(".pins legend"), "Simulated pins");
+    browser.click("[data-pin='2'] button");
+    browser.wait_for_text("[data-pin='17']", "LED 17 on");
+    assert_eq!(browser.barriers(), [""; 0]);
+
+    start(browser, INVALID_EVENTS);
+    browser.wait_for_text(".pins", "<b> 4 on");
+    answer(browser, "Sent: ", "");
+    ends(browser, "Done");
+    assert_eq!(
+        browser.value("document.querySelector('#answer img')"),
+        Value::Null
+    );
+    visit.no_complaints("drawings and pins", &[]);
+}
+
+#[test]
+fn a_shell_script_prints_pages_is_called_over_http_and_has_a_time_limit() {
+    let visit = open_starter("Shell");
+    let browser = &visit.browser;
+    greet(browser);
+    start(
+        browser,
+        r#"printf 'Title? '; read -r title; echo "<h1>$title</h1>""#,
+    );
+    answer(browser, "Title? ", "Cats");
+    browser.wait("the page", "!!document.querySelector('#answer iframe[sandbox]')");
+    start(browser, include_str!("../../../../web/examples/shell/picture.sh"));
+    assert_eq!(browser.wait("the picture", PICTURE), 300);
+
+    start(browser, "echo Words:; sort");
+    answer(browser, "Words:", "pear\napple");
+    browser.click("#end-input");
+    ends(browser, "Done");
+    prints(browser, "apple\npear\n");
+    browser.click("#over-http");
+    browser.fill("#body", "sent");
+    run(&visit, "sent");
+    browser.wait_for_text("#answer .http", "200 OK");
+
+    visit.open("/ui/settings");
+    browser.fill("#runs-form input:enabled", "1");
+    browser.click("#runs-form button");
+    browser.wait_for_text("#notices", "Saved");
+    visit.open("/ui/functions/openfaas-fn/hello/code");
+    visit.invoke();
+    browser.wait_for_text("#answer .failure", "limit");
+    visit.no_complaints("a shell script", &[]);
+}
