@@ -3,10 +3,12 @@
 //! Each tool is a function from its arguments and the standard streams to an exit status. They work on bytes unless
 //! they are about characters, and implement the common part of what POSIX and GNU document under the same name.
 
+mod dd;
 mod digest;
 mod grep;
 mod helpers;
 mod lines;
+mod ls;
 mod pattern;
 mod print;
 mod sed;
@@ -44,6 +46,7 @@ tools! {
     "cat" streams::cat, "Prints its input or the given files.";
     "cut" lines::cut, "Selects fields (-f, -d) or characters (-c, -b) from each line.";
     "date" system::date, "Prints the time in UTC, optionally in a +FORMAT.";
+    "dd" dd::dd, "Copies blocks of data (if= of= bs= count= skip= seek= conv= status=).";
     "echo" print::echo, "Prints its arguments.";
     "env" system::env, "Prints the environment, or runs a command in a modified one.";
     "false" system::no, "Fails.";
@@ -51,6 +54,7 @@ tools! {
     "head" streams::head, "Prints the first lines (-n) or bytes (-c).";
     "hostname" system::hostname, "Prints the name of this computer or container.";
     "kv" helpers::kv, "Uses the function's key-value store: get, set, add, delete or keys.";
+    "ls" ls::ls, "Lists files (-a -A -l -h -d -r -t -S -1).";
     "md5sum" digest::md5sum, "Prints MD5 checksums.";
     "nl" lines::nl, "Numbers lines.";
     "printenv" system::printenv, "Prints all environment variables, or the given ones.";

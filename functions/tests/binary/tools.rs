@@ -9,6 +9,9 @@ use crate::support::{functions, link, run};
 /// (command line, input, expected output). Words are split at blanks, `\s` in one stands for a blank.
 const TABLE: &[(&str, &str, &str)] = &[
     ("cat", "a\nb", "a\nb"),
+    ("dd bs=2 skip=1 count=2", "abcdefgh", "cdef"),
+    ("dd if=/dev/zero bs=1 count=2", "", "\0\0"),
+    ("ls -d /dev /", "", "/\n/dev\n"),
     ("cat -n", "a\nb\n", "     1\ta\n     2\tb\n"),
     ("rev", "abc\nhéllo\n", "cba\nolléh\n"),
     ("rev", "no end", "dne on"),
@@ -209,6 +212,8 @@ fn tools_fail_with_a_status_and_a_message() {
         ("grep nothing", 1, ""),
         ("printenv NO_SUCH_VARIABLE", 1, ""),
         ("cat /no/such/file", 1, "/no/such/file: No such file"),
+        ("ls /no/such/file", 2, "No such file"),
+        ("dd bs=0", 2, "bs=0"),
         ("head -n many", 2, "many"),
         ("head --frob", 2, "frob"),
         ("tr a", 2, "two sets"),
@@ -387,4 +392,26 @@ fn the_name_of_the_machine_is_the_kernels() {
         String::from_utf8(run(functions().args(["uname", "-n"]), b"").stdout).unwrap(),
         kernel
     );
+}
+
+#[test]
+fn ls_lists_the_files_that_dd_writes() {
+    let folder = TempDir::new().unwrap();
+    let output = |line: &str| {
+        let done = run(functions().current_dir(&folder).args(line.split(' ')), b"abc");
+        String::from_utf8(done.stdout).unwrap()
+    };
+    for line in [
+        "dd if=/dev/zero of=large count=3",
+        "dd of=.hidden",
+        "dd of=a",
+        "dd of=a bs=1 seek=1 count=1 conv=notrunc",
+    ] {
+        output(line);
+    }
+    assert_eq!(output("cat a"), "aac");
+    assert_eq!(output("ls -S"), "large\na\n");
+    assert_eq!(output("ls -a"), ".\n..\n.hidden\na\nlarge\n");
+    let long = output("ls -lh large");
+    assert!(long.starts_with("-rw") && long.contains(" 1.5K "), "{long}");
 }
