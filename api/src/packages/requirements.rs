@@ -43,7 +43,8 @@ impl Requirements {
     /// The first line that is refused, and the reason. The message does not quote a line that may contain a password.
     pub fn parse(text: &str) -> Result<Self, Message> {
         let mut all = BTreeSet::new();
-        for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+        let lines = text.trim_start_matches('\u{feff}').lines();
+        for (index, line) in lines.flat_map(|line| line.split('\r')).enumerate() {
             let written = line.split('#').next().unwrap_or_default().trim();
             if written.is_empty() {
                 continue;
@@ -173,6 +174,7 @@ mod tests {
         assert_eq!(parsed.key(), reordered.key());
         assert_eq!(Requirements::parse("# nothing\n").unwrap().key(), None);
         let key = Requirements::parse("Dice\n").unwrap().key();
+        assert_eq!(Requirements::parse("# games\rdice\r").unwrap().key(), key);
         assert_eq!(key.as_deref(), Some("e1e025805cd63af3eaf1de7c010a537d"));
     }
 

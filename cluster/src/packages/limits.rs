@@ -23,6 +23,10 @@ pub const STORAGE_POOL: u64 = 256 << 20;
 /// The bytes that each pool may download per hour.
 const DOWNLOAD_POOL: u64 = 4 * STORAGE_POOL;
 
+/// The last part of the shared download pool, which is kept for each namespace's first [`FIRST_DOWNLOADS`] bytes.
+const RESERVE: u64 = DOWNLOAD_POOL / 4;
+const FIRST_DOWNLOADS: u64 = 16 << 20;
+
 /// The minimum storage charged for a wheel, which limits the number of wheels.
 const SMALLEST_WHEEL: u64 = 256 << 10;
 
@@ -115,9 +119,15 @@ pub fn admit(
         }
     }
     Err(match is_share_full {
+        true if before.0 == 0 && namespace != DEFAULT_NAMESPACE => message!(
+            "packages.larger-than-share",
+            "these packages are larger than the {limit} MiB that namespace {namespace} may store; ask an admin to upload their wheels, which then do not count",
+            namespace,
+            limit = share >> 20
+        ),
         true => message!(
             "packages.share-full",
-            "the packages of namespace {namespace} would exceed its share of {limit} MiB; remove packages that you no longer need",
+            "the packages of namespace {namespace} would exceed its share of {limit} MiB; remove packages that you no longer need, or ask an admin to upload the wheels",
             namespace,
             limit = share >> 20
         ),
@@ -155,17 +165,43 @@ impl Allowances {
             self.since = Some(now);
             self.spent.clear();
         }
-        let downloads = self.spent.iter().map(|(name, work)| (name.as_str(), work.bytes));
-        let (own, all) = totals(namespace, downloads);
-        let bytes = share(state, namespace, DOWNLOAD_POOL).saturating_sub(own);
+        let (own, shared) = self.downloads_left(state, namespace);
         let time = Duration::from_secs(share(state, namespace, HOUR.as_secs() * 2 / 3));
         let time = time.saturating_sub(self.spent.get(namespace).map_or(Duration::ZERO, |work| work.time));
         match time.is_zero() {
             true => Err(used_up(namespace)),
             false => Ok(Work {
                 time,
-                bytes: bytes.min(DOWNLOAD_POOL.saturating_sub(all)),
+                bytes: own.min(shared),
             }),
+        }
+    }
+
+    /// Returns the bytes that are left in the share of `namespace`, and those that it may take from its pool.
+    fn downloads_left(&self, state: &State, namespace: &str) -> (u64, u64) {
+        let downloads = self.spent.iter().map(|(name, work)| (name.as_str(), work.bytes));
+        let (own, all) = totals(namespace, downloads);
+        let pool = DOWNLOAD_POOL.saturating_sub(all);
+        let reserve = if namespace == DEFAULT_NAMESPACE {
+            0
+        } else {
+            RESERVE
+        };
+        let first = FIRST_DOWNLOADS.saturating_sub(own).min(pool);
+        (
+            share(state, namespace, DOWNLOAD_POOL).saturating_sub(own),
+            pool.saturating_sub(reserve).max(first),
+        )
+    }
+
+    /// Returns the error for a download that exceeds what [`Self::left`] allows.
+    pub fn download_refusal(&self, state: &State, namespace: &str) -> Message {
+        match self.downloads_left(state, namespace) {
+            (own, shared) if own <= shared => used_up(namespace),
+            _ => message!(
+                "packages.downloads-used",
+                "all namespaces together have reached the hourly limit for downloading packages; try again later, or ask an admin to upload the wheels"
+            ),
         }
     }
 
@@ -178,7 +214,7 @@ impl Allowances {
 }
 
 /// Returns the error for a namespace that has no time or downloads left.
-pub fn used_up(namespace: &str) -> Message {
+fn used_up(namespace: &str) -> Message {
     message!(
         "packages.allowance-used",
         "namespace {namespace} has reached the hourly limit for installing packages; try again later",

@@ -209,7 +209,11 @@ fn a_namespace_gets_its_share_of_storage_after_unused_wheels_are_evicted() {
     );
     // A wheel that is already stored costs nothing, and other namespaces are unaffected.
     assert!(fit(&world, lock("game.pupil", "new", "armv7l", 100)).is_ok());
-    assert!(fit(&world, lock("game.pupil", "large", "aarch64", 65)).is_err());
+    let error = fit(&world, lock("game.pupil", "large", "aarch64", 65)).unwrap_err();
+    assert!(
+        error.contains("ask an admin") && !error.contains("remove"),
+        "{error}"
+    );
     assert!(fit(&world, lock("game", "large", "aarch64", 250)).is_ok());
 }
 
@@ -236,6 +240,26 @@ fn time_and_downloads_are_shared_by_the_hour() {
         1 << 30
     );
     assert_eq!(allowances.left(&state, "ada", moment(3_600_000)), Ok(all));
+}
+
+#[test]
+fn heavy_downloaders_leave_room_for_a_classmates_first_package() {
+    let (state, mut allowances) = (mixed().build(), Allowances::default());
+    for pupil in ["ada", "ben", "cleo", "dora", "emil"] {
+        let all = allowances.left(&state, pupil, moment(0)).unwrap();
+        allowances.spend(pupil, all);
+    }
+    assert_eq!(allowances.left(&state, "eve", moment(1)).unwrap().bytes, 16 << 20);
+    assert!(
+        allowances
+            .download_refusal(&state, "ada")
+            .starts_with("namespace ada")
+    );
+    assert!(
+        allowances
+            .download_refusal(&state, "eve")
+            .starts_with("all namespaces")
+    );
 }
 
 #[test]

@@ -143,6 +143,7 @@ impl Packages {
             .allowances
             .left(&state, namespace, self.bramble.clock.now());
         let left = left.map_err(|reason| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, reason))?;
+        let over_budget = self.memory().allowances.download_refusal(&state, namespace);
         let (known, indexes) = (state.packages().clone(), Indexes::of(&self.vault, &state)?);
         drop(state);
         for sha256 in known.wheels.keys() {
@@ -154,7 +155,14 @@ impl Packages {
             .map(|lock| lock.targets.clone())
             .unwrap_or_default();
         let locked = earlier.values().flatten().cloned().collect();
-        let mut run = Run::new(&self.store, indexes, namespace, left.bytes, known.wheels);
+        let mut run = Run::new(
+            &self.store,
+            indexes,
+            namespace,
+            left.bytes,
+            over_budget,
+            known.wheels,
+        );
         let began = Instant::now();
         let resolved = timeout(
             left.time.min(RUN_LIMIT),

@@ -11,9 +11,10 @@ use api::{
     Message, message,
     packages::{MAX_WHEEL_BYTES, PythonFacts, Requirements, WheelsByTarget},
 };
-use cluster::packages::{Wheel, limits::used_up};
+use cluster::packages::Wheel;
 use http::StatusCode;
 use http_body_util::BodyExt as _;
+use hyper::body::Body as _;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -72,6 +73,8 @@ pub(super) struct Run<'a> {
     namespace: &'a str,
     /// The bytes that this run may download.
     budget: u64,
+    /// The error for exceeding the budget.
+    over_budget: Message,
     /// The bytes that it has downloaded.
     pub(super) downloaded: u64,
     /// The wheels in the state and those that it has downloaded, by SHA-256.
@@ -87,6 +90,7 @@ impl<'a> Run<'a> {
         indexes: Indexes,
         namespace: &'a str,
         budget: u64,
+        over_budget: Message,
         wheels: BTreeMap<String, Arc<Wheel>>,
     ) -> Self {
         Self {
@@ -94,6 +98,7 @@ impl<'a> Run<'a> {
             indexes,
             namespace,
             budget,
+            over_budget,
             downloaded: 0,
             wheels,
             pages: Vec::new(),
@@ -247,6 +252,13 @@ impl<'a> Run<'a> {
         limit: u64,
     ) -> Result<Option<store::Incoming>, ApiError> {
         let left = self.budget.saturating_sub(self.downloaded);
+        let over_budget = ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, self.over_budget.clone());
+        // A download that cannot succeed must cost nothing.
+        match body.size_hint().lower() {
+            announced if announced > limit => return Ok(None),
+            announced if announced > left => return Err(over_budget),
+            _ => {}
+        }
         let mut incoming = self.store.begin().await?;
         // Counted in advance, in case the run is cancelled.
         self.downloaded += limit.min(left);
@@ -255,10 +267,7 @@ impl<'a> Run<'a> {
         match fits.map_err(ApiError::into_parts) {
             Ok(true) => Ok(Some(incoming)),
             Ok(false) if limit <= left => Ok(None),
-            Ok(false) => Err(ApiError::with_status(
-                StatusCode::TOO_MANY_REQUESTS,
-                used_up(self.namespace),
-            )),
+            Ok(false) => Err(over_budget),
             Err((StatusCode::BAD_GATEWAY, _)) => {
                 let reason = message!("packages.index-interrupted", "the download was interrupted");
                 Err(bad_gateway(index::unreachable(url, reason)))

@@ -59,6 +59,7 @@ fn index() -> (String, Arc<Mutex<Vec<String>>>) {
             file("dice"),
             wheel("dice", "Requires-Dist: pips\nRequires-Dist: requests"),
         ),
+        ("huge", file("huge"), Vec::new()),
         ("pips", file("pips"), wheel("pips", "")),
         ("forged", file("forged"), wheel("forged", "")),
         (
@@ -112,7 +113,11 @@ fn index() -> (String, Arc<Mutex<Vec<String>>>) {
             _ = write!(
                 stream,
                 "HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n",
-                body.len()
+                if path.starts_with("/files/huge") {
+                    800 << 20
+                } else {
+                    body.len()
+                }
             );
             _ = stream.write_all(body);
         }
@@ -215,6 +220,8 @@ fn packages_are_downloaded_once_and_failures_leave_the_running_version_alone() {
     fails("unbuilt", 400, "no wheel of unbuilt");
     fails("opencv-python", 400, "use opencv-python-headless");
     fails("forged", 502, "does not match its SHA-256");
+    // The index only announces this wheel, so downloading it would fail with 502.
+    fails("huge", 400, "100 MiB");
     fails("linked", 400, "depends on a URL");
     let closed = Reserved::new();
     set_index(&demo, &[&format!("http://anna:secret@{}/simple", closed.address)]);
