@@ -13,6 +13,9 @@ pub const HANDLER_TEMPLATE: &str = "handler_template";
 /// The value of [`HANDLER_TEMPLATE`] for new functions.
 pub const OWN_CONVENTIONS: &str = "bramble";
 
+/// The environment variable that selects how `bramble.map` copies values, and its value for new functions.
+pub const EXACT_MAP_MODE: (&str, &str) = ("map_mode", "exact");
+
 /// A template.
 #[derive(Debug)]
 pub struct Template {
@@ -80,6 +83,35 @@ pub fn find(name: &str) -> Option<&'static Template> {
 
 /// Returns the value of [`HANDLER_TEMPLATE`] for a stack file's `lang`, if a runtime can follow that template.
 pub fn conventions_of(lang: &str) -> Option<&'static str> {
+    successor_of(lang).or_else(|| current_conventions(lang))
+}
+
+/// Returns the conventions that replace a discontinued template.
+fn successor_of(lang: &str) -> Option<&'static str> {
+    if let Some(lang) = lang.strip_suffix("-armhf").or(lang.strip_suffix("-arm64")) {
+        return conventions_of(lang);
+    }
+    match lang.strip_suffix("-debian").unwrap_or(lang) {
+        "python" | "python27" => Some("python3"),
+        "python27-flask" => Some("python3-flask"),
+        "node8-express" | "node10-express" | "node12" | "node14" | "node16" | "node17" => Some("node22"),
+        _ => None,
+    }
+}
+
+/// Returns a notice if `lang` is a discontinued template, whose handlers run with a newer one.
+pub fn outdated_notice(lang: &str) -> Option<String> {
+    let successor = successor_of(lang)?;
+    let caveat = match lang.starts_with("python") && !lang.starts_with("python3") {
+        true => "; the code must be valid Python 3",
+        false => "",
+    };
+    Some(format!(
+        "the template {lang} is outdated, so {successor} is used instead{caveat}"
+    ))
+}
+
+fn current_conventions(lang: &str) -> Option<&'static str> {
     let lang = lang.strip_suffix("-debian").unwrap_or(lang);
     let version = lang
         .strip_prefix("node")
@@ -195,9 +227,26 @@ mod tests {
             (None, "shell")
         );
         assert!(
-            ["go", "node12", "shell-debian", ""]
+            ["go", "go-armhf", "shell-debian", ""]
                 .iter()
                 .all(|lang| nearest(lang).is_none())
+        );
+    }
+
+    #[test]
+    fn outdated_templates_are_accepted_with_a_notice() {
+        for (lang, successor) in [
+            ("node12", "node22"),
+            ("node16", "node22"),
+            ("python", "python3"),
+            ("python3-http-armhf", "python3-http"),
+        ] {
+            assert_eq!(conventions_of(lang), Some(successor));
+            assert!(nearest(lang).is_some() && outdated_notice(lang).unwrap().contains(successor));
+        }
+        assert_eq!(
+            ["node18", "python3", "go"].map(outdated_notice),
+            [None, None, None]
         );
     }
 

@@ -4,7 +4,7 @@ use std::{fs, io, path::Path};
 
 use api::{
     FunctionName,
-    templates::{self, HANDLER_TEMPLATE, OWN_CONVENTIONS, TEMPLATES},
+    templates::{self, EXACT_MAP_MODE, HANDLER_TEMPLATE, OWN_CONVENTIONS, TEMPLATES},
 };
 use clap::Args;
 
@@ -39,7 +39,10 @@ pub(crate) struct NewArgs {
 fn known_lang(lang: &str) -> Result<String, String> {
     let names: Vec<&str> = TEMPLATES.iter().map(|template| template.name).collect();
     match templates::nearest(lang) {
-        Some(_) => Ok(lang.to_owned()),
+        Some(_) => {
+            let successor = templates::outdated_notice(lang).and(templates::conventions_of(lang));
+            Ok(successor.unwrap_or(lang).to_owned())
+        }
         None => Err(format!("use one of these templates: {}", names.join(", "))),
     }
 }
@@ -108,16 +111,10 @@ fn with_function(written: Option<&str>, name: &str, lang: &str) -> Result<String
     let mut function =
         format!("  {name}:\n    lang: {lang}\n    handler: ./{name}\n    image: {name}:latest\n");
     if templates::nearest(lang).is_some_and(|template| template.runtime.is_some()) {
-        function.push_str(
-            &[
-                "    environment:\n      ",
-                HANDLER_TEMPLATE,
-                ": ",
-                OWN_CONVENTIONS,
-                "\n",
-            ]
-            .concat(),
-        );
+        function.push_str("    environment:\n");
+        for (variable, value) in [(HANDLER_TEMPLATE, OWN_CONVENTIONS), EXACT_MAP_MODE] {
+            function.extend(["      ", variable, ": ", value, "\n"]);
+        }
     }
     let Some(written) = written else {
         let gateway = gateway::LOCAL;
@@ -149,7 +146,7 @@ mod tests {
             first,
             "version: 1.0\nprovider:\n  name: openfaas\n  gateway: http://127.0.0.1:8080\nfunctions:\n  hello:\n    \
              lang: python3-http\n    handler: ./hello\n    image: hello:latest\n    environment:\n      \
-             handler_template: bramble\n"
+             handler_template: bramble\n      map_mode: exact\n"
         );
         let second = with_function(Some(&first), "dice", "node").unwrap();
         let functions = Stack::parse(&second, None).unwrap().functions();
