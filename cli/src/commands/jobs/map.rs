@@ -124,9 +124,21 @@ async fn start(args: &MapArgs, end: End) -> Result<Response<Incoming>, Failure> 
         .open(Method::POST, &path, headers, body.boxed_unsync())
         .await?;
     if !response.status().is_success() {
-        return Err(api.with_nearest(api.refusal(response).await, &name).await);
+        return Err(with_hint(
+            api.with_nearest(api.refusal(response).await, &name).await,
+        ));
     }
     Ok(response)
+}
+
+/// Suggests `--input text` if the gateway could not parse an item.
+fn with_hint(mut failure: Failure) -> Failure {
+    if failure.words.contains("is not valid JSON") {
+        failure
+            .words
+            .push_str("; to send each line as plain text, add `--input text`");
+    }
+    failure
 }
 
 /// Prints and counts the results in `lines`. Fails at a line that ends the job.
@@ -138,7 +150,7 @@ fn print(lines: &[u8], progress: &mut Progress, out: &Out) -> Result<(), Failure
             )
         })?;
         if let Some(error) = error {
-            return Err(Failure::failed(error));
+            return Err(with_hint(Failure::failed(error)));
         }
         progress.done += 1;
         progress.failed += u64::from(!(200..300).contains(&status));

@@ -95,6 +95,7 @@ fn map_reads_each_format_and_reports_failures() {
     check("text", b"a\n\xff\nb\n", &["a"], "line 2 is not valid UTF-8");
     check("text", &vec![b'a'; 2 << 20], &[], "line 1 is longer than 1 MiB");
     check("json", b"1\noops\n", &["1"], "item 1 is not valid JSON");
+    check("json", b"plain words\n", &[], "add `--input text`");
 
     // This is more than the coordinator and the sockets can buffer.
     let large = format!("\"{}\"\n", "x".repeat(200_000)).repeat(150);
