@@ -113,6 +113,11 @@ impl Recording {
                 None => timeline.spans.push(span),
             }
         }
+        // If the call has reached its function, the failure is the function's.
+        let is_run = |span: &&mut Span| matches!(span.step, Step::Function | Step::Remote);
+        if let Some(run) = timeline.spans.iter_mut().rfind(is_run) {
+            run.status = self.status.filter(|status| *status >= 400);
+        }
         for (start, nested) in &self.nested {
             append(&mut timeline, &nested.spans, nested.omitted, *start, now);
         }
@@ -180,6 +185,15 @@ mod tests {
         ];
         assert_eq!(outline(&timeline), expected);
         assert_eq!(timeline.spans[4].node.as_deref(), Some("pi-3"));
+    }
+
+    #[test]
+    fn a_failure_is_marked_on_the_function_but_not_on_the_hop() {
+        let mut entry = recording(&[(Step::Remote, 0)]);
+        entry.remote = Some(recording(&[(Step::Function, 0)]).timeline(None, ms(5)));
+        entry.status = Some(500);
+        let spans = entry.timeline(None, ms(9)).spans;
+        assert_eq!((spans[1].status, spans[2].status), (None, Some(500)));
     }
 
     #[test]
