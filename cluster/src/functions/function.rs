@@ -127,7 +127,7 @@ impl State {
 
     /// Returns the desired number of replicas of `function`, which is zero while its lesson is paused.
     pub fn wanted(&self, function: &Function) -> u32 {
-        match self.is_suspended(&function.spec.name) {
+        match self.full_suspension(&function.spec.name).is_some() {
             true => 0,
             false => function.wanted,
         }
@@ -135,7 +135,7 @@ impl State {
 
     /// Returns the reason why a call cannot start a replica of `function`, regardless of free capacity.
     pub(crate) fn start_blocker(&self, function: &Function) -> Option<Message> {
-        if let Some(suspension) = self.suspension(&function.spec.name) {
+        if let Some(suspension) = self.full_suspension(&function.spec.name) {
             return Some(suspension.message());
         }
         let sleeps = function.wanted == 0;

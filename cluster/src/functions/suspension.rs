@@ -1,8 +1,14 @@
 //! A suspended function has no replicas. Its queued calls wait, and neither schedules nor MQTT messages trigger it.
+//!
+//! A teacher can exempt one function, which then has replicas for direct calls and jobs only.
 
 use api::{FunctionName, Message, ToMessage, message};
 
-use crate::{lessons::Lesson, state::State};
+use crate::{
+    access::permissions::{Permission, allows},
+    lessons::{Lesson, LessonAction},
+    state::State,
+};
 
 /// The reason why a function is suspended.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +33,21 @@ impl State {
     /// Returns the reason why the function `name` is suspended, if it is.
     pub(crate) fn suspension(&self, name: &FunctionName) -> Option<Suspension<'_>> {
         self.paused_lesson(name.namespace()).map(Suspension::PausedLesson)
+    }
+
+    /// Like [`Self::suspension`], but `None` for the exempt function.
+    pub(crate) fn full_suspension(&self, name: &FunctionName) -> Option<Suspension<'_>> {
+        self.suspension(name)
+            .filter(|_| self.exempt_from_pause.as_ref() != Some(name))
+    }
+
+    /// Returns the action that lets `user` run a job on a suspended function, if they are a teacher.
+    pub fn exemption_for(&self, user: &str, name: &FunctionName) -> Option<LessonAction> {
+        self.function(name).and(self.full_suspension(name))?;
+        allows(self, user, Permission::Teach, None).ok()?;
+        Some(LessonAction::ExemptFromPause {
+            function: name.clone(),
+        })
     }
 
     pub(crate) fn is_suspended(&self, name: &FunctionName) -> bool {

@@ -64,7 +64,7 @@ pub(super) fn obstacle(state: &State, ticket: &Ticket) -> Option<JobFailure> {
             let lesson = lesson.title.clone();
             Denied::Paused { lesson }.message()
         }),
-        Starter::Function(name) => state.suspension(name).map(|suspension| suspension.message()),
+        Starter::Function(name) => state.full_suspension(name).map(|suspension| suspension.message()),
     };
     let blocked = || Some(JobFailure::new(503, state.start_blocker(function)?));
     denied

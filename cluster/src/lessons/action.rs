@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use api::SessionId;
+use api::{FunctionName, SessionId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -45,6 +45,11 @@ pub enum LessonAction {
         /// Whether to pause it.
         paused: bool,
     },
+    /// Let one pupil's function run for the rest of a pause, instead of any other, so that a teacher can race it.
+    ExemptFromPause {
+        /// The function.
+        function: FunctionName,
+    },
     /// End a lesson. Its pupils can no longer sign in.
     EndLesson {
         /// The code of the lesson.
@@ -69,6 +74,10 @@ impl FeatureAction for LessonAction {
                 session.map_or(Ok(()), |id| change.open_session(id, namespace, client))
             }
             Self::PauseLesson { code, paused } => change.pause_lesson(&code, paused),
+            Self::ExemptFromPause { function } => {
+                change.exempt_from_pause(Some(function));
+                Ok(())
+            }
             Self::EndLesson { code, keep } => change.end_lesson(&code, keep),
         }
     }
@@ -78,7 +87,10 @@ impl FeatureAction for LessonAction {
     }
 
     fn first_release(&self) -> Release {
-        Release::V0_6
+        match self {
+            Self::ExemptFromPause { .. } => Release::V0_8,
+            _ => Release::V0_6,
+        }
     }
 
     fn takes_space(&self) -> bool {
@@ -93,6 +105,7 @@ impl fmt::Display for LessonAction {
             Self::JoinLesson { pupil, .. } => write!(f, "add {} to a lesson", pupil.name),
             Self::PauseLesson { paused: true, .. } => f.write_str("pause a lesson"),
             Self::PauseLesson { paused: false, .. } => f.write_str("resume a lesson"),
+            Self::ExemptFromPause { function } => write!(f, "let {function} run during a pause"),
             Self::EndLesson { keep: true, .. } => f.write_str("end a lesson and keep its work"),
             Self::EndLesson { keep: false, .. } => f.write_str("end a lesson and remove its work"),
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::message;
+use api::{FunctionName, message};
 
 use crate::{
     lessons::{Lesson, MAX_LESSONS, MAX_PUPILS, Pupil},
@@ -99,13 +99,20 @@ impl Change<'_> {
             ),
         };
         self.record(None, None, text);
+        self.exempt_from_pause(self.state.exempt_from_pause.clone());
         Ok(())
+    }
+
+    /// Sets the exemption, or clears it if the function's lesson is no longer paused.
+    pub(crate) fn exempt_from_pause(&mut self, function: Option<FunctionName>) {
+        self.state.exempt_from_pause = function.filter(|function| self.state.is_suspended(function));
     }
 
     pub(crate) fn end_lesson(&mut self, code: &str, keep: bool) -> Result<(), Refusal> {
         let pupils = self.state.pupils(code).map(|(name, _)| name.to_owned());
         let pupils: Vec<String> = pupils.collect();
         let lesson = self.state.lessons.remove(code).ok_or(Refusal::NoSuchLesson)?;
+        self.exempt_from_pause(self.state.exempt_from_pause.clone());
         for name in pupils {
             if !keep {
                 self.delete_namespace(&name);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{Cpu, Memory, Quota, SessionId, Timestamp};
+use api::{Cpu, Memory, Quota, SessionId, Timestamp, versioned::Versioned as _};
 use cluster::{
     AccessAction, Action, Command, LessonAction, Outcome, State,
     access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},
@@ -177,4 +177,24 @@ fn users_namespaces_and_lessons_match_their_golden_files() {
         assert!(matches!(outcome, Outcome::Applied(_)), "{outcome}");
     }
     matches_golden("state-people", &state);
+}
+
+#[test]
+fn an_exemption_from_a_pause_is_stored_until_the_lesson_ends() {
+    let mut state = State::default();
+    for (_, action) in additions() {
+        state.apply(Command::by_bramble(AT, action));
+    }
+    let function = "primes.zoe".parse().unwrap();
+    let command = Command::by_bramble(AT, LessonAction::ExemptFromPause { function });
+    matches_golden("command-exempt-from-pause", &command);
+    state.apply(command);
+    matches_golden("state-exempt-from-pause", &state);
+    assert_eq!(state.version(), 7);
+    let code = "silver-otter".to_owned();
+    state.apply(Command::by_bramble(
+        AT,
+        LessonAction::EndLesson { code, keep: true },
+    ));
+    assert_eq!(state.version(), 3);
 }
