@@ -389,6 +389,9 @@ pub struct Orders {
     /// The functions that are waiting for jobs, and whose calls must therefore not time out.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub job_callers: BTreeSet<FunctionName>,
+    /// The time limit for jobs in seconds, unless it is the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job_limit_s: Option<u32>,
     /// Whether this leader understands [brief](SyncRequest::brief) requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_brief: bool,

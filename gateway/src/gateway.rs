@@ -25,7 +25,7 @@ use crate::{
     arrival::LatestRevision,
     counters::{FunctionCounts, ReplicaLoad},
     headers::NODE,
-    jobs::JobCallers,
+    jobs::{JobCallers, JobLimit},
     table::{Maker, Table},
     timeline::OpenTraces,
 };
@@ -83,6 +83,7 @@ pub(crate) struct Inner {
     /// Notified when a call waits for a replica of this node that is stopped.
     pub(crate) start: Notify,
     pub(crate) job_callers: JobCallers,
+    pub(crate) job_limit: JobLimit,
     pub(crate) traces: OpenTraces,
     pub(crate) began: Instant,
     pub(crate) node_name: ArcSwap<HeaderValue>,
@@ -110,6 +111,7 @@ impl Gateway {
             wakes: Arc::default(),
             start: Notify::new(),
             job_callers: JobCallers::default(),
+            job_limit: JobLimit::default(),
             traces: OpenTraces::default(),
             began: Instant::now(),
         }))

@@ -35,6 +35,11 @@ pub(crate) const TIMELINE: Name = Name::new("x-bramble-timeline");
 /// These mark the items of a job. Clients cannot set them.
 pub(crate) const JOB: Name = Name::new(api::jobs::JOB_HEADER);
 pub(crate) const TASK: Name = Name::new(api::jobs::TASK_HEADER);
+/// The version of the source code that an item must use.
+pub(crate) const VERSION: Name = Name::new("x-function-version");
+/// Tells the watchdog the time limit for jobs, unless it is the default. Clients cannot set it.
+pub(crate) const JOB_LIMIT: Name = Name::new("x-bramble-job-limit");
+pub(crate) const TIME_LEFT: Name = Name::new(api::jobs::TIME_LEFT_HEADER);
 /// Set by OpenFaaS's connectors, with their names.
 const CONNECTOR: Name = Name::new("x-connector");
 
@@ -90,6 +95,21 @@ pub(crate) fn put_upgrade(headers: &mut Headers, protocol: &[u8]) {
 /// Returns whether a watchdog rejected the call without processing it, because of `max_inflight`.
 pub(crate) fn is_busy(answer: &Answer) -> bool {
     answer.status == StatusCode::TOO_MANY_REQUESTS && answer.headers.get(INTERNAL) == Some(LIMITER)
+}
+
+/// Returns whether a watchdog rejected an item because it lacks the job's version of the code.
+pub(crate) fn lacks_version(answer: &Answer) -> bool {
+    answer.status == StatusCode::GONE && answer.headers.get(INTERNAL) == Some(LIMITER)
+}
+
+/// Deducts `waited` from the time that an inner call has left.
+pub(crate) fn deduct(headers: &mut Headers, waited: Duration) {
+    let left = headers
+        .get(TIME_LEFT)
+        .and_then(|left| str::from_utf8(left).ok()?.parse::<u128>().ok());
+    if let Some(left) = left {
+        headers.insert(TIME_LEFT, left.saturating_sub(waited.as_millis()).to_string());
+    }
 }
 
 /// Gives a response without a content type that of the request, as OpenFaaS does.

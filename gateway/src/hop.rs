@@ -44,6 +44,7 @@ impl Inner {
     /// [`Gateway::invoke_hop`], however the request was read.
     pub(crate) async fn invoke_hop(&self, peer: NodeId, mut outgoing: Outgoing) -> Answer {
         outgoing.headers.remove_hop_by_hop();
+        self.job_limit.announce(&mut outgoing.headers);
         if outgoing.headers.contains(TIMELINE) {
             outgoing.trace = Trace::of_hop(self, &mut outgoing.headers);
         }

@@ -92,6 +92,8 @@ impl Gateway {
     pub async fn invoke_queued(&self, request: Request<Bytes>, least: Duration) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let mut outgoing = Outgoing::new(&parts, Source::Whole(body));
+        // A queued call outlives the call that queued it.
+        outgoing.headers.remove(&[headers::TIME_LEFT]);
         let answer = self.0.dispatch(self.0.table.load(), &mut outgoing, least);
         (*answer.await).into()
     }
@@ -142,6 +144,7 @@ impl Inner {
 
     /// Routes a call using the current `table`. `least` is the minimum time limit for the response.
     async fn dispatch(&self, table: Guard<Arc<Table>>, outgoing: &mut Outgoing, least: Duration) -> Answer {
+        self.job_limit.announce(&mut outgoing.headers);
         let Some(called) = path::public(outgoing.target.as_str()) else {
             return answers::no_such_path();
         };
@@ -165,12 +168,18 @@ impl Inner {
         let most = self.config.max_calls;
         let mut answer = match call.together() > most {
             true => answers::too_many(entry.function.name(), most),
-            false => self.carry(&mut call, entry, called.rest, outgoing, least).await,
+            false => {
+                let rest_at = outgoing.target.as_str().len() - called.rest.len();
+                self.carry(&mut call, entry, rest_at, outgoing, least).await
+            }
         };
         call.answered(answer.status);
         if answer.status == StatusCode::SWITCHING_PROTOCOLS {
             let upgrade = outgoing.upgrade.take();
-            return tunnel::open(upgrade, answer, call).unwrap_or_else(|| answers::broken(called.function));
+            return tunnel::open(upgrade, answer, call).unwrap_or_else(|| {
+                let called = path::public(outgoing.target.as_str());
+                answers::broken(called.map_or("", |called| called.function))
+            });
         }
         last_error::capture(&mut answer, call.counts());
         answer.body.ends_call(call);
@@ -183,13 +192,14 @@ impl Inner {
         entry.wait_limit(self.config.wait_limit).max(least)
     }
 
-    /// Sends the call to replicas until one accepts it or [`Retry`] gives up.
+    /// Sends the call to replicas until one accepts it or [`Retry`] gives up. The function's own part of the target starts
+    /// at `rest_at`.
     async fn carry(
         &self,
         call: &mut Call,
         mut entry: Arc<Entry>,
-        rest: &str,
-        outgoing: &Outgoing,
+        rest_at: usize,
+        outgoing: &mut Outgoing,
         least: Duration,
     ) -> Answer {
         let mut retry = Retry::default();
@@ -214,6 +224,7 @@ impl Inner {
                     continue;
                 }
             };
+            let (outgoing, rest) = (&*outgoing, &outgoing.target.as_str()[rest_at..]);
             call.stop_waiting();
             call.go_to(&target.load);
             let answer = pin!(async {
@@ -289,10 +300,11 @@ impl Inner {
         wait: Wait,
         call: &mut Call,
         entry: &Entry,
-        outgoing: &Outgoing,
+        outgoing: &mut Outgoing,
         changes: &mut Option<Box<RouteChanges>>,
         least: Duration,
     ) -> Result<Arc<Entry>, Answer> {
+        let began = Instant::now();
         match wait {
             Wait::Nothing => {}
             Wait::Turn => {
@@ -328,6 +340,7 @@ impl Inner {
                 }
             }
         }
+        headers::deduct(&mut outgoing.headers, began.elapsed());
         let name = entry.function.to_string();
         let current = self.table.load().find(&name).cloned();
         current.ok_or_else(|| answers::unknown_function(&name))

@@ -2,7 +2,10 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Mutex,
+    sync::{
+        Mutex,
+        atomic::{AtomicU32, Ordering},
+    },
     time::Duration,
 };
 
@@ -10,13 +13,13 @@ use api::{FunctionName, ReplicaId, jobs::MAX_ITEM_BYTES, message};
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode, uri::PathAndQuery};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use http1::name::CONTENT_TYPE;
+use http1::{Headers, name::CONTENT_TYPE};
 use tokio::time::{Instant, timeout};
 
 use crate::{
     Caller, Gateway, answers,
     counters::Call,
-    headers::{self, I18N, JOB, TASK},
+    headers::{self, I18N, JOB, JOB_LIMIT, TASK, TIME_LEFT, VERSION},
     request::{AttemptError, Outgoing},
     request_body::Source,
     table::ReplicaLocation,
@@ -36,6 +39,20 @@ impl JobCallers {
     }
 }
 
+/// The time limit for jobs in seconds, or 0 for the default.
+#[derive(Debug, Default)]
+pub(crate) struct JobLimit(AtomicU32);
+
+impl JobLimit {
+    /// Puts the limit in a request, replacing whatever the client has claimed.
+    pub(crate) fn announce(&self, headers: &mut Headers) {
+        headers.remove(&[JOB_LIMIT]);
+        if let seconds @ 1.. = self.0.load(Ordering::Relaxed) {
+            headers.append(JOB_LIMIT, itoa::Buffer::new().format(seconds));
+        }
+    }
+}
+
 /// The parts that all calls of one job share.
 #[derive(Debug)]
 pub struct JobCalls {
@@ -47,6 +64,10 @@ pub struct JobCalls {
     pub id: String,
     /// The part of the function's source code to run, for `bramble.map`.
     pub task: Option<Vec<u8>>,
+    /// The version of the source code for items without a task.
+    pub source: Option<u64>,
+    /// The deadline of the call that started the job.
+    pub deadline: Option<Instant>,
     /// Further request headers.
     pub headers: HeaderMap,
 }
@@ -67,6 +88,8 @@ pub struct ItemResponse {
 pub enum NoResponse {
     /// It did not start the item.
     Refused,
+    /// It cannot run the job's version of the code.
+    OtherVersion,
     /// It may have started the item.
     Lost,
 }
@@ -77,6 +100,11 @@ impl Gateway {
         let mut seen = self.0.job_callers.0.lock().expect("no panic while held");
         seen.retain(|_, at| at.elapsed() < AFTER_JOB);
         seen.extend(functions.into_iter().map(|function| (function, Instant::now())));
+    }
+
+    /// Sets how long a call may wait for jobs in total. `None` selects the default.
+    pub fn set_job_limit(&self, seconds: Option<u32>) {
+        self.0.job_limit.0.store(seconds.unwrap_or(0), Ordering::Relaxed);
     }
 
     /// Calls `replica` with one item, and reads the whole response.
@@ -114,7 +142,14 @@ impl Gateway {
             outgoing.headers.append(TASK, task);
             // Its absence proves to the watchdog that this is not a client's request from an older gateway.
             outgoing.headers.remove(&[headers::START_TIME]);
+        } else if let Some(version) = job.source {
+            outgoing.headers.append(VERSION, version.to_string());
         }
+        if let Some(deadline) = job.deadline {
+            let left = deadline - Instant::now();
+            outgoing.headers.append(TIME_LEFT, left.as_millis().to_string());
+        }
+        inner.job_limit.announce(&mut outgoing.headers);
 
         let mut call = Call::begin(entry.counts.clone());
         call.go_to(&target.load);
@@ -162,6 +197,9 @@ impl ItemResponse {
 async fn read(answer: answers::Answer, item_type: &str) -> Result<ItemResponse, NoResponse> {
     if headers::is_busy(&answer) {
         return Err(NoResponse::Refused);
+    }
+    if headers::lacks_version(&answer) {
+        return Err(NoResponse::OtherVersion);
     }
     // Only gateways can set this header, so the worker's node is reporting a broken connection.
     if answer.status == StatusCode::BAD_GATEWAY && answer.headers.contains(I18N) {

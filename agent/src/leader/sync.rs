@@ -461,6 +461,7 @@ impl Sync {
         }
         self.leader_knows = orders.holdings;
         self.gateway.note_job_callers(orders.job_callers);
+        self.gateway.set_job_limit(orders.job_limit_s);
         if !orders.brief {
             self.counts.told(orders.totals);
         }

@@ -21,6 +21,9 @@ pub const TASK_HEADER: &str = "x-bramble-task";
 /// The header with the job's id, in its response and in the call for each item.
 pub const JOB_HEADER: &str = "x-bramble-job";
 
+/// The request header with the milliseconds that an item or an inner call has until its caller's deadline.
+pub const TIME_LEFT_HEADER: &str = "x-bramble-time-left";
+
 /// The limits that an admin sets for jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]

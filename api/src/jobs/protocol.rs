@@ -67,6 +67,9 @@ pub struct Ticket {
     pub watch: Option<String>,
     /// Its time limit in seconds.
     pub time_limit_s: u32,
+    /// The version of the source code that all items use, if the function has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<u64>,
 }
 
 /// A job's current state.

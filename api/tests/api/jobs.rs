@@ -32,8 +32,16 @@ fn job_messages_match_their_golden_files() {
         nodes,
         watch,
         time_limit_s: 600,
+        source: None,
     };
     matches_golden("job-ticket", &ticket);
+    matches_golden(
+        "job-ticket-source",
+        &Ticket {
+            source: Some(7),
+            ..ticket.clone()
+        },
+    );
     let span = JobSpan {
         index: 3,
         node: "pi-3b-0001".to_owned(),

@@ -4,6 +4,7 @@
 //! the depth ends every loop.
 
 pub mod callee;
+pub mod deadline;
 pub mod publish;
 
 use api::{Message, message};

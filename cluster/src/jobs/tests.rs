@@ -38,6 +38,7 @@ fn ticket(id: usize, function: &str) -> Ticket {
         nodes: None,
         watch: None,
         time_limit_s: 600,
+        source: None,
     }
 }
 
@@ -258,6 +259,31 @@ fn only_its_owner_or_a_teacher_sees_or_cancels_a_job_and_a_pause_ends_it() {
     });
     class = class.pass(1);
     assert_eq!((stops(&class)[1], class.replicas("python.ben")), (Some(403), 0));
+}
+
+#[test]
+fn only_a_teacher_can_exempt_a_function_and_only_from_the_current_pause() {
+    let pause = |paused| LessonAction::PauseLesson {
+        code: "class".to_owned(),
+        paused,
+    };
+    let world = four_nodes()
+        .deployed("python.ada")
+        .deployed("python.ben")
+        .does(pause(true));
+    assert_eq!(world.state.exemption_for("ada", &name("python.ada")), None);
+    let exemption = world.state.exemption_for("teacher", &name("python.ada")).unwrap();
+    let mut class = Class::new(world.does(exemption))
+        .start("python.ada", None)
+        .pass(2);
+    assert!(class.grants[0].stop.is_none() && !class.grants[0].workers.is_empty());
+    assert_eq!(class.replicas("python.ben"), 0);
+    assert!(
+        class.world.state.is_suspended(&name("python.ada")),
+        "its triggers stay off"
+    );
+    class.world = class.world.does(pause(false)).does(pause(true));
+    assert_eq!(class.pass(1).replicas("python.ada"), 0);
 }
 
 #[test]

@@ -215,6 +215,8 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
         urgent: BTreeSet::new(),
         pools: Vec::new(),
         job_callers: BTreeSet::new(),
+        job_limit_s: Some(state.job_limits().time_limit_s)
+            .filter(|limit| *limit != api::jobs::JobLimits::default().time_limit_s),
         accepts_brief: true,
         brief: request.brief,
         totals: Totals::default(),

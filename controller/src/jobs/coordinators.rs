@@ -74,11 +74,19 @@ async fn admit(bramble: &Bramble, auth: &Auth, from: NodeId, start: Start) -> Re
             let headers: HeaderMap = start.headers.iter().filter_map(header).collect();
             let user = auth.authenticate(&Method::POST, &headers).await?.user;
             let function: FunctionName = start.name.parse().map_err(|_| invalid_name())?;
+            let exemption = bramble.state().exemption_for(&user, &function);
+            if let Some(action) = exemption {
+                bramble.change(&user, action).await?;
+            }
             (function, Starter::User(user))
         }
     };
     let (state, now) = (bramble.state(), bramble.clock.now());
+    let source = state
+        .function(&function)
+        .and_then(|function| function.source.as_ref());
     let ticket = Ticket {
+        source: source.map(|source| source.version),
         id: start.id,
         function,
         starter,

@@ -2,8 +2,10 @@
 
 use std::env;
 use std::ffi::OsString;
+use std::fs;
 use std::io::{Read as _, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::FileTypeExt as _;
 
 use bytes::Bytes;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
@@ -145,6 +147,7 @@ fn passed_on() -> HeaderMap {
     let mut headers = HeaderMap::new();
     for (name, variable) in [
         ("x-bramble-depth", "Http_X_Bramble_Depth"),
+        ("x-bramble-deadline", "Http_X_Bramble_Deadline"),
         ("traceparent", "Http_Traceparent"),
         ("tracestate", "Http_Tracestate"),
     ] {
@@ -152,7 +155,25 @@ fn passed_on() -> HeaderMap {
             headers.insert(name, value);
         }
     }
+    if is_background() {
+        headers.remove("x-bramble-deadline");
+    }
     headers
+}
+
+/// Whether this command may outlive its call, because it was started with `&` and its output is redirected.
+fn is_background() -> bool {
+    let is_redirected = |stream| {
+        fs::metadata(stream).is_ok_and(|target| target.is_file() || target.file_type().is_char_device())
+    };
+    // A shell makes such commands ignore SIGINT, which is the second bit.
+    let ignores_interrupts = || {
+        let status = fs::read_to_string("/proc/self/status").ok()?;
+        let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
+        Some(u64::from_str_radix(mask.trim(), 16).ok()? & 0b10 != 0)
+    };
+    (is_redirected("/proc/self/fd/1") || is_redirected("/proc/self/fd/2"))
+        && ignores_interrupts() == Some(true)
 }
 
 fn quoted(word: &OsString) -> String {

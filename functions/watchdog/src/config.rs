@@ -24,6 +24,10 @@ pub(crate) const EXIT_WITH_STDIN: &str = "bramble_exit_with_stdin";
 /// Variable of ours: the port of `/metrics`; 0 disables it. Hidden from the function's environment.
 pub(crate) const METRICS_PORT: &str = "bramble_metrics_port";
 
+/// Variable of ours: the temporary folders that belong to this replica alone, separated by colons. Source mode empties
+/// them for each new version. Hidden from the function's environment.
+pub(crate) const PRIVATE_TMP: &str = "bramble_private_tmp";
+
 /// Upstream's default for the longest line of a log.
 const DEFAULT_LINE: usize = 64 * 1024;
 
@@ -73,6 +77,7 @@ pub(crate) struct Config {
     pub(crate) log_call_id: bool,
     pub(crate) ready_path: Option<PathAndQuery>,
     pub(crate) lock_path: PathBuf,
+    pub(crate) private_tmp: Vec<PathBuf>,
     pub(crate) exit_with_stdin: bool,
     /// Ignored settings, for the log.
     pub(crate) doubts: Vec<String>,
@@ -239,6 +244,9 @@ impl Config {
             log_call_id: variables.go_bool("log_callid").unwrap_or(false),
             ready_path: variables.parsed("ready_path", "path")?,
             lock_path: temp_dir.join(".lock"),
+            private_tmp: std::env::split_paths(variables.get(PRIVATE_TMP).unwrap_or_default())
+                .filter(|path| path.is_absolute())
+                .collect(),
             exit_with_stdin: variables.flag(EXIT_WITH_STDIN),
             doubts: LENIENT
                 .iter()

@@ -1,25 +1,28 @@
 //! The lock file that marks the function as ready, for engines and probes that look for it.
 //!
 //! Healthy means both: this watchdog accepts work, and the file exists. So deleting the file from outside makes a
-//! function unhealthy, as upstream documents.
+//! function unhealthy, as upstream documents. Source code may empty `/tmp`, so it stays healthy without the file.
 
 use std::cell::Cell;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::config::{Config, Mode};
 use crate::log::log;
 
 pub(crate) struct Lock {
     path: PathBuf,
+    needs_file: bool,
     accepting: Cell<bool>,
 }
 
 impl Lock {
     /// A lock whose file does not exist yet.
-    pub(crate) fn new(path: PathBuf) -> Self {
+    pub(crate) fn of(config: &Config) -> Self {
         Self {
-            path,
+            needs_file: config.suppress_lock || !matches!(config.mode, Mode::Source { .. }),
+            path: config.lock_path.clone(),
             accepting: Cell::new(false),
         }
     }
@@ -51,7 +54,7 @@ impl Lock {
     }
 
     pub(crate) fn is_healthy(&self) -> bool {
-        self.accepting.get() && is_there(&self.path)
+        self.accepting.get() && (!self.needs_file || is_there(&self.path))
     }
 }
 

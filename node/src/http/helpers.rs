@@ -5,9 +5,9 @@
 
 use std::net::IpAddr;
 
-use api::{FunctionName, Message, message, sync::Routes};
+use api::{FunctionName, Message, jobs::TIME_LEFT_HEADER, message, sync::Routes};
 use bytes::Bytes;
-use cluster::helpers::{DEPTH, callee, next_depth, publish::MAX_BYTES};
+use cluster::helpers::{DEPTH, callee, deadline::DEADLINE, next_depth, publish::MAX_BYTES};
 use controller::HELPERS_PREFIX;
 use gateway::{Body, DrainedBody, line_response};
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header::ALLOW, request::Parts};
@@ -62,8 +62,22 @@ pub(crate) async fn address_call(
         );
         refusal(StatusCode::URI_TOO_LONG, &message)
     })?;
+    if let Some(left) = time_left(store, &caller, parts)? {
+        parts.headers.insert(TIME_LEFT_HEADER, left.into());
+    }
+    parts.headers.remove(DEADLINE);
     parts.headers.insert(DEPTH, u16::from(depth).into());
     Ok(())
+}
+
+/// Returns the milliseconds until the deadline of the call that has sent a request, if it has one.
+pub(super) fn time_left(
+    store: &KeyValueRequests,
+    caller: &FunctionName,
+    parts: &Parts,
+) -> Result<Option<u64>, Refusal> {
+    let left = store.deadlines.left(caller, &parts.headers);
+    left.map_err(|error| refusal(StatusCode::GATEWAY_TIMEOUT, &error))
 }
 
 /// Handles a request for [`PUBLISH`].

@@ -25,6 +25,7 @@ use transport::{Client, Peer};
 use crate::{
     control::supervisor::LocalController,
     http::{caller, forward::NO_CONTROLLER},
+    jobs::Deadlines,
 };
 
 /// The path of the store, which is followed by the key. For a replica that shares its address with others, the key
@@ -51,6 +52,7 @@ pub(crate) struct KeyValueRequests {
     local_controller: LocalController,
     callers: Callers,
     turns: Arc<Mutex<BTreeMap<FunctionName, Arc<Semaphore>>>>,
+    pub(super) deadlines: Deadlines,
 }
 
 /// Returns whether `path` belongs to the store.
@@ -77,6 +79,7 @@ impl KeyValueRequests {
             local_controller,
             callers,
             turns: Arc::default(),
+            deadlines: Deadlines::default(),
         }
     }
 

@@ -20,10 +20,10 @@ use http::{
     request::Parts,
 };
 use http_body_util::BodyExt;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{
-    helpers::{Refusal, refusal, unanswered},
+    helpers::{Refusal, refusal, time_left, unanswered},
     kv::{KeyValueRequests, Unanswered, below},
 };
 use crate::jobs::{Coordinator, Leader, Options};
@@ -58,6 +58,14 @@ pub(crate) async fn start(
     let depth = next_depth(parts.headers.get(DEPTH).map(HeaderValue::as_bytes));
     let depth = depth.map_err(|error| refusal(StatusCode::LOOP_DETECTED, &error))?;
     let (caller, name) = identify(store, &parts, client).await;
+    let left = match &caller {
+        Some(caller) => {
+            store.deadlines.note_job(caller, &gateway.routes());
+            time_left(store, caller, &parts)?
+        }
+        None => None,
+    };
+    let deadline = left.and_then(|left| Instant::now().checked_add(Duration::from_millis(left)));
     let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
     let start = Start {
         id: format!("{:012x}", fastrand::u64(..1 << 48)),
@@ -81,6 +89,8 @@ pub(crate) async fn start(
         function: ticket.function.to_string(),
         caller: Caller::new(client, parts.extensions.get::<OverHttps>().is_some()),
         id: ticket.id.clone(),
+        source: ticket.source,
+        deadline,
         task: task.map(|task| task.as_bytes().to_vec()),
         headers: HeaderMap::from_iter([(HeaderName::from_static(DEPTH), u16::from(depth).into())]),
     };

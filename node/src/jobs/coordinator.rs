@@ -217,7 +217,11 @@ impl Coordinator {
 
     fn check_time(&mut self) -> Result<(), JobFailure> {
         let seconds = self.ticket.time_limit_s;
-        if self.began.elapsed().as_secs() >= seconds.into() {
+        let is_overdue = self
+            .calls
+            .deadline
+            .is_some_and(|deadline| deadline <= Instant::now());
+        if is_overdue || self.began.elapsed().as_secs() >= seconds.into() {
             let message = message!(
                 "jobs.timed-out",
                 "the job did not finish within {seconds} s; use fewer items, or ask an admin to raise the time limit for jobs",
@@ -230,6 +234,12 @@ impl Coordinator {
         }
         if !self.ledger.has_work() {
             self.served = Instant::now();
+        } else if self.lanes.all_lack_the_code() {
+            let message = message!(
+                "jobs.code-replaced",
+                "the function's code was changed while this program or job was running; start it again"
+            );
+            return Err(JobFailure::new(410, message));
         } else if self.served.elapsed() >= NO_WORKER {
             let message = message!(
                 "jobs.no-worker",

@@ -1,6 +1,6 @@
 //! Tracks which of a job's workers are free. Times are in milliseconds since the job started.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::{NodeId, jobs::protocol::Worker};
 use gateway::NoResponse;
@@ -19,6 +19,8 @@ pub(super) struct Lanes {
     busy: BTreeMap<Worker, u32>,
     /// The end and the length of each failing worker's pause.
     paused: BTreeMap<Worker, (u64, u64)>,
+    /// The workers that will never have the job's version of the code.
+    unfit: BTreeSet<Worker>,
 }
 
 impl Lanes {
@@ -31,13 +33,17 @@ impl Lanes {
         self.granted.iter().map(|worker| worker.node)
     }
 
+    pub(super) fn all_lack_the_code(&self) -> bool {
+        !self.granted.is_empty() && self.granted.iter().all(|worker| self.unfit.contains(worker))
+    }
+
     /// Marks a free worker as busy, and returns it with its lane. Workers that have not failed come first.
     pub(super) fn occupy(&mut self, now: u64) -> Option<(Worker, u32)> {
         let free_at = |worker: &&Worker| self.paused.get(worker).map_or(0, |(end, _)| *end);
         let idle = self
             .granted
             .iter()
-            .filter(|worker| !self.busy.contains_key(worker));
+            .filter(|worker| !self.busy.contains_key(worker) && !self.unfit.contains(worker));
         let worker = *idle.min_by_key(free_at).filter(|worker| free_at(worker) <= now)?;
         let is_taken = |lane| {
             self.busy
@@ -54,6 +60,7 @@ impl Lanes {
         let before = self.paused.remove(&worker);
         match failure {
             None => {}
+            Some(NoResponse::OtherVersion) => _ = self.unfit.insert(worker),
             Some(NoResponse::Refused) => {
                 let pause = before.map_or(FIRST_PAUSE_MS, |(_, pause)| (pause * 2).min(LONGEST_PAUSE_MS));
                 self.paused.insert(worker, (now + pause, pause));

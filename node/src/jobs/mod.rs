@@ -7,6 +7,7 @@
 //! Only `coordinator` does I/O. `http::map` receives the requests, and `cluster::jobs` grants the workers.
 
 mod coordinator;
+mod deadlines;
 mod input;
 mod lanes;
 mod ledger;
@@ -14,4 +15,5 @@ mod options;
 mod result;
 
 pub(crate) use coordinator::{Coordinator, Leader};
+pub(crate) use deadlines::Deadlines;
 pub(crate) use options::Options;

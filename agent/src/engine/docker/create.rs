@@ -138,10 +138,14 @@ pub(super) fn mount_secrets(body: &mut ContainerCreateBody, directory: &Path) {
 /// memory, of which they may use half. Otherwise, a loop that writes files could fill the SD card.
 pub(super) fn mount_source(body: &mut ContainerCreateBody, directory: &Path) {
     mount(body, directory, "/home/app/function");
+    let private = "bramble_private_tmp=/tmp:/dev/shm";
+    body.env.get_or_insert_default().push(private.to_owned());
     let host = body.host_config.get_or_insert_default();
     let room = host.memory.unwrap_or_default() / 2;
     host.readonly_rootfs = Some(true);
-    host.tmpfs = Some(tmp(&format!("{IN_MEMORY},size={room}")));
+    // Even an empty file takes about 1 KiB of memory. This allows as many as would fit if each had one page of data.
+    let inodes = room / 4096;
+    host.tmpfs = Some(tmp(&format!("{IN_MEMORY},nr_inodes={inodes},size={room}")));
     let files = i64::try_from(SOURCE_FILES).ok();
     host.ulimits = Some(vec![ResourcesUlimits {
         name: Some("nofile".to_owned()),
@@ -392,7 +396,7 @@ mod tests {
         let host = body.host_config.unwrap();
         assert_eq!(host.readonly_rootfs, Some(true));
         let tmp = &host.tmpfs.unwrap()["/tmp"];
-        assert!(tmp.ends_with(",size=33554432"), "{tmp}");
+        assert!(tmp.ends_with(",nr_inodes=8192,size=33554432"), "{tmp}");
     }
 
     #[test]

@@ -262,6 +262,12 @@ impl ProcessEngine {
         command.env("bramble_exit_with_stdin", "true");
         // Replicas on one machine cannot share a port: only the first would get it.
         command.env("bramble_metrics_port", "0");
+        // The watchdog empties this folder, so a function must never choose it. A colon would split the path in two.
+        let private = if open.isolates { "/tmp".into() } else { tmp.clone() };
+        match std::env::join_paths([private]) {
+            Ok(path) if source.is_some() => command.env("bramble_private_tmp", path),
+            _ => command.env_remove("bramble_private_tmp"),
+        };
         if open.isolates {
             command
                 .env("PATH", "/bin:/usr/bin")

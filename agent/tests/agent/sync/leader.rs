@@ -130,6 +130,7 @@ impl Leader {
             }),
             route_changes: None,
             job_callers: [].into(),
+            job_limit_s: None,
             accepts_brief: false,
             brief: false,
             light: Light::default(),

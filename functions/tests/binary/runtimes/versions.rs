@@ -1,7 +1,9 @@
 //! A new version of the code answers the next call.
 
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use tempfile::TempDir;
 
 use super::Written;
 
@@ -100,4 +102,105 @@ fn a_call_does_not_lose_its_time_while_the_interpreter_starts() {
             });
         }
     });
+}
+
+#[test]
+fn an_item_uses_exactly_its_jobs_version_or_is_refused() {
+    let function = Written::javascript("module.exports = () => 'one'");
+    function.save(3, &[("handler.js", "module.exports = () => 'three'")]);
+    let item = |version| {
+        function.running.ask(
+            "POST",
+            "",
+            &[("X-Bramble-Job", version), ("X-Function-Version", version)],
+            b"",
+        )
+    };
+    assert_eq!([item("3").text(), item("1").text()], ["three", "one"]);
+    assert_eq!([item("2").status, item("4").status], [410, 429]);
+}
+
+#[test]
+fn jobs_that_take_turns_keep_their_interpreters_up_to_a_limit() {
+    let function = Written::javascript("let count = 0; module.exports = () => String(++count)");
+    function.save(2, &[("handler.js", "")]);
+    let counts = |jobs: &str| -> String {
+        let item = |job| {
+            function.running.ask(
+                "POST",
+                "",
+                &[("X-Bramble-Job", job), ("X-Function-Version", "1")],
+                b"",
+            )
+        };
+        jobs.split(' ').map(|job| item(job).text()).collect()
+    };
+    assert_eq!(counts("a a b a b a"), "121122");
+    assert_eq!(counts("c d e a b c d a"), "11111111");
+}
+
+const LITTER: &str = r"
+import os
+def handle(outside):
+    os.chdir(os.environ['TMPDIR'])
+    os.remove('.lock')
+    os.symlink(outside, 'link')
+    os.makedirs('locked/inner')
+    os.chmod('locked', 0)
+    for _ in range(1500):
+        os.mkdir('deep')
+        os.chdir('deep')
+";
+
+#[test]
+fn a_new_version_empties_only_a_private_tmp_and_spares_console_runs() {
+    let (tmp, outside) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let path = tmp.path().to_str().unwrap();
+    let start = |variables: &[_]| Written::start_with("python", "60s", variables, &[("handler.py", LITTER)]);
+    let private = start(&[("TMPDIR", path), ("bramble_private_tmp", path)]);
+    let shared = start(&[("TMPDIR", outside.path().to_str().unwrap())]);
+    let kept = [tmp.path().join(".bramble/runs/1"), outside.path().join("kept")];
+    for folder in &kept {
+        fs::create_dir_all(folder).unwrap();
+    }
+    let littered = private
+        .running
+        .ask("POST", "", &[], outside.path().to_str().unwrap().as_bytes());
+    assert_eq!(littered.status, 200, "{}", littered.text());
+    assert_eq!(private.running.get("/_/health").status, 200);
+    for function in [&private, &shared] {
+        function.save(2, &[("handler.py", "def handle(req): return 'two'")]);
+        assert_eq!(function.running.get("").text(), "two");
+    }
+    assert!(kept.iter().all(|folder| folder.exists()));
+    for entry in fs::read_dir(path).unwrap().flatten() {
+        assert!(
+            entry.file_name().to_string_lossy().starts_with(".bramble"),
+            "{entry:?}"
+        );
+    }
+}
+
+#[test]
+fn a_running_call_keeps_its_temporary_files_until_it_ends() {
+    let tmp = TempDir::new().unwrap();
+    let variables = [("bramble_private_tmp", tmp.path().to_str().unwrap())];
+    let function = Written::start_with(
+        "javascript",
+        "60s",
+        &variables,
+        &[("handler.js", WAITING_JAVASCRIPT)],
+    );
+    let file = tmp.path().join("in-use");
+    fs::write(&file, "").unwrap();
+    thread::scope(|scope| {
+        scope.spawn(|| function.running.get("/wait"));
+        function.remembers("waits");
+        function.save(2, &[("handler.js", "module.exports = () => 'two'")]);
+        assert_eq!(function.running.get("").text(), "two");
+        assert!(file.exists());
+        function.remember("go", "true");
+    });
+    assert_eq!(function.running.get("").text(), "two");
+    assert!(!file.exists());
 }

@@ -27,7 +27,7 @@ use super::reply::Reply;
 use super::{INTERNAL, failure, set_duration, tunnel};
 use crate::answer::Content;
 use crate::children::{Children, Ended, Group};
-use crate::config::{Config, EXIT_WITH_STDIN, Fprocess, LogFormat, METRICS_PORT};
+use crate::config::{Config, EXIT_WITH_STDIN, Fprocess, LogFormat, METRICS_PORT, PRIVATE_TMP};
 use crate::deadline::{Limit, Reason};
 use crate::duration::GoDuration;
 use crate::limit::Permit;
@@ -83,6 +83,7 @@ impl Forked {
                 .args(&fprocess.arguments)
                 .args(last)
                 .env_remove(EXIT_WITH_STDIN)
+                .env_remove(PRIVATE_TMP)
                 .env_remove(METRICS_PORT)
                 .stdin(stdin)
                 .stdout(output())

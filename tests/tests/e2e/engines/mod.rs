@@ -1,6 +1,8 @@
 //! Tests that run twice: with functions in Docker containers, and with functions as processes.
 
+mod call_limits;
 mod callbacks;
+mod console;
 pub(crate) mod contract;
 mod demo_command;
 mod demo_cpu;

@@ -27,6 +27,11 @@ pub(super) enum Failure {
     /// The size in bytes.
     HeadersTooLarge(usize),
     TooSlow(GoDuration, Option<Place>),
+    CallerTimedOut,
+    /// The job's version of the code has not arrived yet, or too many other jobs are running.
+    NotReadyForItem,
+    /// The job's version of the code was replaced, and this Pi does not have it.
+    VersionGone,
     Ended(Ended, Option<Place>),
     InvalidStatus(String),
     InvalidHeader(String),
@@ -41,7 +46,9 @@ impl Failure {
             Self::NoCode(_) => 503,
             Self::IncompleteRequest => 408,
             Self::RequestTooLarge => 413,
-            Self::TooSlow(..) => 504,
+            Self::VersionGone => 410,
+            Self::NotReadyForItem => 429,
+            Self::TooSlow(..) | Self::CallerTimedOut => 504,
             _ => 500,
         }
     }
@@ -96,6 +103,16 @@ impl Failure {
                 "this was still running after {limit} and was stopped.",
                 vec![("limit", limit.to_string())],
             ),
+            Self::CallerTimedOut => Sentence(
+                "watchdog.caller-timed-out",
+                "The function was not started, because its caller has run out of time.",
+                vec![],
+            ),
+            Self::NotReadyForItem | Self::VersionGone => Sentence(
+                "watchdog.item-refused",
+                "This replica cannot run the job's item at the moment.",
+                vec![],
+            ),
             Self::Ended(reason, None) => Sentence(
                 "watchdog.exited",
                 "The function exited during this call ({reason}). This can happen when it exceeds its memory limit; \
@@ -125,6 +142,10 @@ impl Failure {
     /// Returns the response, in the form that an interpreter would send it.
     pub(super) fn frame(&self) -> Frame {
         let mut head = format!("{}\ncontent-type: text/plain; charset=utf-8", self.status());
+        if matches!(self, Self::NotReadyForItem | Self::VersionGone) {
+            // Tells the coordinator that the item has not run.
+            head.push_str("\nx-openfaas-internal: faas-middleware");
+        }
         // A header cannot contain control characters, but a file name can.
         if let Some((file, line)) = self.place().filter(|(file, _)| !file.contains(char::is_control)) {
             _ = write!(head, "\nx-function-error: {file}:{line}");
@@ -190,6 +211,8 @@ mod tests {
             Failure::NotStarted(io::ErrorKind::NotFound.into()),
             Failure::IncompleteRequest,
             Failure::RequestTooLarge,
+            Failure::CallerTimedOut,
+            Failure::NotReadyForItem,
             Failure::ResponseTooLarge(1),
             Failure::HeadersTooLarge(1),
             Failure::TooSlow(GoDuration(Duration::ZERO), None),

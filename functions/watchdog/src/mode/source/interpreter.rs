@@ -121,7 +121,7 @@ impl Interpreter {
         self.is_free.replace(false)
     }
 
-    fn set_free(&self) {
+    pub(super) fn set_free(&self) {
         if !self.is_free.replace(true) {
             self.turns.add_permits(1);
         }

@@ -1,17 +1,36 @@
-//! Support for `bramble.map`: recognises its items, and stops the clock of a call that waits for a job.
+//! Recognises the items of jobs, and gives each job of `bramble.map` its own interpreters.
 
+use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
-use std::pin::Pin;
-use std::rc::Rc;
-use std::sync::LazyLock;
+use std::rc::{Rc, Weak};
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use http1::Name;
-use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::spawn_local;
+use tokio::time::{sleep, timeout};
 
-use crate::deadline::Deadline;
+use super::failure::Failure;
+use super::pool::{Launcher, Pool};
 use crate::request::Head;
+
+/// The maximum number of jobs with interpreters. They share the replica's memory.
+const MAX_JOBS: usize = 4;
+
+/// How long an item waits for one of those places, before its coordinator is told to try again.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// The interval for ending unused interpreters. A replica is not told when a job ends.
+const IDLE: Duration = Duration::from_secs(10);
+
+/// The number of job ids that are remembered, which exceeds the number of jobs that can run at once.
+const REMEMBERED: usize = 64;
+
+/// The id of an item's job. Gateways remove it from other calls.
+pub(super) const JOB: Name = Name::new("x-bramble-job");
 
 /// Marks an item of `bramble.map`, and names the caller's version of the code.
 pub(super) const TASK: Name = Name::new("x-bramble-task");
@@ -35,7 +54,7 @@ fn router(routes: &str) -> Option<IpAddr> {
 
 /// Returns whether a request is an item, and removes the mark from one that only claims to be. An item contains code, so
 /// it must come from a job's coordinator by way of this node.
-pub(super) fn verify_item(head: &mut Head, peer: Option<IpAddr>) -> bool {
+pub(crate) fn verify_item(head: &mut Head, peer: Option<IpAddr>) -> bool {
     if !head.headers.contains(TASK) {
         return false;
     }
@@ -48,27 +67,86 @@ pub(super) fn verify_item(head: &mut Head, peer: Option<IpAddr>) -> bool {
     is_item
 }
 
-/// The client that waits for a call.
-pub(super) struct Client {
-    /// Closed when it disconnects.
-    pub(super) presence: oneshot::Sender<()>,
-    pub(super) deadline: Rc<Deadline>,
+struct Worker {
+    job: String,
+    pool: Rc<Pool>,
+    /// Whether an item has arrived since the last check.
+    had_item: bool,
 }
 
-impl Client {
-    /// Waits for `late`, which is postponed while the call has `jobs`. Returns early if the client leaves during one.
-    pub(super) async fn outwait(mut self, mut late: Pin<&mut Sleep>, mut jobs: watch::Receiver<u32>) {
-        loop {
-            tokio::select! {
-                () = &mut late => return,
-                Ok(_) = jobs.wait_for(|jobs| *jobs > 0) => self.deadline.clear(),
-            }
-            let remaining = late.deadline() - Instant::now();
-            tokio::select! {
-                () = self.presence.closed() => return,
-                Ok(_) = jobs.wait_for(|jobs| *jobs == 0) => late.set(sleep(remaining)),
-            }
+impl Worker {
+    fn is_busy(&self) -> bool {
+        Rc::strong_count(&self.pool) > 1
+    }
+}
+
+/// The interpreters for items. Because they are separate, an item never waits for the call that sent it.
+pub(super) struct Workers {
+    all: RefCell<Vec<Worker>>,
+    seen: RefCell<VecDeque<String>>,
+    places: Arc<Semaphore>,
+}
+
+impl Workers {
+    pub(super) fn new() -> Rc<Self> {
+        Rc::new(Self {
+            all: RefCell::default(),
+            seen: RefCell::default(),
+            places: Arc::new(Semaphore::new(MAX_JOBS)),
+        })
+    }
+
+    /// Returns the interpreters of `job`, and a permit to hold while its item runs.
+    pub(super) async fn admit(
+        self: &Rc<Self>,
+        launcher: &Rc<Launcher>,
+        job: &str,
+        version: &str,
+    ) -> Result<(Rc<Pool>, OwnedSemaphorePermit), Failure> {
+        let place = timeout(PATIENCE, self.places.clone().acquire_owned()).await;
+        let place = place.ok().and_then(Result::ok).ok_or(Failure::NotReadyForItem)?;
+        let (mut all, mut seen) = (self.all.borrow_mut(), self.seen.borrow_mut());
+        if let Some(worker) = all.iter_mut().find(|worker| worker.job == job) {
+            worker.had_item = true;
+            return Ok((worker.pool.clone(), place));
         }
+        if !launcher.folder.join(version).is_dir() {
+            return Err(Failure::VersionGone);
+        }
+        // A new job usually follows one that has ended, and needs its memory. A job that returns is taking turns with
+        // others, which keep their interpreters.
+        let is_new = !seen.iter().any(|other| other == job);
+        if is_new {
+            seen.push_front(job.to_owned());
+            seen.truncate(REMEMBERED);
+        }
+        if is_new || all.len() >= MAX_JOBS {
+            all.retain(Worker::is_busy);
+        }
+        let pool = Pool::new(launcher, version);
+        all.push(Worker {
+            job: job.to_owned(),
+            pool: pool.clone(),
+            had_item: true,
+        });
+        spawn_local(self.clone().end_when_idle(Rc::downgrade(&pool)));
+        Ok((pool, place))
+    }
+
+    async fn end_when_idle(self: Rc<Self>, pool: Weak<Pool>) {
+        while pool.strong_count() > 0 {
+            sleep(IDLE).await;
+            self.all.borrow_mut().retain_mut(|worker| {
+                Rc::as_ptr(&worker.pool) != pool.as_ptr()
+                    || worker.is_busy()
+                    || std::mem::take(&mut worker.had_item)
+            });
+        }
+    }
+
+    /// Ends each interpreter as soon as it has no items.
+    pub(super) fn retire(&self) {
+        self.all.borrow_mut().clear();
     }
 }
 

@@ -4,24 +4,24 @@
 //! gets a new interpreter; the old one ends with its last call. One in another language is for the replicas that take over soon.
 //!
 //! ```text
-//!   request ──► Source ──► Interpreter (a process, messages over its standard input) ──► answer
-//!               which version, which interpreter, how long
+//!   request ──► Source ──► Pool ──► Interpreter (a process, messages over its standard input) ──► answer
+//!               which      which interpreter,
+//!               version    how long
 //! ```
-//!
-//! One interpreter takes several calls at a time. If it hangs, another one takes the next; the call that takes too long is answered with
-//! the line where it was, and its interpreter ends.
 
 mod failure;
 mod frame;
 mod interpreter;
-mod jobs;
+pub(super) mod jobs;
+mod pool;
+mod scratch;
+mod time_limits;
 
 use std::cell::{Cell, RefCell};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::pin::pin;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -30,38 +30,31 @@ use http1::name::CONTENT_LENGTH;
 use http1::{Headers, Name, Response};
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::task::spawn_local;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use self::failure::Failure;
-use self::frame::{CALL, Frame, LOAD, MOST, STOP};
-use self::interpreter::Interpreter;
-use self::jobs::{Client, TASK};
+use self::frame::{CALL, Frame, LOAD, MOST};
+use self::jobs::{JOB, TASK, Workers};
+use self::pool::{Launcher, Pool};
+use self::scratch::Scratch;
+use self::time_limits::Client;
 use super::http::{START_PATIENCE, keep_end_to_end, time_limit};
 use super::{failed_with, set_duration};
 use crate::answer::Content;
 use crate::children::{Children, Ended};
-use crate::config::{Config, Fprocess, LogFormat};
+use crate::config::{Config, Fprocess};
 use crate::deadline::Deadline;
-use crate::duration::GoDuration;
 use crate::log::log;
 use crate::log_sink::{self, Stream};
 use crate::request::{Head, Request};
-
-/// How long all interpreters may be silent while a call waits for one, before another is started.
-const SILENCE: Duration = Duration::from_millis(100);
-
-/// The most interpreters at a time, apart from those that are ending.
-const MOST_INTERPRETERS: usize = 4;
-
-/// How long an interpreter may take to report the location of a call that has timed out.
-const LAST_WORDS: Duration = Duration::from_secs(1);
 
 /// The file with the handler, in each language.
 const HANDLERS: [&str; 3] = ["handler.py", "handler.js", "handler.sh"];
 
 /// The header by which a caller asks for an answer of this version of the code, or a later one: who has just saved it.
+/// The item of a job gets exactly this version.
 const VERSION: Name = Name::new("x-function-version");
 
 /// The header with which the editor asks for a call's lines to be marked in the log.
@@ -70,27 +63,17 @@ const RUN: Name = Name::new("x-function-run");
 /// How long a caller waits for the version in [`VERSION`].
 const VERSION_PATIENCE: Duration = Duration::from_secs(5);
 
-/// How long the interpreters for items stay without one, at least.
-const WORKER_IDLE: Duration = Duration::from_secs(60);
-
 pub(crate) struct Source {
-    fprocess: Fprocess,
-    folder: PathBuf,
-    relaying: LogFormat,
-    children: Rc<Children>,
+    launcher: Rc<Launcher>,
     exec_timeout: Option<Duration>,
-    /// The last value read from the file `current`.
-    version: RefCell<String>,
-    /// Those of the current version.
-    interpreters: RefCell<Vec<Rc<Interpreter>>>,
-    /// A permit for each free interpreter, and for some that have ended: who finds none free waits again.
-    turns: Rc<Semaphore>,
-    /// Shared with each call that waits for one.
-    line: Rc<()>,
-    /// Separate interpreters for the items of `bramble.map`, while there are any.
-    worker: RefCell<Weak<Self>>,
-    /// Whether an item has arrived since the last check.
-    had_item: Cell<bool>,
+    /// The interpreters of the current version.
+    current: RefCell<Rc<Pool>>,
+    workers: Rc<Workers>,
+    scratch: Scratch,
+    /// Whether the temporary files must be deleted at the next opportunity.
+    needs_cleaning: Cell<bool>,
+    /// Shared with each running call, of any version.
+    running: Rc<()>,
 }
 
 impl Source {
@@ -100,54 +83,39 @@ impl Source {
         folder: PathBuf,
         children: Rc<Children>,
     ) -> Rc<Self> {
-        Rc::new(Self {
+        let launcher = Rc::new(Launcher {
             fprocess: fprocess.clone(),
             folder,
             relaying: config.relaying,
             children,
+        });
+        Rc::new(Self {
             exec_timeout: config.exec_timeout,
-            version: RefCell::default(),
-            interpreters: RefCell::default(),
-            turns: Rc::new(Semaphore::new(0)),
-            line: Rc::default(),
-            worker: RefCell::default(),
-            had_item: Cell::default(),
+            current: RefCell::new(Pool::new(&launcher, "")),
+            launcher,
+            workers: Workers::new(),
+            scratch: Scratch(config.private_tmp.clone()),
+            needs_cleaning: Cell::default(),
+            running: Rc::default(),
         })
-    }
-
-    /// Returns the interpreters for items. Because they are separate, an item never waits for the call that sent it.
-    fn worker(self: &Rc<Self>) -> Rc<Self> {
-        self.had_item.set(true);
-        if let Some(worker) = self.worker.borrow().upgrade() {
-            return worker;
-        }
-        let worker = Rc::new(Self {
-            fprocess: self.fprocess.clone(),
-            folder: self.folder.clone(),
-            children: self.children.clone(),
-            version: self.version.clone(),
-            interpreters: RefCell::default(),
-            turns: Rc::new(Semaphore::new(0)),
-            line: Rc::default(),
-            worker: RefCell::default(),
-            had_item: Cell::default(),
-            ..**self
-        });
-        self.worker.replace(Rc::downgrade(&worker));
-        let (source, kept) = (self.clone(), worker.clone());
-        spawn_local(async move {
-            while source.had_item.take() || Rc::strong_count(&kept) > 1 {
-                sleep(WORKER_IDLE).await;
-            }
-        });
-        worker
     }
 
     /// Returns when the code is loaded, or took longer than [`START_PATIENCE`]. If loading failed, the first call reports why.
     pub(crate) async fn started(&self) {
-        _ = self
-            .exchange(LOAD, Vec::new(), Bytes::new(), Some(START_PATIENCE), None)
-            .await;
+        _ = self.look();
+        let pool = self.current.borrow().clone();
+        if !pool.version.is_empty() {
+            _ = pool
+                .exchange(LOAD, Vec::new(), Bytes::new(), START_PATIENCE, None)
+                .await;
+        }
+    }
+
+    /// Switches to the newest version of the code, and deletes the temporary files of the previous one. Returns
+    /// whether it is at least the version that a console run asks for.
+    pub(crate) fn refresh(&self, run: &Head) -> bool {
+        let wanted = run.text(TASK).and_then(|version| version.parse::<u64>().ok());
+        self.look().is_ok_and(|pool| pool.version.parse().ok() >= wanted)
     }
 
     pub(crate) async fn call(
@@ -187,203 +155,105 @@ impl Source {
         let Request {
             mut head, body, peer, ..
         } = request;
-        let limit = time_limit(&head, self.exec_timeout);
+        // A limit too far away to be represented is no limit.
+        let limit = time_limit(&head, self.exec_timeout).unwrap_or(Duration::MAX);
+        let (presence, _until_dropped) = oneshot::channel();
+        let client = Client::new(&mut head, presence, deadline);
         let body = Limited::new(body, MOST).collect().await;
         let body = body.map_err(|why| match why.is::<LengthLimitError>() {
             true => Failure::RequestTooLarge,
             false => Failure::IncompleteRequest,
         })?;
-        let source = match jobs::verify_item(&mut head, peer) {
-            true => self.worker(),
-            false => self.clone(),
-        };
-        source.awaited(&head).await;
-        let (presence, _until_dropped) = oneshot::channel();
+        let is_task = jobs::verify_item(&mut head, peer);
+        let (pool, place) = self.choose(&head, is_task).await?;
+        let (source, running) = (self.clone(), self.running.clone());
         let exchange = async move {
-            source
-                .exchange(
-                    CALL,
-                    described(head),
-                    body.to_bytes(),
-                    limit,
-                    Some(Client { presence, deadline }),
-                )
-                .await
+            let _held = (place, running);
+            let answer = pool
+                .exchange(CALL, described(head), body.to_bytes(), limit, Some(client))
+                .await;
+            // The kernel kills an interpreter when the replica is out of memory, and temporary files count towards that.
+            if matches!(answer, Err(Failure::Ended(Ended::Killed(9), _)))
+                && pool.version == source.current.borrow().version
+            {
+                source.needs_cleaning.set(true);
+            }
+            answer
         };
         // A task of its own: a loop that never ends is stopped also when the caller has left.
         let frame = spawn_local(exchange).await;
         response(frame.expect("the task does not panic and is never aborted")?)
     }
 
-    /// Waits for the version of the code that the caller has just saved; not for long, as it may never come.
-    async fn awaited(&self, head: &Head) {
-        let wanted = head
-            .text(VERSION)
-            .or(head.text(TASK))
-            .and_then(|value| value.parse().ok());
-        let wanted: u64 = wanted.unwrap_or(0);
-        let is_older = || {
-            let known = self.look().is_ok().then(|| self.version.borrow().parse().ok());
-            known.flatten().is_some_and(|known: u64| known < wanted)
+    /// Returns the interpreters for a request. Waits briefly for the version that it names, which may never come.
+    async fn choose(
+        &self,
+        head: &Head,
+        is_task: bool,
+    ) -> Result<(Rc<Pool>, Option<OwnedSemaphorePermit>), Failure> {
+        let wanted = head.text(if is_task { TASK } else { VERSION });
+        let wanted: Option<u64> = wanted.and_then(|value| value.parse().ok());
+        let is_older = |pool: &Pool| {
+            wanted.is_some_and(|wanted| pool.version.parse().is_ok_and(|known: u64| known < wanted))
         };
+        let mut pool = self.look().map_err(Failure::NoCode)?;
         let began = Instant::now();
-        while is_older() && began.elapsed() < VERSION_PATIENCE {
+        while is_older(&pool) && began.elapsed() < VERSION_PATIENCE {
             sleep(Duration::from_millis(10)).await;
+            pool = self.look().map_err(Failure::NoCode)?;
         }
+        let Some(job) = head.text(JOB).or(is_task.then_some("")) else {
+            return Ok((pool, None));
+        };
+        if is_older(&pool) {
+            return Err(Failure::NotReadyForItem);
+        }
+        let version = wanted.map_or_else(|| pool.version.clone(), |wanted| wanted.to_string());
+        if version != pool.version {
+            if self.changes_language(&pool.version, &version) {
+                return Err(Failure::VersionGone);
+            }
+        } else if !is_task {
+            return Ok((pool, None));
+        }
+        let (pool, place) = Box::pin(self.workers.admit(&self.launcher, job, &version)).await?;
+        Ok((pool, Some(place)))
     }
 
-    /// Has an interpreter answer a call.
-    async fn exchange(
-        &self,
-        kind: u32,
-        head: Vec<u8>,
-        body: Bytes,
-        limit: Option<Duration>,
-        client: Option<Client>,
-    ) -> Result<Frame, Failure> {
-        self.look().map_err(Failure::NoCode)?;
-        // A limit too far away to be represented is no limit.
-        let limit = limit.unwrap_or(Duration::MAX);
-        // Starting an interpreter does not count towards the time limit of any call that waits for it.
-        let is_starting = !self.interpreters.borrow().iter().any(|one| one.is_up());
-        let patience = if is_starting {
-            START_PATIENCE
-        } else {
-            Duration::ZERO
-        };
-        let mut late = pin!(sleep(limit.saturating_add(patience)));
-        let interpreter = tokio::select! {
-            found = self.interpreter() => found?,
-            () = &mut late => return Err(Failure::TooSlow(GoDuration(limit), None)),
-        };
-        let (call, mut answer, jobs) = interpreter.begin(kind, head, body);
-        let late = async {
-            if is_starting || !interpreter.is_up() {
-                _ = timeout(START_PATIENCE, interpreter.started()).await;
-                late.set(sleep(limit));
-            }
-            match client {
-                Some(client) => client.outwait(late, jobs).await,
-                None => late.await,
-            }
-        };
-        if Rc::strong_count(&self.line) > 1 {
-            interpreter.ask();
-        }
-        let answer = tokio::select! {
-            answer = &mut answer => answer,
-            () = late => return self.stop(&interpreter, call, answer, GoDuration(limit)).await,
-        };
-        self.release();
-        let ended = || interpreter.ended().unwrap_or(Ended::Exited(0));
-        answer.map_err(|_| Failure::Ended(ended(), interpreter.crashed_in()))
-    }
-
-    /// Answers a call that takes too long with the line where it is. Its interpreter gets no more calls, and ends with its last one.
-    async fn stop(
-        &self,
-        interpreter: &Rc<Interpreter>,
-        call: u32,
-        mut answer: oneshot::Receiver<Frame>,
-        limit: GoDuration,
-    ) -> Result<Frame, Failure> {
-        self.interpreters
-            .borrow_mut()
-            .retain(|other| !Rc::ptr_eq(other, interpreter));
-        interpreter.tell(Frame {
-            kind: STOP,
-            call,
-            body: limit.to_string().into(),
-            ..Frame::default()
-        });
-        if let Ok(Ok(answer)) = timeout(LAST_WORDS, &mut answer).await {
-            return Ok(answer);
-        }
-        if interpreter.calls_under_way() == 1 {
-            // It is not responding, and no other call needs it.
-            interpreter.abort();
-            _ = timeout(LAST_WORDS, answer).await;
-        }
-        Err(Failure::TooSlow(limit, interpreter.crashed_in()))
-    }
-
-    /// An interpreter of the current version that can take a call.
-    async fn interpreter(&self) -> Result<Rc<Interpreter>, Failure> {
-        loop {
-            match self.turns.try_acquire() {
-                Ok(turn) => turn.forget(),
-                Err(_) => self.wait().await.map_err(Failure::NotStarted)?,
-            }
-            let interpreters = self.interpreters.borrow();
-            let mut living = interpreters.iter().filter(|one| one.ended().is_none());
-            if let Some(free) = living.find(|one| one.take()) {
-                return Ok(free.clone());
-            }
-        }
-    }
-
-    /// Waits until an interpreter may be free. Starts another if there is none or all of them hang.
-    async fn wait(&self) -> io::Result<()> {
-        // Keeps its place in the line while time passes.
-        let _waits = self.line.clone();
-        let mut turn = pin!(self.turns.acquire());
-        loop {
-            let heard = self.ask();
-            if heard.is_empty() {
-                self.start()?;
-            }
-            if let Ok(turn) = timeout(SILENCE, turn.as_mut()).await {
-                turn.expect("the semaphore is never closed").forget();
-                return Ok(());
-            }
-            let all_hang = heard.iter().all(Option::is_some) && heard == self.ask();
-            if all_hang && (1..MOST_INTERPRETERS).contains(&heard.len()) {
-                // Without room for another one, the call waits for these.
-                _ = self.start();
-            }
-        }
+    fn changes_language(&self, from: &str, to: &str) -> bool {
+        is_translated(&self.launcher.folder.join(from), &self.launcher.folder.join(to))
     }
 
     /// Reads the current version. The file's modification time is unreliable, because a Pi without a network has no clock.
-    fn look(&self) -> io::Result<()> {
-        let version = fs::read_to_string(self.folder.join("current"))?;
-        let version = version.trim();
-        if version == *self.version.borrow() {
-            return Ok(());
+    fn look(&self) -> io::Result<Rc<Pool>> {
+        let version = fs::read_to_string(self.launcher.folder.join("current"))?;
+        let (version, mut current) = (version.trim(), self.current.borrow_mut());
+        let is_new = version != current.version && !self.changes_language(&current.version, version);
+        if is_new {
+            self.needs_cleaning.set(!current.version.is_empty());
+            current.retire();
+            *current = Pool::new(&self.launcher, version);
         }
-        let known = self.folder.join(&*self.version.borrow());
-        if !is_translated(&known, &self.folder.join(version)) {
-            self.interpreters.borrow_mut().clear();
-            self.version.replace(version.to_owned());
+        if self.needs_cleaning.get() {
+            self.clean(&current, is_new);
         }
-        Ok(())
+        Ok(current.clone())
     }
 
-    fn start(&self) -> io::Result<()> {
-        let folder = self.folder.join(&*self.version.borrow());
-        let folder = folder.to_str().ok_or(io::ErrorKind::InvalidFilename)?;
-        let interpreter =
-            Interpreter::start(&self.fprocess, folder, self.relaying, &self.children, &self.turns)?;
-        self.interpreters.borrow_mut().push(interpreter);
-        Ok(())
-    }
-
-    /// Asks each running interpreter whether it can take a call, and returns how much has been received from it.
-    fn ask(&self) -> Vec<Option<u32>> {
-        let mut interpreters = self.interpreters.borrow_mut();
-        interpreters.retain(|interpreter| interpreter.ended().is_none());
-        interpreters.iter().for_each(|interpreter| interpreter.ask());
-        interpreters
-            .iter()
-            .map(|interpreter| interpreter.heard())
-            .collect()
-    }
-
-    /// One interpreter is enough once none of them hangs.
-    fn release(&self) {
-        let mut interpreters = self.interpreters.borrow_mut();
-        if interpreters.len() > 1 && interpreters.iter().all(|one| one.calls_under_way() == 0) {
-            interpreters.truncate(1);
+    /// Deletes the temporary files. Running calls keep theirs for now, unless they have left no room for others.
+    fn clean(&self, current: &Pool, is_new: bool) {
+        let is_full = self.scratch.is_full();
+        if is_full {
+            scratch::kill_writers();
+        } else if Rc::strong_count(&self.running) > 1 {
+            return;
+        }
+        self.needs_cleaning.set(false);
+        if is_new || is_full || self.scratch.is_used() {
+            // Loaded code may rely on files that it has written.
+            current.retire();
+            self.workers.retire();
+            self.scratch.clear();
         }
     }
 }

@@ -1,0 +1,69 @@
+//! Works out how much time a call has left for its inner calls and jobs.
+//!
+//! The watchdog stamps each call, and the helpers send the stamp back to the same node. Its times are milliseconds since
+//! that Pi started. Only durations travel between Pis, because their clocks differ.
+
+use api::{Message, message};
+
+/// The request header with a [`Stamp`]. The watchdog replaces any that a client sends.
+pub const DEADLINE: &str = "x-bramble-deadline";
+
+/// The times of one call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stamp {
+    began: u64,
+    /// Its deadline if it starts no job.
+    own_end: u64,
+    /// Its deadline if it waits for jobs for as long as it may.
+    latest_end: u64,
+}
+
+impl Stamp {
+    /// Parses the header.
+    pub fn parse(header: &str) -> Option<Self> {
+        let mut times = header.split_whitespace().map(|time| time.parse().ok());
+        Some(Self {
+            began: times.next()??,
+            own_end: times.next()??,
+            latest_end: times.next()??,
+        })
+    }
+
+    /// Returns the milliseconds that are left. `last_job` is when the function last started a job on this node.
+    ///
+    /// # Errors
+    /// A message if the deadline has passed.
+    pub fn left(self, now: u64, last_job: Option<u64>) -> Result<u64, Message> {
+        let end = match last_job >= Some(self.began) {
+            true => self.latest_end,
+            false => self.own_end,
+        };
+        match end.saturating_sub(now) {
+            0 => Err(message!(
+                "helpers.out-of-time",
+                "the call that started this work has run out of time; check for an endless loop, or raise exec_timeout for the first function"
+            )),
+            left => Ok(left),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_job_during_the_call_extends_its_deadline() {
+        let stamp = Stamp::parse("100 110 710").unwrap();
+        for (now, last_job, left) in [
+            (104, None, Some(6)),
+            (110, None, None),
+            (110, Some(99), None),
+            (110, Some(100), Some(600)),
+            (710, Some(709), None),
+        ] {
+            assert_eq!(stamp.left(now, last_job).ok(), left);
+        }
+        assert_eq!(["", "1 2", "1 2 x"].map(Stamp::parse), [None; 3]);
+    }
+}

@@ -1,0 +1,233 @@
+//! The interpreters that run one version of the code.
+//!
+//! One interpreter takes several calls at a time. If it hangs, another one takes the next. A call that takes too long is
+//! answered with the line that was running, and its interpreter ends.
+
+use std::cell::RefCell;
+use std::fs::File;
+use std::io;
+use std::path::PathBuf;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::HANDLERS;
+use super::failure::Failure;
+use super::frame::{Frame, STOP};
+use super::interpreter::Interpreter;
+use super::time_limits::Client;
+use crate::children::{Children, Ended};
+use crate::config::{Fprocess, LogFormat};
+use crate::duration::GoDuration;
+use crate::mode::http::START_PATIENCE;
+
+/// How long all interpreters may be silent while a call waits for one, before another is started.
+const SILENCE: Duration = Duration::from_millis(100);
+
+/// The most interpreters at a time, apart from those that are ending.
+const MOST_INTERPRETERS: usize = 4;
+
+/// How long an interpreter may take to report the location of a call that has timed out.
+const LAST_WORDS: Duration = Duration::from_secs(1);
+
+/// What all pools need to start an interpreter.
+pub(super) struct Launcher {
+    pub(super) fprocess: Fprocess,
+    /// The folder that contains all versions.
+    pub(super) folder: PathBuf,
+    pub(super) relaying: LogFormat,
+    pub(super) children: Rc<Children>,
+}
+
+pub(super) struct Pool {
+    launcher: Rc<Launcher>,
+    pub(super) version: String,
+    interpreters: RefCell<Vec<Rc<Interpreter>>>,
+    /// A permit for each free interpreter, and for some that have ended. A call that finds none free waits again.
+    turns: Rc<Semaphore>,
+    /// Shared with each call that waits for one.
+    line: Rc<()>,
+    /// A shared lock on the handler, which tells the node that this version is in use.
+    _lock: Option<File>,
+}
+
+impl Pool {
+    pub(super) fn new(launcher: &Rc<Launcher>, version: &str) -> Rc<Self> {
+        let folder = launcher.folder.join(version);
+        let mut handlers = HANDLERS.iter().flat_map(|name| File::open(folder.join(name)));
+        Rc::new(Self {
+            launcher: launcher.clone(),
+            version: version.to_owned(),
+            interpreters: RefCell::default(),
+            turns: Rc::new(Semaphore::new(0)),
+            line: Rc::default(),
+            _lock: handlers.find(|handler| handler.try_lock_shared().is_ok()),
+        })
+    }
+
+    /// Ends each interpreter as soon as it has no calls.
+    pub(super) fn retire(&self) {
+        self.interpreters.borrow_mut().clear();
+    }
+
+    /// Has an interpreter answer a call.
+    pub(super) async fn exchange(
+        &self,
+        kind: u32,
+        mut head: Vec<u8>,
+        body: Bytes,
+        limit: Duration,
+        client: Option<Client>,
+    ) -> Result<Frame, Failure> {
+        // Starting an interpreter does not count towards the time limit of any call that waits for it.
+        let is_starting = !self.interpreters.borrow().iter().any(|one| one.is_up());
+        let patience = if is_starting {
+            START_PATIENCE
+        } else {
+            Duration::ZERO
+        };
+        let mut late = pin!(sleep(limit.saturating_add(patience)));
+        let interpreter = tokio::select! {
+            found = self.interpreter() => found?,
+            () = &mut late => return Err(Failure::TooSlow(GoDuration(limit), None)),
+        };
+        let is_starting = is_starting || !interpreter.is_up();
+        if let Some(client) = &client {
+            if client.is_too_late() {
+                interpreter.set_free();
+                return Err(Failure::CallerTimedOut);
+            }
+            let own = match is_starting {
+                true => limit.saturating_add(START_PATIENCE),
+                false => late.deadline() - Instant::now(),
+            };
+            client.stamp(&mut head, own);
+        }
+        let (call, mut answer, jobs) = interpreter.begin(kind, head, body);
+        let late = async {
+            if is_starting {
+                _ = timeout(START_PATIENCE, interpreter.started()).await;
+                late.set(sleep(limit));
+            }
+            match client {
+                Some(client) => client.outwait(late, limit, jobs).await,
+                None => {
+                    late.await;
+                    limit
+                }
+            }
+        };
+        if Rc::strong_count(&self.line) > 1 {
+            interpreter.ask();
+        }
+        let answer = tokio::select! {
+            answer = &mut answer => answer,
+            limit = late => return self.stop(&interpreter, call, answer, GoDuration(limit)).await,
+        };
+        self.release();
+        let ended = || interpreter.ended().unwrap_or(Ended::Exited(0));
+        answer.map_err(|_| Failure::Ended(ended(), interpreter.crashed_in()))
+    }
+
+    /// Answers a call that takes too long with the line where it is. Its interpreter gets no more calls, and ends with its last one.
+    async fn stop(
+        &self,
+        interpreter: &Rc<Interpreter>,
+        call: u32,
+        mut answer: oneshot::Receiver<Frame>,
+        limit: GoDuration,
+    ) -> Result<Frame, Failure> {
+        self.interpreters
+            .borrow_mut()
+            .retain(|other| !Rc::ptr_eq(other, interpreter));
+        interpreter.tell(Frame {
+            kind: STOP,
+            call,
+            body: limit.to_string().into(),
+            ..Frame::default()
+        });
+        if let Ok(Ok(answer)) = timeout(LAST_WORDS, &mut answer).await {
+            return Ok(answer);
+        }
+        if interpreter.calls_under_way() == 1 {
+            // It is not responding, and no other call needs it.
+            interpreter.abort();
+            _ = timeout(LAST_WORDS, answer).await;
+        }
+        Err(Failure::TooSlow(limit, interpreter.crashed_in()))
+    }
+
+    /// An interpreter of the current version that can take a call.
+    async fn interpreter(&self) -> Result<Rc<Interpreter>, Failure> {
+        loop {
+            match self.turns.try_acquire() {
+                Ok(turn) => turn.forget(),
+                Err(_) => self.wait().await.map_err(Failure::NotStarted)?,
+            }
+            let interpreters = self.interpreters.borrow();
+            let mut living = interpreters.iter().filter(|one| one.ended().is_none());
+            if let Some(free) = living.find(|one| one.take()) {
+                return Ok(free.clone());
+            }
+        }
+    }
+
+    /// Waits until an interpreter may be free. Starts another if there is none or all of them hang.
+    async fn wait(&self) -> io::Result<()> {
+        // Keeps its place in the line while time passes.
+        let _waits = self.line.clone();
+        let mut turn = pin!(self.turns.acquire());
+        loop {
+            let heard = self.ask();
+            if heard.is_empty() {
+                self.start()?;
+            }
+            if let Ok(turn) = timeout(SILENCE, turn.as_mut()).await {
+                turn.expect("the semaphore is never closed").forget();
+                return Ok(());
+            }
+            let all_hang = heard.iter().all(Option::is_some) && heard == self.ask();
+            if all_hang && (1..MOST_INTERPRETERS).contains(&heard.len()) {
+                // Without room for another one, the call waits for these.
+                _ = self.start();
+            }
+        }
+    }
+
+    fn start(&self) -> io::Result<()> {
+        let Launcher {
+            fprocess,
+            folder,
+            relaying,
+            children,
+        } = &*self.launcher;
+        let folder = folder.join(&self.version);
+        let folder = folder.to_str().ok_or(io::ErrorKind::InvalidFilename)?;
+        let interpreter = Interpreter::start(fprocess, folder, *relaying, children, &self.turns)?;
+        self.interpreters.borrow_mut().push(interpreter);
+        Ok(())
+    }
+
+    /// Asks each running interpreter whether it can take a call, and returns how much has been received from it.
+    fn ask(&self) -> Vec<Option<u32>> {
+        let mut interpreters = self.interpreters.borrow_mut();
+        interpreters.retain(|interpreter| interpreter.ended().is_none());
+        interpreters.iter().for_each(|interpreter| interpreter.ask());
+        interpreters
+            .iter()
+            .map(|interpreter| interpreter.heard())
+            .collect()
+    }
+
+    /// One interpreter is enough once none of them hangs.
+    fn release(&self) {
+        let mut interpreters = self.interpreters.borrow_mut();
+        if interpreters.len() > 1 && interpreters.iter().all(|one| one.calls_under_way() == 0) {
+            interpreters.truncate(1);
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Empties the replica's temporary folders, so that one version of the code cannot break the next.
+//!
+//! Only folders that the engine declares private are touched. `TMPDIR` alone may be shared with the whole computer.
+
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::statvfs;
+use rustix::process::{Pid, Signal, getpid, kill_process};
+
+use crate::log::log;
+
+/// The folder of live console runs is `OWN/RUNS`. The names of the runtimes' own files also start with `OWN`.
+const OWN: &str = ".bramble";
+const RUNS: &str = "runs";
+const LOCK: &str = ".lock";
+
+/// A folder with less room than this counts as full.
+const MIN_FREE_BYTES: u64 = 1 << 20;
+const MIN_FREE_FILES: u64 = 64;
+
+pub(super) struct Scratch(pub(super) Vec<PathBuf>);
+
+impl Scratch {
+    pub(super) fn is_full(&self) -> bool {
+        self.0.iter().flat_map(statvfs).any(|room| {
+            (room.f_blocks > 0 && room.f_bavail.saturating_mul(room.f_frsize) < MIN_FREE_BYTES)
+                || (room.f_files > 0 && room.f_ffree < MIN_FREE_FILES)
+        })
+    }
+
+    /// Whether the function's code has left anything behind.
+    pub(super) fn is_used(&self) -> bool {
+        self.0.iter().flat_map(|root| entries(root)).any(|path| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            name != LOCK && !name.starts_with(OWN)
+        })
+    }
+
+    pub(super) fn clear(&self) {
+        for root in &self.0 {
+            let mut pending = entries(root);
+            let (own, lock) = (root.join(OWN), root.join(LOCK));
+            if own.symlink_metadata().is_ok_and(|own| own.is_dir()) {
+                pending.extend(entries(&own));
+                let runs = own.join(RUNS);
+                pending.retain(|path| *path != own && *path != runs);
+            }
+            pending.retain(|path| *path != lock || path.metadata().is_ok_and(|lock| lock.len() > 0));
+            let mut failure = None;
+            while let Some(path) = pending.pop() {
+                failure = remove(root, &path, &mut pending).err().or(failure);
+            }
+            if let Some(error) = failure {
+                log!("Cannot empty {}: {error}", root.display());
+            }
+        }
+    }
+}
+
+/// Restores the owner's access to a folder, which the code may have removed.
+fn unlock(folder: &Path) {
+    if folder
+        .metadata()
+        .is_ok_and(|folder| folder.mode() & 0o700 != 0o700)
+    {
+        _ = fs::set_permissions(folder, Permissions::from_mode(0o700));
+    }
+}
+
+fn entries(folder: &Path) -> Vec<PathBuf> {
+    unlock(folder);
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path()).collect()
+}
+
+/// Removes `path` without following links. Its subfolders are moved up to `root` and added to `pending`, so that no
+/// depth exceeds the limits on paths and open files.
+fn remove(root: &Path, path: &Path, pending: &mut Vec<PathBuf>) -> io::Result<()> {
+    if !path.symlink_metadata()?.is_dir() {
+        return fs::remove_file(path);
+    }
+    for entry in entries(path) {
+        let metadata = entry.symlink_metadata()?;
+        if metadata.is_dir() {
+            let moved = root.join(format!(".discarded-{}", metadata.ino()));
+            unlock(&entry);
+            fs::rename(entry, &moved)?;
+            pending.push(moved);
+        } else {
+            fs::remove_file(entry)?;
+        }
+    }
+    fs::remove_dir(path)
+}
+
+/// Kills the processes of all calls, which could refill the folders or keep deleted files open. Console runs have their
+/// own sessions, and are spared. Does nothing outside a container, where the session has other members.
+pub(super) fn kill_writers() {
+    if !getpid().is_init() || fs::read_link("/proc/self").ok().as_deref() != Some(Path::new("1")) {
+        return;
+    }
+    let session = |pid: i32| {
+        let status = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        Some(status.rsplit_once(") ")?.1.split(' ').nth(3)?.to_owned())
+    };
+    let own = session(1);
+    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let ids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    for pid in ids
+        .filter(|pid| *pid > 1 && session(*pid) == own)
+        .filter_map(Pid::from_raw)
+    {
+        _ = kill_process(pid, Signal::KILL);
+    }
+}

@@ -1,0 +1,143 @@
+//! Decides when a call is stopped, and tells the node how long its jobs and inner calls may take.
+//!
+//! A call's own clock pauses while it waits for jobs, for at most one job limit in total. An inner call also ends with
+//! its caller's time. `cluster::helpers::deadline` is the node's side of these headers.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use http1::Name;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, Sleep, sleep, timeout};
+
+use crate::deadline::Deadline;
+use crate::request::Head;
+
+/// The milliseconds that the calling function has left. A client that sets it can only shorten its own call.
+const TIME_LEFT: Name = Name::new("x-bramble-time-left");
+
+/// The time limit for jobs in seconds, unless it is the default. The node removes it from clients' requests.
+const JOB_LIMIT: Name = Name::new("x-bramble-job-limit");
+const DEFAULT_JOB_LIMIT: Duration = Duration::from_secs(600);
+
+/// The header that the helpers send back to the node.
+const DEADLINE: Name = Name::new("x-bramble-deadline");
+
+/// Present on every call that came through a node.
+const CALL_ID: Name = Name::new("x-call-id");
+
+/// Inner calls and jobs get this much longer, so that their caller times out first and reports its own line.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// The client that waits for a call.
+pub(super) struct Client {
+    /// Closed when it disconnects.
+    presence: oneshot::Sender<()>,
+    connection: Rc<Deadline>,
+    arrived: Instant,
+    /// The time that the calling function had left on arrival.
+    inherited: Option<Duration>,
+    job_limit: Duration,
+    has_node: bool,
+}
+
+impl Client {
+    /// Reads the limits from a request, and removes their headers.
+    pub(super) fn new(head: &mut Head, presence: oneshot::Sender<()>, connection: Rc<Deadline>) -> Self {
+        let number = |name| head.text(name)?.parse().ok();
+        let client = Self {
+            presence,
+            connection,
+            arrived: Instant::now(),
+            inherited: number(TIME_LEFT).map(Duration::from_millis),
+            job_limit: number(JOB_LIMIT).map_or(DEFAULT_JOB_LIMIT, Duration::from_secs),
+            has_node: head.headers.contains(CALL_ID),
+        };
+        head.headers.remove(&[TIME_LEFT, JOB_LIMIT, DEADLINE]);
+        client
+    }
+
+    fn left(&self) -> Option<Duration> {
+        Some(self.inherited?.saturating_sub(self.arrived.elapsed()))
+    }
+
+    /// Whether the calling function has run out of time.
+    pub(super) fn is_too_late(&self) -> bool {
+        self.left() == Some(Duration::ZERO)
+    }
+
+    /// Adds [`DEADLINE`] to the head of a call that has `own` left on its clock.
+    pub(super) fn stamp(&self, head: &mut Vec<u8>, own: Duration) {
+        let Some(now) = self.has_node.then(uptime_ms).flatten() else {
+            return;
+        };
+        let (own, left) = (own.saturating_add(GRACE), self.left().unwrap_or(Duration::MAX));
+        for part in ["\n", DEADLINE.as_str(), ":"] {
+            head.extend_from_slice(part.as_bytes());
+        }
+        for time in [Duration::ZERO, own, own.saturating_add(self.job_limit)] {
+            let ms = u64::try_from(time.min(left).as_millis()).unwrap_or(u64::MAX);
+            head.push(b' ');
+            head.extend_from_slice(itoa::Buffer::new().format(now.saturating_add(ms)).as_bytes());
+        }
+    }
+
+    /// Waits until the call must be stopped, and returns the limit that it has exceeded. `late` is its own clock.
+    pub(super) async fn outwait(
+        self,
+        late: Pin<&mut Sleep>,
+        limit: Duration,
+        jobs: watch::Receiver<u32>,
+    ) -> Duration {
+        let inherited = self.left().zip(self.inherited);
+        let own = self.run_clock(late, limit, jobs);
+        match inherited {
+            Some((left, whole)) => Box::pin(timeout(left, own)).await.unwrap_or(whole),
+            None => own.await,
+        }
+    }
+
+    /// Waits for `late`, which is postponed while the call has `jobs`. Returns early if the client leaves during one.
+    async fn run_clock(
+        mut self,
+        mut late: Pin<&mut Sleep>,
+        limit: Duration,
+        mut jobs: watch::Receiver<u32>,
+    ) -> Duration {
+        let mut unused = self.job_limit;
+        loop {
+            tokio::select! {
+                () = &mut late => break,
+                Ok(_) = jobs.wait_for(|jobs| *jobs > 0) => self.connection.clear(),
+            }
+            let began = Instant::now();
+            let remaining = late.deadline() - began;
+            late.set(sleep(remaining.saturating_add(unused)));
+            tokio::select! {
+                () = self.presence.closed() => return limit,
+                () = &mut late => return limit.saturating_add(self.job_limit),
+                Ok(_) = jobs.wait_for(|jobs| *jobs == 0) => {}
+            }
+            let waited = began.elapsed();
+            late.set(sleep(remaining.saturating_sub(waited.saturating_sub(unused))));
+            unused = unused.saturating_sub(waited);
+        }
+        match unused.is_zero() {
+            true => limit.saturating_add(self.job_limit),
+            false => limit,
+        }
+    }
+}
+
+/// Returns the time since this Pi started. Its node reads the same clock, and setting the date does not affect it.
+fn uptime_ms() -> Option<u64> {
+    static FILE: LazyLock<Option<File>> = LazyLock::new(|| File::open("/proc/uptime").ok());
+    let mut text = [0; 32];
+    FILE.as_ref()?.read_at(&mut text, 0).ok()?;
+    let (seconds, rest) = str::from_utf8(&text).ok()?.split_once('.')?;
+    Some(seconds.parse::<u64>().ok()? * 1000 + rest.get(..2)?.parse::<u64>().ok()? * 10)
+}

@@ -1,0 +1,42 @@
+//! Applies a call's deadline to the inner calls and jobs that it starts on this node.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use api::{FunctionName, Message, sync::Routes};
+use cluster::helpers::deadline::{DEADLINE, Stamp};
+use http::HeaderMap;
+
+/// When each function last started a job here. Clones share the list.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Deadlines(Arc<Mutex<BTreeMap<FunctionName, u64>>>);
+
+impl Deadlines {
+    pub(crate) fn note_job(&self, caller: &FunctionName, routes: &Routes) {
+        let mut jobs = self.0.lock().expect("no panic while held");
+        jobs.retain(|function, _| routes.functions.contains_key(function));
+        jobs.extend(uptime_ms().map(|now| (caller.clone(), now)));
+    }
+
+    /// Returns the milliseconds that a helper's request has left. Console runs and background work have no deadline.
+    pub(crate) fn left(&self, caller: &FunctionName, headers: &HeaderMap) -> Result<Option<u64>, Message> {
+        let stamp = headers
+            .get(DEADLINE)
+            .and_then(|stamp| Stamp::parse(stamp.to_str().ok()?));
+        let last_job = self.0.lock().expect("no panic while held").get(caller).copied();
+        stamp
+            .and_then(|stamp| Some(stamp.left(uptime_ms()?, last_job)))
+            .transpose()
+    }
+}
+
+/// Reads the same clock as the watchdog.
+fn uptime_ms() -> Option<u64> {
+    let text = fs::read_to_string("/proc/uptime").ok()?;
+    let uptime = Duration::try_from_secs_f64(text.split(' ').next()?.parse().ok()?).ok()?;
+    uptime.as_micros().div_ceil(1000).try_into().ok()
+}

@@ -1,0 +1,201 @@
+//! A call's deadline, and the clean start of each job and each version of the code.
+
+use serde_json::json;
+use tests::{
+    classroom::{change, python},
+    demo::{Demo, PATIENCE, engine},
+    http_client::Client,
+};
+
+fn start() -> (Demo, Client) {
+    let demo = Demo::builder().nodes(1).start();
+    let client = demo.client().patient(PATIENCE);
+    (demo, client)
+}
+
+fn deploy(demo: &Demo, name: &str, runtime: &str, limit: &str, code: &str) {
+    let file = match runtime {
+        "python" => "handler.py",
+        "javascript" => "handler.js",
+        _ => "handler.sh",
+    };
+    demo.deploy(json!({
+        "service": name, "labels": {"com.openfaas.scale.max": "1"}, "envVars": {"exec_timeout": limit},
+        "source": {"runtime": runtime, "files": {file: code}},
+    }));
+    demo.wait_for_ready(name, 1);
+}
+
+/// Saves new code for `work`, and returns a client that waits for it.
+fn save(client: &Client, code: &str) -> Client {
+    let files = json!({"files": {"handler.py": code}}).to_string();
+    let saved = client.send("PUT", "/api/v1/functions/openfaas-fn/work/source", files);
+    client
+        .clone()
+        .with("x-function-version", &saved.json()["version"].to_string())
+}
+
+#[test]
+fn a_loop_of_jobs_ends_at_a_deadline_that_clients_cannot_extend() {
+    let (demo, client) = start();
+    change(&client, "PUT", "/api/v1/job-limits", &json!({"time_limit_s": 2}));
+    let code =
+        "import bramble, time\nwhile True:\n try: bramble.map(time.sleep, [1])\n except Exception: pass";
+    deploy(&demo, "work", "python", "3s", code);
+    let client = client
+        .with("x-bramble-job-limit", "9999")
+        .with("x-bramble-time-left", "9999999")
+        .with("x-bramble-deadline", "0 99999999999999 99999999999999");
+    // On a busy machine, the call's own time may run out first.
+    demo.wait("a call to use both limits", || {
+        let answer = client.get("/function/work");
+        assert_eq!(answer.status, 504, "{}", answer.text());
+        answer.text().contains("after 5s")
+    });
+}
+
+#[test]
+fn inner_calls_inherit_the_deadline_unless_they_are_background_work() {
+    let (demo, client) = start();
+    let code = "set -- $Http_X_Bramble_Deadline\necho $(($3 - $1))";
+    deploy(&demo, "inner", "shell", "3000s", code);
+    for (name, runtime, code, seconds) in [
+        (
+            "py",
+            "python",
+            "import bramble\nprint(bramble.call('inner'))",
+            1..70,
+        ),
+        (
+            "js",
+            "javascript",
+            "module.exports = () => require('bramble').call('inner')",
+            1..70,
+        ),
+        ("sh", "shell", "call inner '' & wait", 1..70),
+        (
+            "job",
+            "python",
+            "import bramble\nbramble.map(abs, [1])\nprint(bramble.call('inner'))",
+            500..670,
+        ),
+        (
+            "background",
+            "shell",
+            "call inner '' >$TMPDIR/ms 2>&1 & wait; cat $TMPDIR/ms",
+            3000..3700,
+        ),
+    ] {
+        deploy(
+            &demo,
+            name,
+            runtime,
+            "60s",
+            &code.replace("$TMPDIR", "${TMPDIR:-/tmp}"),
+        );
+        let forger = client
+            .clone()
+            .with("x-bramble-deadline", "0 99999999999999 99999999999999");
+        let ms = forger.get(&format!("/function/{name}")).text();
+        assert!(
+            ms.trim()
+                .parse()
+                .is_ok_and(|ms: u64| seconds.contains(&(ms / 1000))),
+            "{name}: {ms}"
+        );
+    }
+}
+
+#[test]
+fn branching_recursion_ends_with_its_first_call() {
+    let (demo, client) = start();
+    // Without a shared deadline, this makes more than a million calls.
+    let code = "const bramble = require('bramble');\nmodule.exports = async (event) => {\n\
+        if (event.path === '/warm') return 'warm';\n\
+        await new Promise((done) => setTimeout(done, 700));\n\
+        await Promise.all([1, 2, 3, 4].map(() => bramble.call('tree')));\n};";
+    deploy(&demo, "tree", "javascript", "2s", code);
+    demo.wait("the interpreter", || {
+        client.get("/function/tree/warm").text() == "warm"
+    });
+    assert_eq!(client.get("/function/tree").status, 504);
+    let path = format!("/api/v1/nodes/{}/metrics", demo.leader());
+    demo.wait("all calls to end", || {
+        let metrics = client.get(&path).text();
+        let sum = |name: &str| -> u64 {
+            let lines = metrics.lines().filter(|line| line.starts_with(name));
+            lines
+                .filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok())
+                .sum()
+        };
+        let started = sum("gateway_function_invocation_started");
+        assert!(started < 1400, "{started} calls");
+        started > 0 && started == sum("gateway_function_invocation_total")
+    });
+}
+
+#[test]
+fn each_job_has_fresh_interpreters_and_the_latest_code() {
+    let (demo, client) = start();
+    let code = "import bramble\ndef count(_):\n import sys\n sys.seen = getattr(sys, 'seen', 0) + 1\n return sys.seen\n\
+        print([bramble.map(count, [0])[0] for _ in range(6)])";
+    deploy(&demo, "work", "python", "60s", code);
+    assert_eq!(client.get("/function/work").text(), "[1, 1, 1, 1, 1, 1]\n");
+    for round in 0..3 {
+        save(&client, &format!("def handle(req): return 'round {round}'"));
+        let results = client.post("/map/work", "1\n".repeat(40)).text();
+        assert_eq!(
+            results.matches(&format!("round {round}")).count(),
+            40,
+            "{results}"
+        );
+    }
+}
+
+#[test]
+fn corrected_code_gets_an_empty_tmp_and_can_start_commands() {
+    let (demo, client) = start();
+    deploy(&demo, "work", "python", "60s", "print()");
+    let prelude = "import os, subprocess\ntmp = os.environ.get('TMPDIR', '/tmp')\n";
+    let corrected = "def handle(req):\n \
+        subprocess.check_call(['dd', 'if=/dev/zero', f'of={tmp}/new', 'bs=1k', 'count=10'])\n \
+        return subprocess.check_output(['ls', tmp], text=True)";
+    // Only containers limit the folder, so processes must not try to fill it.
+    let (count, status) = if engine() == "docker" {
+        (1_000_000, 500)
+    } else {
+        (10, 200)
+    };
+    for mistake in [
+        "open(f'{tmp}/{i}', 'w').close()",
+        "open(f'{tmp}/large', 'a').write('x' * 100000)",
+    ] {
+        let answer =
+            save(&client, &format!("{prelude}for i in range({count}): {mistake}")).get("/function/work");
+        assert_eq!(answer.status, status, "{}", answer.text());
+        assert_eq!(
+            save(&client, &format!("{prelude}{corrected}"))
+                .get("/function/work")
+                .text(),
+            "new\n"
+        );
+    }
+}
+
+#[test]
+fn a_teacher_can_race_one_program_during_a_pause() {
+    let (demo, client) = start();
+    let (lesson, _) = demo.open_lesson(1);
+    let function = python("race", "pupil-1", "import bramble\nprint(bramble.map(abs, [-1]))");
+    change(&client, "POST", "/system/functions", &function);
+    change(
+        &client,
+        "PUT",
+        &format!("{lesson}/pause"),
+        &json!({"paused": true}),
+    );
+    let call = || client.get("/function/race.pupil-1").text();
+    demo.wait("the pause", || call().contains("is paused"));
+    change(&client, "POST", "/map/race.pupil-1", &json!([]));
+    demo.wait("the program to run", || call() == "[1]\n");
+}
