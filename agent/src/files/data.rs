@@ -27,7 +27,7 @@ use http_body_util::{BodyExt as _, Limited};
 use tokio::{task::spawn_blocking, time::timeout};
 use transport::{Body, Client, Peer};
 
-use super::sandboxes_beside;
+use super::{sandboxes_beside, sources::is_in_use};
 use crate::engine::docker::write_through;
 
 /// The memory that all data files on a node may use, in bytes. On a Pi with 1 GB, this is about half of `/run`.
@@ -39,7 +39,7 @@ const RESERVE: u64 = 24 << 20;
 /// The time limit for fetching one file.
 const FETCH_LIMIT: Duration = Duration::from_secs(20);
 
-/// How long calls may go on using a replaced version, even if its memory is needed.
+/// How long an unused version stays after it is replaced, because a job on another node may yet send items for it.
 const REPLACED_GRACE: Duration = Duration::from_secs(120);
 
 /// The contents of the data files on this node.
@@ -147,7 +147,7 @@ impl Cache {
         used
     }
 
-    /// Returns whether the `wanted` files fit, if necessary after removing versions that were replaced a while ago.
+    /// Returns whether the `wanted` files fit, if necessary after removing unused versions that were replaced a while ago.
     fn make_room(&self, wanted: &DataFiles, budget: u64) -> bool {
         let needed = self.missing_bytes(wanted);
         let fits = || {
@@ -190,7 +190,7 @@ fn remove_replaced(function: &Path) -> io::Result<()> {
     let current = function.join(fs::read_to_string(pointer)?);
     let mut replaced = entries(function)
         .into_iter()
-        .filter(|path| path.is_dir() && *path != current);
+        .filter(|path| path.is_dir() && *path != current && !is_in_use(path));
     replaced.try_for_each(fs::remove_dir_all)
 }
 
@@ -223,7 +223,7 @@ mod tests {
     use crate::files::{Kind as _, sources::SourceFiles};
 
     #[test]
-    fn only_files_of_versions_that_were_replaced_a_while_ago_make_room() {
+    fn only_unused_versions_that_were_replaced_a_while_ago_make_room() {
         let memory = tempfile::tempdir().unwrap();
         let cache = Cache::beside(&memory.path().join("sources"));
         let quiz = cache.sources.join("quiz.ada");
@@ -233,7 +233,7 @@ mod tests {
             cache.insert(&DataFile::of(contents), contents).unwrap();
             let source = Source {
                 runtime: Runtime::Python,
-                files: Default::default(),
+                files: [("handler.py".to_owned(), String::new())].into(),
             };
             let answer = SourceAnswer {
                 version,
@@ -251,6 +251,10 @@ mod tests {
         pointer
             .set_modified(SystemTime::now() - 2 * REPLACED_GRACE)
             .unwrap();
+        let handler = fs::File::open(quiz.join("1/handler.py")).unwrap();
+        handler.lock_shared().unwrap();
+        assert!(!cache.make_room(&files(b"new"), 6));
+        handler.unlock().unwrap();
         assert!(cache.make_room(&files(b"new"), 6));
         assert!(!cache.make_room(&files(b"new"), 5));
         assert_eq!(fs::read(quiz.join("2/my data/größe")).unwrap(), b"two");

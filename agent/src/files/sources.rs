@@ -19,7 +19,8 @@ use api::{
     FunctionName, Message, NodeId, message,
     packages::WheelsByTarget,
     source::{
-        DataFiles, MAX_SOURCE_BYTES, SOURCE_PATH, SourceAnswer, SourceRequest, check_data_name, folders,
+        DataFiles, MAX_SOURCE_BYTES, Runtime, SOURCE_PATH, SourceAnswer, SourceRequest, check_data_name,
+        folders,
     },
     sync::DesiredReplica,
     text::replace,
@@ -30,7 +31,8 @@ use crate::{
     files::{FunctionFiles, Kind, Needed, data::Cache, in_memory, open_folder, packages},
 };
 
-/// The number of versions retained per function. A call that started with an earlier version may still read its files.
+/// The number of versions retained per function: the current one, then those in use, then the newest. Programs can take
+/// locks too, so versions in use count towards this limit.
 const KEPT_VERSIONS: usize = 4;
 
 /// Source code as files.
@@ -207,6 +209,14 @@ fn write_readable(file: &Path, text: &str) -> io::Result<()> {
     fs::set_permissions(file, Permissions::from_mode(0o444))
 }
 
+/// Whether a replica is running the code in the folder `version`. Its watchdog then holds a lock on the handler.
+pub(super) fn is_in_use(version: &Path) -> bool {
+    Runtime::ALL
+        .iter()
+        .filter_map(|runtime| fs::File::open(version.join(runtime.handler())).ok())
+        .any(|handler| handler.try_lock().is_err())
+}
+
 fn remove_old(directory: &Path, current: u64) -> io::Result<()> {
     let mut versions = Vec::new();
     for entry in fs::read_dir(directory)? {
@@ -214,7 +224,7 @@ fn remove_old(directory: &Path, current: u64) -> io::Result<()> {
         versions.extend(name.to_str().and_then(|name| name.parse::<u64>().ok()));
     }
     versions.retain(|version| *version != current);
-    versions.sort_unstable();
+    versions.sort_by_cached_key(|version| (is_in_use(&directory.join(version.to_string())), *version));
     for old in versions.iter().rev().skip(KEPT_VERSIONS - 1) {
         fs::remove_dir_all(directory.join(old.to_string()))?;
     }
@@ -223,7 +233,7 @@ fn remove_old(directory: &Path, current: u64) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use api::source::{Runtime, Source};
+    use api::source::Source;
 
     use super::*;
 

@@ -9,6 +9,7 @@
 mod apps;
 mod brambles;
 mod commands;
+mod data_files;
 mod engines;
 mod hosts;
 mod images;

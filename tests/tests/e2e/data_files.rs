@@ -1,0 +1,135 @@
+//! Which nodes can reach a function's data files, and how long they hold them.
+
+use std::{sync::Arc, thread};
+
+use api::{
+    FunctionName,
+    source::{DATA_PREFIX, DataFile, RUN_FILES_PATH, RunFiles},
+    versioned::encode,
+};
+use http::{Method, Request};
+use serde_json::json;
+use tests::demo::Demo;
+use transport::{Body, Client, Identity, Peer};
+
+fn deploy(demo: &Demo, name: &str, handler: &str) {
+    demo.deploy(json!({"service": name, "source": {"runtime": "python", "files": {"handler.py": handler}}}));
+}
+
+fn scores(function: &str) -> String {
+    format!("/api/v1/functions/openfaas-fn/{function}/files/scores.txt")
+}
+
+fn upload(demo: &Demo, function: &str, contents: &str) -> u64 {
+    let response = demo.client().send("PUT", &scores(function), contents.to_owned());
+    assert_eq!(response.status, 200, "{}", response.text());
+    response.json()["version"].as_u64().unwrap()
+}
+
+/// Sends a request from `node` to the leader, and returns the status.
+fn send_as(demo: &Demo, node: &str, method: Method, path: &str, body: Vec<u8>) -> u16 {
+    let leader = demo
+        .nodes()
+        .into_iter()
+        .find(|node| node["leader"] == true)
+        .unwrap();
+    let leader = Peer {
+        id: leader["id"].as_str().unwrap().parse().unwrap(),
+        address: leader["address"].as_str().unwrap().parse().unwrap(),
+    };
+    let identity = Identity::load(&demo.node_file(node, "identity")).unwrap();
+    let request = Request::builder()
+        .method(method)
+        .uri(path)
+        .body(Body::from(body))
+        .unwrap();
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let client = Client::new(Arc::new(identity));
+        client.request(leader, request).await.unwrap().status().as_u16()
+    })
+}
+
+#[test]
+fn a_node_reads_and_writes_only_the_files_of_its_own_functions() {
+    let demo = Demo::builder().nodes(2).start();
+    deploy(&demo, "quiz", "print(1)");
+    deploy(&demo, "diary", "print(1)");
+    upload(&demo, "diary", "private");
+    let base = upload(&demo, "quiz", "old");
+    let host = demo.function("quiz")["placements"][0]["node"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    let other = demo.node_names().into_iter().find(|node| *node != host).unwrap();
+
+    for (node, contents, status) in [(&host, "old", 200), (&other, "old", 404), (&host, "private", 404)] {
+        let path = format!(
+            "{DATA_PREFIX}quiz.openfaas-fn/{}",
+            DataFile::of(contents.as_bytes()).sha256
+        );
+        assert_eq!(
+            send_as(&demo, node, Method::GET, &path, Vec::new()),
+            status,
+            "{node}: {contents}"
+        );
+    }
+    for (node, user, contents) in [
+        (&other, "admin", "old"),
+        (&host, "nobody", "old"),
+        (&host, "admin", "new"),
+    ] {
+        let run = RunFiles {
+            function: FunctionName::new("quiz", "openfaas-fn").unwrap(),
+            user: user.to_owned(),
+            base,
+            changes: [("scores.txt".to_owned(), Some(b"new".to_vec()))].into(),
+        };
+        let status = send_as(&demo, node, Method::POST, RUN_FILES_PATH, encode(&run));
+        assert_eq!(
+            matches!(status, 401 | 403),
+            contents == "old",
+            "{user} on {node}: {status}"
+        );
+        assert_eq!(demo.client().get(&scores("quiz")).text(), contents);
+    }
+}
+
+/// A call with a body waits until the last upload has arrived. Other calls report whether it has started.
+const SLOW_READER: &str = "
+import pathlib, time, bramble
+HERE = pathlib.Path(__file__).parent
+def handle(event, context):
+    if event.body:
+        bramble.kv.set('started', True)
+        while not bramble.kv.get('finished'):
+            time.sleep(0.1)
+    score = (HERE / 'scores.txt').read_text()
+    if score == '5':
+        bramble.kv.set('finished', True)
+    return score + (' started' if bramble.kv.get('started') else '')
+";
+
+#[test]
+fn a_long_call_keeps_its_files_while_newer_versions_come_and_go() {
+    let demo = Demo::builder().nodes(1).start();
+    demo.deploy(json!({
+        "service": "quiz",
+        "envVars": {"exec_timeout": "120s", "write_timeout": "120s"},
+        "source": {"runtime": "python", "files": {"handler.py": SLOW_READER}},
+    }));
+    let wait_for = |text: &str| {
+        demo.wait("the response", || {
+            demo.client().get("/function/quiz").text() == text
+        })
+    };
+    upload(&demo, "quiz", "0");
+    wait_for("0");
+    let client = demo.client();
+    let long_call = thread::spawn(move || client.send("POST", "/function/quiz", "wait".to_owned()));
+    wait_for("0 started");
+    for score in 1..=5 {
+        upload(&demo, "quiz", &score.to_string());
+        wait_for(&format!("{score} started"));
+    }
+    assert_eq!(long_call.join().unwrap().text(), "0 started");
+}
