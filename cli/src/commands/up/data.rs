@@ -72,7 +72,7 @@ pub(super) async fn upload(api: &Api, name: &FunctionName, data: Data, out: &Out
             Failure::new(
                 failure.exit,
                 format!(
-                    "the code was deployed, but {path} was not uploaded: {}",
+                    "the code was deployed, but {path} was not uploaded: {}\nTo put the files into an image instead, add --build.",
                     failure.words
                 ),
             )
