@@ -1,4 +1,4 @@
-//! Data files in the editor: dropping, viewing and deleting them.
+//! Data files in the editor: dropping, viewing, editing and deleting them.
 
 use serde_json::json;
 use tests::browser::Browser;
@@ -49,7 +49,10 @@ fn dropped_files_are_listed_shown_and_deleted_without_losing_typed_code() {
     assert_eq!(browser.barriers(), [""; 0]);
 
     browser.click("#data-files button");
-    browser.wait_for_text("#data-file pre", "<b>Ada</b>,150");
+    browser.wait(
+        "the text",
+        "document.querySelector('#data-file textarea')?.value === '<b>Ada</b>,150'",
+    );
     assert_eq!(browser.barriers(), [""; 0]);
     browser.click("#data-file .risky");
     browser.click("#data-file .risky");
@@ -81,4 +84,31 @@ fn an_open_editor_does_not_undo_the_files_of_a_run_elsewhere() {
     });
     assert_eq!(source()["files"]["best.txt"], "42");
     browser.wait_for_text("#data-files", "log.txt");
+}
+
+#[test]
+fn an_edited_data_file_keeps_its_line_endings_and_does_not_replace_a_newer_one() {
+    let visit = edit("print(1)");
+    let (browser, client) = (&visit.browser, visit.demo.client());
+    let path = format!("{FUNCTION}/files/scores.csv");
+    let add_row = || {
+        browser.click("#data-files button");
+        browser.wait("the text", "!!document.querySelector('#data-file textarea')");
+        let script = r"const field = document.querySelector('#data-file textarea');
+            field.value += 'Ben,2\n';
+            field.dispatchEvent(new Event('input'));";
+        browser.run(script, Vec::new());
+    };
+    drop_file(browser, "scores.csv", r"'Ada,1\r\n'");
+    browser.wait_for_text("#data-files", "scores.csv");
+    add_row();
+    browser.click("#data-file .primary");
+    browser.wait("the dialog to close", "!document.querySelector('#data-file')");
+    assert_eq!(client.get(&path).text(), "Ada,1\r\nBen,2\r\n");
+
+    add_row();
+    assert_eq!(client.send("PUT", &path, "newer".to_owned()).status, 200);
+    browser.click("#data-file .primary");
+    browser.wait_for_text("#data-file .problem", "has changed since you opened it");
+    assert_eq!(client.get(&path).text(), "newer");
 }
