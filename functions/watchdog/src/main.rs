@@ -30,6 +30,7 @@ mod answer;
 mod cgi;
 mod children;
 mod config;
+mod console;
 mod deadline;
 mod duration;
 mod limit;
@@ -59,6 +60,7 @@ use tokio::task::spawn_local;
 
 use crate::children::{Children, Ended};
 use crate::config::Config;
+use crate::console::Console;
 use crate::duration::GoDuration;
 use crate::log::log;
 use crate::log_sink::Stream;
@@ -88,6 +90,14 @@ fn main() -> ExitCode {
             };
             eprintln!("fwatchdog: this sandbox did not receive its function: {why}");
             return ExitCode::FAILURE;
+        }
+        Some("console") => {
+            return console::supervise(arguments).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+        }
+        Some("console-program") => {
+            let Err(why) = console::become_program(arguments);
+            eprintln!("fwatchdog: cannot start the program: {why}");
+            return ExitCode::from(126);
         }
         Some("version" | "v") => {
             println!("fwatchdog {}", env!("CARGO_PKG_VERSION"));
@@ -169,7 +179,7 @@ async fn run(config: &Config, children: &Rc<Children>) -> io::Result<ExitCode> {
     let server = Server::bind(config, ListenerKind::Function, config.port)?;
     let metrics = metrics_server(config);
     let (runner, mut forked) = Runner::start(config, children)?;
-    let service = Rc::new(Service::new(config, runner));
+    let service = Rc::new(Service::new(config, runner, Console::new(config, children)));
     log!("Listening on port: {}", server.port()?);
     if let Some(metrics) = metrics {
         let service = service.clone();

@@ -12,6 +12,7 @@ use hyper::{Method, StatusCode};
 
 use crate::answer::{Answer, Call, Content};
 use crate::config::Config;
+use crate::console::Console;
 use crate::deadline::{Deadline, Limit, Reason};
 use crate::limit::{Limiter, Permit};
 use crate::lock::Lock;
@@ -38,16 +39,18 @@ pub(crate) struct Service {
     pub(crate) lock: Lock,
     pub(crate) limiter: Limiter,
     metrics: Rc<Metrics>,
+    console: Option<Console>,
     write_timeout: Duration,
     ready_path: Option<PathAndQuery>,
     log_call_id: bool,
 }
 
 impl Service {
-    pub(crate) fn new(config: &Config, runner: Runner) -> Self {
+    pub(crate) fn new(config: &Config, runner: Runner, console: Option<Console>) -> Self {
         Self {
+            console,
             runner,
-            lock: Lock::new(config.lock_path.clone()),
+            lock: Lock::of(config),
             limiter: Limiter::new(config.max_inflight),
             metrics: Rc::default(),
             write_timeout: config.write_timeout,
@@ -63,6 +66,11 @@ impl Service {
         door: ListenerKind,
         deadline: &Rc<Deadline>,
     ) -> Response<Answer> {
+        if let (Some(console), Runner::Source(source)) = (&self.console, &self.runner)
+            && let Some(response) = console.accept(&mut request, |head| source.begin_run(head))
+        {
+            return own(response);
+        }
         let head = &mut request.head;
         if let Err(problem) = check_host(head.version, head.headers.all(HOST)) {
             let mut response = Response::new(StatusCode::BAD_REQUEST, Content::text(problem.to_owned()));

@@ -1,0 +1,149 @@
+//! A run's working folder: a copy of the function's files, whose changes go back to the node.
+
+use std::collections::BTreeMap;
+use std::env;
+use std::fs::{self, File, FileType, Permissions};
+use std::hash::{DefaultHasher, Hasher};
+use std::io::{self, Read};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Mode, OFlags};
+
+use super::link::Link;
+
+/// Returns the folder that holds everything of the supervisor with this process id.
+pub(super) fn home(supervisor: u32) -> PathBuf {
+    env::temp_dir().join(format!(".bramble/runs/{supervisor}"))
+}
+
+/// Removes a folder, even if a program has made parts of it read-only.
+pub(super) fn remove(folder: &Path) {
+    if fs::remove_dir_all(folder).is_err() {
+        _ = walk(folder, |path, kind| {
+            if kind.is_dir() {
+                fs::set_permissions(folder.join(path), Permissions::from_mode(0o700))?;
+            }
+            Ok(())
+        });
+        _ = fs::remove_dir_all(folder);
+    }
+}
+
+/// Visits everything below `root` by its relative path, folders before their contents. Links are not followed.
+fn walk(root: &Path, mut visit: impl FnMut(&Path, FileType) -> io::Result<()>) -> io::Result<()> {
+    if !fs::symlink_metadata(root)?.is_dir() {
+        return Err(io::ErrorKind::NotADirectory.into());
+    }
+    let mut folders = vec![PathBuf::new()];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(root.join(&folder))? {
+            let entry = entry?;
+            let (path, kind) = (folder.join(entry.file_name()), entry.file_type()?);
+            visit(&path, kind)?;
+            if kind.is_dir() {
+                folders.push(path);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn read_chunks(path: &Path, mut take: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let (mut file, mut buffer) = (
+        File::from(rustix::fs::open(path, flags, Mode::empty())?),
+        vec![0; 64 << 10],
+    );
+    loop {
+        match file.read(&mut buffer)? {
+            0 => return Ok(()),
+            count => take(&buffer[..count])?,
+        }
+    }
+}
+
+fn hash(path: &Path) -> io::Result<u64> {
+    let mut hasher = DefaultHasher::new();
+    read_chunks(path, |chunk| {
+        hasher.write(chunk);
+        Ok(())
+    })?;
+    Ok(hasher.finish())
+}
+
+pub(super) struct WorkingFolder {
+    pub(super) path: PathBuf,
+    pub(super) version: u64,
+    /// The size and hash of each file at the start. The version's own folder may be gone by the end of the run.
+    original: BTreeMap<PathBuf, (u64, u64)>,
+}
+
+impl WorkingFolder {
+    /// Copies the current version in `source` into `home`.
+    pub(super) fn create(source: &Path, home: &Path) -> io::Result<Self> {
+        let current = || -> io::Result<u64> {
+            fs::read_to_string(source.join("current"))?
+                .trim()
+                .parse()
+                .map_err(io::Error::other)
+        };
+        loop {
+            let version = current()?;
+            let copy = Self::copy(source, version, home);
+            // A version that has been replaced may have been removed during the copy.
+            if current()? == version {
+                return copy;
+            }
+            remove(home);
+        }
+    }
+
+    fn copy(source: &Path, version: u64, home: &Path) -> io::Result<Self> {
+        let (from, path) = (source.join(version.to_string()), home.join(version.to_string()));
+        let mut original = BTreeMap::new();
+        fs::create_dir_all(&path)?;
+        walk(&from, |name, kind| {
+            let to = path.join(name);
+            if kind.is_dir() {
+                return fs::create_dir(to);
+            }
+            let size = fs::copy(from.join(name), &to)?;
+            let mode = fs::metadata(&to)?.permissions().mode();
+            fs::set_permissions(&to, Permissions::from_mode(mode | 0o600))?;
+            original.insert(name.to_owned(), (size, hash(&to)?));
+            Ok(())
+        })?;
+        Ok(Self {
+            path,
+            version,
+            original,
+        })
+    }
+
+    /// Sends the files that were created, changed or deleted.
+    pub(super) fn send_changes(mut self, link: &Link) -> io::Result<()> {
+        let is_internal = |name: &Path| name == ".packages" || name.iter().any(|part| part == "__pycache__");
+        walk(&self.path, |name, kind| {
+            // The Python runtime adds this link for code that uses OpenFaaS's paths.
+            if kind.is_dir() || is_internal(name) || (kind.is_symlink() && name == "function") {
+                return Ok(());
+            }
+            let (path, original) = (self.path.join(name), self.original.remove(name));
+            let Some(name) = name.to_str().filter(|_| kind.is_file()) else {
+                return link.control("skipped", name.as_os_str().as_bytes());
+            };
+            if let Some((size, sum)) = original
+                && size == fs::symlink_metadata(&path)?.len()
+                && sum == hash(&path)?
+            {
+                return Ok(());
+            }
+            link.control("file", name)?;
+            read_chunks(&path, |chunk| link.control("data", chunk))
+        })?;
+        let mut deleted = self.original.keys().filter(|name| !is_internal(name));
+        deleted.try_for_each(|name| link.control("deleted", name.as_os_str().as_bytes()))
+    }
+}

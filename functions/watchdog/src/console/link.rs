@@ -1,0 +1,51 @@
+//! The supervisor's connection to the node, which carries the frames of `api::streams`.
+
+use std::io::{self, Read, Write};
+use std::os::unix::net::UnixStream;
+use std::sync::{Mutex, PoisonError};
+
+pub(super) const INPUT: u8 = 0;
+pub(super) const OUTPUT: u8 = 1;
+pub(super) const ERRORS: u8 = 2;
+pub(super) const INPUT_END: u8 = 3;
+pub(super) const EVENT: u8 = 7;
+/// A word, a space and an argument. `agent::runs::session` lists the words.
+pub(super) const CONTROL: u8 = 9;
+
+pub(super) const MAX_PAYLOAD: u32 = 256 << 10;
+
+pub(super) struct Link {
+    stream: UnixStream,
+    sending: Mutex<()>,
+}
+
+impl Link {
+    pub(super) fn new(stream: UnixStream) -> Self {
+        let sending = Mutex::default();
+        Self { stream, sending }
+    }
+
+    pub(super) fn receive(&self) -> io::Result<(u8, Vec<u8>)> {
+        let mut header = [0; 5];
+        (&self.stream).read_exact(&mut header)?;
+        let [kind, length @ ..] = header;
+        let length = u32::from_be_bytes(length);
+        if length > MAX_PAYLOAD {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        let mut payload = vec![0; length as usize];
+        (&self.stream).read_exact(&mut payload)?;
+        Ok((kind, payload))
+    }
+
+    pub(super) fn send(&self, kind: u8, payload: &[u8]) -> io::Result<()> {
+        let length = u32::try_from(payload.len()).map_err(io::Error::other)?;
+        let frame = [&[kind][..], &length.to_be_bytes(), payload].concat();
+        let _sending = self.sending.lock().unwrap_or_else(PoisonError::into_inner);
+        (&self.stream).write_all(&frame)
+    }
+
+    pub(super) fn control(&self, word: &str, argument: impl AsRef<[u8]>) -> io::Result<()> {
+        self.send(CONTROL, &[word.as_bytes(), b" ", argument.as_ref()].concat())
+    }
+}

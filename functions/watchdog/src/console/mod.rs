@@ -1,0 +1,119 @@
+//! Console runs: a function's script as one interactive process.
+//!
+//! ```text
+//!   node ◄─ frames ─► watchdog ◄─► supervisor (`fwatchdog -console`) ◄─ terminal or pipes, and events ─► program
+//! ```
+//!
+//! Each run has its own supervisor, which inherits everything that the program leaves running, and can block without
+//! delaying calls. The run ends when the node disconnects.
+
+mod folder;
+mod link;
+mod program;
+mod supervisor;
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::process::Command;
+use std::rc::Rc;
+use std::time::Duration;
+
+use http1::Response;
+use http1::name::{CONNECTION, UPGRADE};
+use hyper::StatusCode;
+use hyper::upgrade::OnUpgrade;
+use hyper_util::rt::TokioIo;
+use tokio::task::spawn_local;
+use tokio::time::timeout;
+
+pub(crate) use self::program::become_program;
+pub(crate) use self::supervisor::supervise;
+use crate::answer::Content;
+use crate::children::Children;
+use crate::config::{Config, EXIT_WITH_STDIN, Fprocess, METRICS_PORT, Mode, PRIVATE_TMP};
+use crate::log::log;
+use crate::mode::verify_item;
+use crate::request::{Head, Request};
+
+const PROTOCOL: &str = "bramble-run";
+
+/// How long a supervisor may take to clean up after the node has disconnected.
+const CLEAN_UP: Duration = Duration::from_secs(30);
+
+/// Starts the runs of a function with source code.
+#[derive(Clone)]
+pub(crate) struct Console {
+    fprocess: Fprocess,
+    source: PathBuf,
+    children: Rc<Children>,
+}
+
+impl Console {
+    pub(crate) fn new(config: &Config, children: &Rc<Children>) -> Option<Self> {
+        let Mode::Source { fprocess, folder, .. } = &config.mode else {
+            return None;
+        };
+        Some(Self {
+            fprocess: fprocess.clone(),
+            source: folder.clone(),
+            children: children.clone(),
+        })
+    }
+
+    /// Starts a run if the request asks for one and comes from the node itself. The node tries again until `begin`
+    /// returns a guard, which is held for the whole run.
+    pub(crate) fn accept<G: 'static>(
+        &self,
+        request: &mut Request,
+        begin: impl Fn(&Head) -> Option<G>,
+    ) -> Option<Response<Content>> {
+        let upgrade = request.upgrade.take()?;
+        if request.head.text(UPGRADE) != Some(PROTOCOL) || !verify_item(&mut request.head, request.peer) {
+            return None;
+        }
+        let (console, guard) = (self.clone(), begin(&request.head)?);
+        spawn_local(async move {
+            if let Err(error) = console.run(upgrade).await {
+                log!("Cannot start a console run: {error}");
+            }
+            drop(guard);
+        });
+        let mut response = Response::new(StatusCode::SWITCHING_PROTOCOLS, Content::empty());
+        response.headers.append(CONNECTION, "upgrade");
+        response.headers.append(UPGRADE, PROTOCOL);
+        Some(response)
+    }
+
+    async fn run(&self, upgrade: OnUpgrade) -> io::Result<()> {
+        let mut node = TokioIo::new(upgrade.await.map_err(io::Error::other)?);
+        let (ours, theirs) = UnixStream::pair()?;
+        ours.set_nonblocking(true)?;
+        let mut supervisor = tokio::net::UnixStream::from_std(ours)?;
+        let (child, group, ended) = self.children.spawn(
+            this_program("-console")
+                .arg(&self.source)
+                .arg(&self.fprocess.program)
+                .args(&self.fprocess.arguments)
+                .env_remove(EXIT_WITH_STDIN)
+                .env_remove(METRICS_PORT)
+                .env_remove(PRIVATE_TMP)
+                .stdin(OwnedFd::from(theirs)),
+        )?;
+        _ = tokio::io::copy_bidirectional(&mut node, &mut supervisor).await;
+        drop((node, supervisor));
+        if timeout(CLEAN_UP, ended).await.is_ok() {
+            group.let_be();
+        }
+        // A supervisor that was killed has left its folder behind.
+        folder::remove(&folder::home(child.id()));
+        Ok(())
+    }
+}
+
+fn this_program(flag: &str) -> Command {
+    let mut command = Command::new("/proc/self/exe");
+    command.arg(flag);
+    command
+}

@@ -1,0 +1,136 @@
+//! Starts a run's program, and ends it with all its descendants.
+
+use std::convert::Infallible;
+use std::fs::{self, File};
+use std::io::{self, IsTerminal};
+use std::os::fd::OwnedFd;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use rustix::fs::{Mode, OFlags};
+use rustix::process::{self, Pid, Signal, WaitOptions};
+use rustix::pty;
+use rustix::termios::{self, InputModes, OptionalActions, Winsize};
+
+use super::link::{ERRORS, OUTPUT};
+
+/// Gives calls to the same replica priority. The node does the same for calls to other replicas.
+const NICENESS: i32 = 15;
+
+/// Our ends of the program's standard streams.
+pub(super) struct Streams {
+    pub(super) input: File,
+    /// Each with the kind of its frames.
+    pub(super) outputs: Vec<(u8, File)>,
+    pub(super) terminal: Option<File>,
+}
+
+impl Streams {
+    pub(super) fn pipes(command: &mut Command) -> io::Result<Self> {
+        let (input, output, errors) = (io::pipe()?, io::pipe()?, io::pipe()?);
+        command.stdin(input.0).stdout(output.1).stderr(errors.1);
+        Ok(Self {
+            input: OwnedFd::from(input.1).into(),
+            outputs: vec![
+                (OUTPUT, OwnedFd::from(output.0).into()),
+                (ERRORS, OwnedFd::from(errors.0).into()),
+            ],
+            terminal: None,
+        })
+    }
+
+    pub(super) fn terminal(command: &mut Command, size: &str) -> io::Result<Self> {
+        let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
+        let ours = File::from(rustix::fs::open("/dev/ptmx", flags, Mode::empty())?);
+        pty::unlockpt(&ours)?;
+        let theirs = rustix::fs::open(pty::ptsname(&ours, Vec::new())?, flags, Mode::empty())?;
+        // Backspace must erase a whole character.
+        let mut settings = termios::tcgetattr(&theirs)?;
+        settings.input_modes |= InputModes::IUTF8;
+        termios::tcsetattr(&theirs, OptionalActions::Now, &settings)?;
+        resize(&ours, size);
+        command
+            .stdin(theirs.try_clone()?)
+            .stdout(theirs.try_clone()?)
+            .stderr(theirs);
+        command.env("TERM", "xterm-256color");
+        Ok(Self {
+            input: ours.try_clone()?,
+            outputs: vec![(OUTPUT, ours.try_clone()?)],
+            terminal: Some(ours),
+        })
+    }
+}
+
+/// Sets a terminal's size from `ROWS COLUMNS`.
+pub(super) fn resize(terminal: &File, size: &str) {
+    if let Some((rows, columns)) = size.split_once(' ')
+        && let (Ok(ws_row), Ok(ws_col)) = (rows.parse(), columns.parse())
+    {
+        _ = termios::tcsetwinsize(
+            terminal,
+            Winsize {
+                ws_row,
+                ws_col,
+                ws_xpixel: 0,
+                ws_ypixel: 0,
+            },
+        );
+    }
+}
+
+/// `fwatchdog -console-program PROGRAM ARGUMENT…`: executes the program in a new session.
+pub(crate) fn become_program(mut arguments: impl Iterator<Item = String>) -> io::Result<Infallible> {
+    process::set_parent_process_death_signal(Some(Signal::KILL))?;
+    process::setsid()?;
+    if io::stdin().is_terminal() {
+        process::ioctl_tiocsctty(io::stdin())?;
+    }
+    _ = process::nice(NICENESS);
+    // If the replica runs out of memory, the kernel should spare the watchdog and the supervisor.
+    _ = fs::write("/proc/self/oom_score_adj", "1000");
+    Err(Command::new(arguments.next().unwrap_or_default())
+        .args(arguments)
+        .exec())
+}
+
+/// Signals a process's group, or only the process if it does not lead one.
+pub(super) fn signal(pid: Pid, signal: Signal) {
+    _ = process::kill_process_group(pid, signal).or_else(|_| process::kill_process(pid, signal));
+}
+
+/// Waits for the program to exit, and returns its exit code as a shell would.
+pub(super) fn wait(program: Pid) -> io::Result<i32> {
+    loop {
+        if let Some((pid, status)) = process::wait(WaitOptions::empty())?
+            && pid == program
+        {
+            let by_signal = 128 + status.terminating_signal().unwrap_or_default();
+            return Ok(status.exit_status().unwrap_or(by_signal));
+        }
+    }
+}
+
+/// Kills what the program has left running. As each process dies, its children become ours.
+pub(super) fn kill_descendants(program: Pid) {
+    _ = process::kill_process_group(program, Signal::KILL);
+    while let Ok(exited) = process::wait(WaitOptions::NOHANG) {
+        if exited.is_none() {
+            children().for_each(|child| signal(child, Signal::KILL));
+            _ = process::wait(WaitOptions::empty());
+        }
+    }
+}
+
+fn children() -> impl Iterator<Item = Pid> {
+    let parent = format!("\nPPid:\t{}\n", std::process::id());
+    fs::read_dir("/proc")
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(move |entry| {
+            let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
+            let status = fs::read(entry.path().join("status")).ok()?;
+            String::from_utf8_lossy(&status).contains(&parent).then_some(pid)
+        })
+}

@@ -1,0 +1,216 @@
+//! Supervises one run, with a thread for each stream. All of them block, so a run that waits uses no CPU.
+
+use std::env;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
+use std::os::fd::AsFd;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::Path;
+use std::process;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak, mpsc};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, getpid, set_child_subreaper};
+
+use super::folder::{self, WorkingFolder};
+use super::link::{CONTROL, EVENT, INPUT, INPUT_END, Link, MAX_PAYLOAD};
+use super::program::{self, Streams};
+
+/// The rate limits, in bytes per second. A program that writes faster is slowed down, and loses nothing.
+const TERMINAL_RATE: f64 = 128e3;
+const EVENT_RATE: f64 = 512e3;
+const PIPE_RATE: f64 = 4e6;
+
+/// The shortest pause between two frames of a stream, during which small writes are combined.
+const MIN_PAUSE: Duration = Duration::from_millis(4);
+
+/// The time that a stopped program gets to close its files and switch off its pins.
+const STOP_GRACE: Duration = Duration::from_secs(1);
+
+/// The socket for events, and the number of the program's processes that may be connected to it at once.
+const SOCKET: &str = "events";
+const MAX_CONNECTIONS: usize = 8;
+
+struct Supervisor {
+    link: Link,
+    has_exited: Mutex<bool>,
+    exit: Condvar,
+    connections: Mutex<Vec<Weak<UnixStream>>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// `fwatchdog -console SOURCE PROGRAM ARGUMENT…`, with the node's connection as standard input.
+pub(crate) fn supervise(mut arguments: impl Iterator<Item = String>) -> io::Result<()> {
+    let supervisor = Arc::new(Supervisor {
+        link: Link::new(io::stdin().as_fd().try_clone_to_owned()?.into()),
+        has_exited: Mutex::default(),
+        exit: Condvar::new(),
+        connections: Mutex::default(),
+    });
+    let (source, home) = (arguments.next().unwrap_or_default(), folder::home(process::id()));
+    let result = supervisor.run(source.as_ref(), &home, arguments);
+    folder::remove(&home);
+    match result {
+        Ok(version) => supervisor.link.control("done", version.to_string())?,
+        Err(error) => supervisor.link.control("failed", error.to_string())?,
+    }
+    // Exiting with unread input would reset the connection, and the node could lose the result.
+    io::copy(&mut io::stdin(), &mut io::sink()).map(drop)
+}
+
+impl Supervisor {
+    /// Runs the program and sends its changed files. Returns the version that it started with.
+    fn run(
+        self: &Arc<Self>,
+        source: &Path,
+        home: &Path,
+        runtime: impl Iterator<Item = String>,
+    ) -> io::Result<u64> {
+        let start = String::from_utf8(self.link.receive()?.1).unwrap_or_default();
+        let Some((size, arguments)) = start.trim_start_matches("start ").split_once('\n') else {
+            return Err(io::ErrorKind::InvalidData.into());
+        };
+        let folder = WorkingFolder::create(source, home)?;
+        // The socket's full path may be longer than an address can be.
+        env::set_current_dir(home)?;
+        let listener = UnixListener::bind(SOCKET)?;
+        let mut command = super::this_program("-console-program");
+        command
+            .args(runtime)
+            .arg(&folder.path)
+            .env("BRAMBLE_CONSOLE", format!("/proc/{}/cwd/{SOCKET}", process::id()))
+            .env("BRAMBLE_CONSOLE_ARGS", arguments);
+        let (streams, rate) = match size {
+            "" => (Streams::pipes(&mut command)?, PIPE_RATE),
+            size => (Streams::terminal(&mut command, size)?, TERMINAL_RATE),
+        };
+        set_child_subreaper(Some(getpid()))?;
+        let pid = Pid::from_child(&command.spawn()?);
+        // This closes our copies of the program's streams.
+        drop(command);
+
+        let mut readers = Vec::new();
+        for (kind, output) in streams.outputs {
+            readers.push(self.spawn(move |this| this.send_output(kind, output, rate))?);
+        }
+        let (sender, input) = mpsc::channel();
+        self.spawn(move |this| this.write_input(&input, streams.input))?;
+        self.spawn(move |this| this.receive(pid, &sender, streams.terminal.as_ref()))?;
+        let listening = UnixStream::from(listener.as_fd().try_clone_to_owned()?);
+        readers.push(self.spawn(move |this| this.accept(&listener))?);
+
+        let code = program::wait(pid)?;
+        *lock(&self.has_exited) = true;
+        self.exit.notify_all();
+        program::kill_descendants(pid);
+        // Connections that are already waiting are still accepted.
+        listening.shutdown(std::net::Shutdown::Read)?;
+        readers.into_iter().for_each(|reader| _ = reader.join());
+        self.link.control("exit", code.to_string())?;
+        let version = folder.version;
+        folder.send_changes(&self.link)?;
+        Ok(version)
+    }
+
+    fn spawn(self: &Arc<Self>, work: impl FnOnce(&Arc<Self>) + Send + 'static) -> io::Result<JoinHandle<()>> {
+        let this = self.clone();
+        thread::Builder::new()
+            .stack_size(128 << 10)
+            .spawn(move || work(&this))
+    }
+
+    /// Waits up to `time` for the program to exit, and returns whether it has.
+    fn exits_within(&self, time: Duration) -> bool {
+        let waited = self
+            .exit
+            .wait_timeout_while(lock(&self.has_exited), time, |has_exited| !*has_exited);
+        *waited.unwrap_or_else(PoisonError::into_inner).0
+    }
+
+    fn send_paced(&self, kind: u8, payload: &[u8], rate: f64) {
+        // If the node has gone, `receive` stops the program.
+        _ = self.link.send(kind, payload);
+        self.exits_within(Duration::from_secs_f64(payload.len() as f64 / rate).max(MIN_PAUSE));
+    }
+
+    fn send_output(&self, kind: u8, mut output: File, rate: f64) {
+        let mut buffer = vec![0; 32 << 10];
+        while let Ok(count @ 1..) = output.read(&mut buffer) {
+            self.send_paced(kind, &buffer[..count], rate);
+        }
+    }
+
+    fn accept(self: &Arc<Self>, listener: &UnixListener) {
+        let mut readers: Vec<JoinHandle<()>> = Vec::new();
+        while let Ok((connection, _)) = listener.accept() {
+            readers.retain(|reader| !reader.is_finished());
+            // Events for a program that does not read them are dropped.
+            if readers.len() < MAX_CONNECTIONS && connection.set_write_timeout(Some(MIN_PAUSE)).is_ok() {
+                let (connection, mut all) = (Arc::new(connection), lock(&self.connections));
+                all.retain(|other| other.strong_count() > 0);
+                all.push(Arc::downgrade(&connection));
+                readers.extend(self.spawn(move |this| this.send_events(&connection)));
+            }
+        }
+        readers.into_iter().for_each(|reader| _ = reader.join());
+    }
+
+    fn send_events(&self, connection: &UnixStream) {
+        let mut reader = BufReader::new(connection);
+        loop {
+            let mut line = Vec::new();
+            _ = reader
+                .by_ref()
+                .take(MAX_PAYLOAD.into())
+                .read_until(b'\n', &mut line);
+            let Some(event) = line.strip_suffix(b"\n") else {
+                return;
+            };
+            self.send_paced(EVENT, event, EVENT_RATE);
+        }
+    }
+
+    /// Passes on input, where `None` is its end. The node limits how much is waiting, so each chunk is confirmed.
+    fn write_input(&self, chunks: &mpsc::Receiver<Option<Vec<u8>>>, input: File) {
+        let mut input = Some(input);
+        for chunk in chunks {
+            match (chunk, &mut input) {
+                (Some(chunk), Some(open)) => _ = open.write_all(&chunk),
+                (None, Some(open)) if open.is_terminal() => _ = open.write_all(b"\x04"),
+                _ => input = None,
+            }
+            _ = self.link.control("read", "");
+        }
+    }
+
+    /// Handles the node's frames until it asks for a stop or disconnects, and then stops the program.
+    fn receive(&self, pid: Pid, input: &mpsc::Sender<Option<Vec<u8>>>, terminal: Option<&File>) {
+        while let Ok((kind, mut payload)) = self.link.receive() {
+            match kind {
+                INPUT => _ = input.send(Some(payload)),
+                INPUT_END => _ = input.send(None),
+                EVENT => {
+                    payload.push(b'\n');
+                    for connection in lock(&self.connections).iter().filter_map(Weak::upgrade) {
+                        _ = connection.as_ref().write_all(&payload);
+                    }
+                }
+                CONTROL => match (String::from_utf8_lossy(&payload).split_once(' '), terminal) {
+                    (Some(("resize", size)), Some(terminal)) => program::resize(terminal, size),
+                    (Some(("stop", _)), _) => break,
+                    _ => {}
+                },
+                _ => {}
+            }
+        }
+        for (delay, signal) in [(Duration::ZERO, Signal::INT), (STOP_GRACE, Signal::KILL)] {
+            if !self.exits_within(delay) {
+                program::signal(pid, signal);
+            }
+        }
+    }
+}
