@@ -21,6 +21,7 @@ use crate::{
         process::{ProcessConfig, ProcessEngine, sandbox},
     },
     files::{
+        Keeper,
         packages::{self, Installer},
         sandboxes_beside,
         secrets::{self, Secrets},
@@ -50,6 +51,7 @@ use crate::{
         reconciler::{self, Reconciler},
         renewal, sleep, usage,
     },
+    runs::{self, Runs},
     updates::{self, Updates},
 };
 
@@ -107,6 +109,7 @@ pub struct Agent {
     image_lister: ImageLister,
     list_requests: mpsc::UnboundedReceiver<ListRequest>,
     logs: Logs,
+    runs: Runs,
     vitals: doctor::Vitals,
     callers: Callers,
     heartbeat: Heartbeat,
@@ -173,6 +176,7 @@ impl Agent {
             image_lister,
             list_requests,
             logs: Logs::default(),
+            runs: Runs::default(),
             vitals: doctor::Vitals::default(),
             callers: Callers::default(),
             heartbeat: Heartbeat::default(),
@@ -298,6 +302,11 @@ impl Agent {
         self.logs.clone()
     }
 
+    /// Returns the handler for controllers' requests about console runs.
+    pub fn runs(&self) -> Runs {
+        self.runs.clone()
+    }
+
     /// Returns a handle that identifies local functions by their requests.
     pub fn callers(&self) -> Callers {
         self.callers.clone()
@@ -414,6 +423,15 @@ impl Agent {
             installer.clone(),
         );
         let source_code = SourceCode::new(sources::home(node), client.clone(), gateway.clone(), installer);
+        let scheduler = engine.clone();
+        self.runs.host_with(runs::Host {
+            gateway: gateway.clone(),
+            client: client.clone(),
+            keeper: Keeper::new(self.bulk.clone(), gateway.clone()),
+            replicas: self.replicas.clone(),
+            set_priority: Box::new(move |run, is_low| scheduler.set_low_priority(run, is_low)),
+            stop: stop.clone(),
+        });
 
         // Each sender moves into the one task that writes to it.
         let (usage_sender, usage) = watch::channel(BTreeMap::new());

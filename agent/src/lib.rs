@@ -11,6 +11,7 @@
 //! | --- | --- |
 //! | `leader` | syncs with the leader, and tracks the bramble's members |
 //! | [`replicas`] | plans steps without I/O; executes them, probes replicas and reads their logs |
+//! | [`runs`] | hosts console runs |
 //! | [`apps`] | runs apps, moves their volumes and forwards their ports |
 //! | [`archive`] | packs and unpacks the tar archives of `bramble app cp` |
 //! | [`engine`] | runs replicas as containers or processes |
@@ -46,6 +47,7 @@ mod leader;
 pub mod machine;
 mod publish;
 pub mod replicas;
+pub mod runs;
 pub mod updates;
 
 pub use agent::{Agent, AgentError, LeaveHandle};

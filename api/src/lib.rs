@@ -48,6 +48,7 @@ pub mod packages;
 pub mod portal;
 pub mod power;
 pub mod proxy;
+pub mod runs;
 pub mod sandboxes;
 pub mod schedule;
 pub mod secrets;

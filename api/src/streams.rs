@@ -40,6 +40,12 @@ pub enum Kind {
     Exit = 5,
     /// Keeps an idle connection open. Kinds from later versions are read as this one.
     Heartbeat = 6,
+    /// A picture, a pin or another event of a [console run](crate::runs), as JSON.
+    Event = 7,
+    /// The number of a run's next frame of output, in decimal.
+    Position = 8,
+    /// Used only between a node and a run's watchdog.
+    Control = 9,
 }
 
 impl Kind {
@@ -61,6 +67,9 @@ impl Kind {
             3 => Self::InputEnd,
             4 => Self::Resize,
             5 => Self::Exit,
+            7 => Self::Event,
+            8 => Self::Position,
+            9 => Self::Control,
             _ => Self::Heartbeat,
         };
         match usize::try_from(u32::from_be_bytes(length)) {

@@ -24,6 +24,7 @@
 //! - [`queue`]: queued calls, schedules and MQTT topics
 //! - [`kv`]: the key-value store
 //! - [`helpers`]: calls and MQTT messages that functions send
+//! - [`runs`]: console runs
 //! - [`settings`]: settings for the whole bramble
 //! - [`backup`]: the contents of a backup, and restoring it
 //! - [`updates`]: rolling updates of Bramble itself
@@ -49,6 +50,7 @@ pub mod packages;
 pub mod placement;
 pub mod queue;
 mod roles;
+pub mod runs;
 pub mod sealed;
 pub mod settings;
 pub mod state;

@@ -31,6 +31,7 @@ use crate::{
     packages::Packages,
     placement,
     queue::Queue,
+    runs::Runs,
     settings::Settings,
     updates::Updates,
     views::Views,
@@ -54,6 +55,7 @@ pub(crate) struct Features {
     lessons: Lessons,
     packages: Packages,
     names: Names,
+    runs: Runs,
     settings: Settings,
     updates: Updates,
     config: ControllerConfig,
@@ -83,8 +85,9 @@ impl Features {
             functions: Functions::new(&bramble, auth, &vault, bulk, &queue, &packages, &config.catalogue),
             kv: KeyValueStore::new(&bramble),
             leader: Leader::new(&bramble, &vault, bulk),
-            lessons: Lessons::new(&bramble, auth, &access.limiter),
+            lessons: Lessons::new(&bramble, auth, &access.limiter, &packages),
             names: Names::new(&bramble),
+            runs: Runs::new(&bramble, auth, bulk, gateway),
             settings: Settings::new(&bramble, &vault),
             updates: Updates::new(&bramble, bulk),
             views: Views::new(&bramble, auth, bulk, &nodes.waiting),
@@ -120,6 +123,7 @@ impl Features {
             self.lessons.routes(),
             self.packages.routes(),
             jobs::routes(&self.bramble),
+            self.runs.routes(),
         ];
         http::with_common_routes(routes.into_iter().flatten().collect())
     }
@@ -152,6 +156,7 @@ impl Features {
             self.queue.node_routes(),
             self.packages.node_routes(),
             jobs::node_routes(&self.bramble, &self.access.auth),
+            self.runs.node_routes(),
         ];
         routes.into_iter().flatten().collect()
     }

@@ -11,7 +11,7 @@
 //!
 //! | modules | purpose |
 //! | --- | --- |
-//! | `placement`, `doctor` | scaling, sleep, and checking whether a deployment fits; the nodes' self-test |
+//! | `placement`, `doctor`, `runs` | scaling, sleep, and checking whether a deployment fits; the nodes' self-test; console runs |
 //! | `functions`, `backup`, `views` | deployments, images, secrets and source code; backups; live data, the projector and metrics |
 //! | `nodes`, `queue`, `lessons`, `packages` | membership and recovery; queued calls, schedules and MQTT; lessons; Python packages |
 //! | `access`, `clocks`, `kv`, `names`, `settings`, `updates` | users and namespaces; setting clocks; the key-value store; the `.local` name; bramble-wide settings; new versions |
@@ -45,6 +45,7 @@ mod outbound;
 mod packages;
 mod placement;
 mod queue;
+mod runs;
 mod settings;
 mod updates;
 mod views;

@@ -22,6 +22,7 @@ mod prober;
 mod reasons;
 pub(crate) mod reconciler;
 pub(crate) mod renewal;
+pub(crate) mod runs;
 pub(crate) mod sleep;
 mod starts;
 #[cfg(test)]
@@ -94,6 +95,7 @@ pub struct Replicas {
 struct Known {
     actual: Actual,
     history: History,
+    runs: runs::RunCounts,
 }
 
 impl Replicas {
@@ -168,7 +170,7 @@ impl Replicas {
     /// Records that the engine is unreachable. This invalidates the listing, and replicas are not blamed for failures.
     pub fn lost_sight(&mut self) {
         if std::mem::take(&mut self.looked) {
-            for Known { actual, history } in self.known.values_mut() {
+            for Known { actual, history, .. } in self.known.values_mut() {
                 history.engine_lost(actual);
             }
         }
@@ -285,6 +287,7 @@ impl Replicas {
     /// Returns the steps that are due and marks them as started. Each must be reported to [`Self::ended`]. There are no
     /// steps until both a listing and orders have arrived, so a disconnected node leaves its replicas running.
     pub fn steps(&mut self, now: Now) -> Vec<Step> {
+        self.wait_for_runs(now);
         let Some(wanted) = self.wanted.as_ref().filter(|_| self.looked) else {
             return Vec::new();
         };
@@ -333,7 +336,7 @@ impl Replicas {
         self.known
             .iter()
             .filter(|(_, known)| known.actual.busy.is_none())
-            .filter_map(|(replica, Known { actual, history })| {
+            .filter_map(|(replica, Known { actual, history, .. })| {
                 let retry = (actual.retry_at > now).then_some(actual.retry_at);
                 let drained = match &actual.seen {
                     Some(seen) if !wanted.replicas.contains_key(replica) => {

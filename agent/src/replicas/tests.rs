@@ -251,6 +251,17 @@ fn a_stopping_replica_gets_no_more_invocations() {
 }
 
 #[test]
+fn draining_waits_for_console_runs() {
+    let mut world = World::with_r1_ready();
+    world.order(&[]);
+    for (claims, stops) in [(1, 0), (0, 1)] {
+        world.replicas.known.get_mut(&R1).unwrap().runs.claims = claims;
+        world.wait(s(600));
+        assert_eq!(world.pass().len(), stops);
+    }
+}
+
+#[test]
 fn draining_waits_a_limited_time_for_invocations_in_flight() {
     let mut world = World::with_r1_ready();
     world.order(&[]);

@@ -11,3 +11,4 @@ mod jobs;
 mod newer;
 #[path = "../released/mod.rs"]
 mod released;
+mod runs;

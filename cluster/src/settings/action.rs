@@ -2,7 +2,10 @@
 
 use std::{fmt, sync::Arc};
 
-use api::{gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, message, names::LocalName};
+use api::{
+    gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, message, names::LocalName,
+    runs::RunLimits,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -60,6 +63,11 @@ pub enum SettingsAction {
         /// The limits.
         limits: JobLimits,
     },
+    /// Set the limits for console runs.
+    SetRunLimits {
+        /// The limits.
+        limits: RunLimits,
+    },
     /// Set the bramble's `.local` name.
     SetLocalName {
         /// The name, or `None` to use the one on the SD cards.
@@ -82,6 +90,7 @@ impl FeatureAction for SettingsAction {
             Self::SetShowCode { code } => change.set_show_code(code),
             Self::ChangeHttps { change: how } => change.change_https(how),
             Self::SetJobLimits { limits } => change.set_job_limits(limits),
+            Self::SetRunLimits { limits } => change.set_run_limits(limits),
             Self::SetLocalName { name } => change.set_local_name(name),
         }
         Ok(())
@@ -91,7 +100,7 @@ impl FeatureAction for SettingsAction {
         Requirement::global(match self {
             Self::SetSleep { .. } => Permission::ChangeFunctions,
             Self::SetShowCode { .. } => Permission::Teach,
-            Self::SetJobLimits { .. } => Permission::ChangeNamespaces,
+            Self::SetJobLimits { .. } | Self::SetRunLimits { .. } => Permission::ChangeNamespaces,
             Self::SetLights { .. }
             | Self::SetGateway { .. }
             | Self::SetStickBackups { .. }
@@ -113,7 +122,7 @@ impl FeatureAction for SettingsAction {
             | Self::SetShowCode { .. }
             | Self::ChangeHttps { .. } => Release::V0_6,
             Self::SetJobLimits { .. } => Release::V0_7,
-            Self::SetLocalName { .. } => Release::V0_8,
+            Self::SetRunLimits { .. } | Self::SetLocalName { .. } => Release::V0_8,
         }
     }
 }
@@ -133,6 +142,7 @@ impl fmt::Display for SettingsAction {
             Self::SetTimeZone { .. } => f.write_str("set the time zone"),
             Self::SetLocalName { .. } => f.write_str("set the name on the local network"),
             Self::SetJobLimits { .. } => f.write_str("set the limits for jobs"),
+            Self::SetRunLimits { .. } => f.write_str("set the limits for console runs"),
             Self::SetShowCode { code: Some(_) } => f.write_str("create a projector link"),
             Self::SetShowCode { code: None } => f.write_str("revoke the projector link"),
             Self::ChangeHttps { change } => f.write_str(match change {
@@ -282,6 +292,16 @@ impl Change<'_> {
                 None,
                 message!("jobs.limits-changed", "The limits for jobs were changed."),
             );
+        }
+    }
+
+    pub(crate) fn set_run_limits(&mut self, limits: RunLimits) {
+        if std::mem::replace(&mut self.state.settings.run_limits, limits) != limits {
+            let text = message!(
+                "runs.limits-changed",
+                "The time limit for console runs was changed."
+            );
+            self.record(None, None, text);
         }
     }
 

@@ -10,7 +10,8 @@ pub mod sticks;
 
 pub use action::SettingsAction;
 use api::{
-    gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, names::LocalName, settings::DEFAULT_NAME,
+    gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, names::LocalName, runs::RunLimits,
+    settings::DEFAULT_NAME,
 };
 use https::Https;
 pub use saved::SavedSetting;
@@ -44,6 +45,8 @@ pub(crate) struct Settings {
     pub(crate) https: Https,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) job_limits: JobLimits,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) run_limits: RunLimits,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) local_name: Option<LocalName>,
     /// Whether the founder allowed automatic renaming. A 0.7 controller drops the flag, which only prevents that.
@@ -59,7 +62,7 @@ impl Settings {
     /// Returns the oldest version of the state's format that can hold these settings.
     pub(crate) fn format_version(&self) -> u32 {
         let strings = [&self.portal_name, &self.time_zone, &self.show_code];
-        if self.local_name.is_some() {
+        if self.local_name.is_some() || !is_default(&self.run_limits) {
             7
         } else if !is_default(&self.job_limits) {
             6
@@ -130,6 +133,11 @@ impl State {
     /// The limits for jobs.
     pub fn job_limits(&self) -> JobLimits {
         self.settings.job_limits
+    }
+
+    /// The limits for console runs.
+    pub fn run_limits(&self) -> RunLimits {
+        self.settings.run_limits
     }
 
     /// The gateway settings.

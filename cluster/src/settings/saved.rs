@@ -5,7 +5,10 @@
 
 use std::{fmt, mem::discriminant};
 
-use api::{Message, ToMessage, gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, message};
+use api::{
+    Message, ToMessage, gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, message,
+    runs::RunLimits,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -36,6 +39,8 @@ pub enum SavedSetting {
     Certificate(SealedChain),
     /// The limits for jobs.
     JobLimits(JobLimits),
+    /// The limits for console runs.
+    RunLimits(RunLimits),
 }
 
 impl SavedSetting {
@@ -53,6 +58,7 @@ impl SavedSetting {
             settings.time_zone.map(Self::TimeZone),
             settings.https.given.map(Self::Certificate),
             (!super::is_default(&settings.job_limits)).then_some(Self::JobLimits(settings.job_limits)),
+            (!super::is_default(&settings.run_limits)).then_some(Self::RunLimits(settings.run_limits)),
         ];
         all.into_iter().flatten()
     }
@@ -73,6 +79,7 @@ impl SavedSetting {
             | Self::TimeZone(_)
             | Self::Certificate(_) => Release::V0_6,
             Self::JobLimits(_) => Release::V0_7,
+            Self::RunLimits(_) => Release::V0_8,
         }
     }
 
@@ -87,6 +94,7 @@ impl SavedSetting {
             Self::TimeZone(zone) => change.set_time_zone(Some(zone)),
             Self::Certificate(given) => change.change_https(HttpsChange::Given(Some(given))),
             Self::JobLimits(limits) => change.set_job_limits(limits),
+            Self::RunLimits(limits) => change.set_run_limits(limits),
         }
     }
 }
@@ -102,6 +110,7 @@ impl ToMessage for SavedSetting {
             Self::TimeZone(_) => message!("backup.item-time-zone", "the time zone"),
             Self::Certificate(_) => message!("backup.item-certificate", "the HTTPS certificate"),
             Self::JobLimits(_) => message!("jobs.limits-in-backup", "the limits for jobs"),
+            Self::RunLimits(_) => message!("runs.limits-in-backup", "the time limit for console runs"),
         }
     }
 }

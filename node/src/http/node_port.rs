@@ -4,7 +4,7 @@ use std::{convert::Infallible, sync::Arc};
 
 use agent::{
     Agent, MachineClock, Members, apps::Apps, backup::Sticks, doctor::Doctor, images::ImagePort,
-    replicas::logs::Logs, updates::Updates,
+    replicas::logs::Logs, runs::Runs, updates::Updates,
 };
 use anyhow::Result;
 use api::{
@@ -48,6 +48,7 @@ pub(crate) struct NodePort {
     apps: Apps,
     images: ImagePort,
     logs: Logs,
+    runs: Runs,
     updates: Updates,
     sticks: Sticks,
     doctor: Doctor,
@@ -69,6 +70,7 @@ impl NodePort {
             apps: agent.apps(),
             images: agent.images(),
             logs: agent.logs(),
+            runs: agent.runs(),
             updates,
             sticks: agent.sticks(),
             doctor: agent.doctor(),
@@ -118,6 +120,12 @@ impl NodePort {
         }
         if path.starts_with(api::apps::sync::NODE_PREFIX) {
             return Ok(Box::pin(self.apps.answer(peer, request)).await);
+        }
+        if path == api::runs::NODE_PATH {
+            if !self.gateway.routes().controllers.contains(&peer) {
+                return Ok(empty(StatusCode::FORBIDDEN));
+            }
+            return Ok(Box::pin(self.runs.respond(request)).await);
         }
         if path == METRICS_PATH {
             return Ok(match self.gateway.routes().controllers.contains(&peer) {

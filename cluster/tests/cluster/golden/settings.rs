@@ -142,6 +142,17 @@ fn the_limits_for_jobs_are_stored_and_restored() {
 }
 
 #[test]
+fn the_limits_for_console_runs_are_stored_and_restored() {
+    let limits = api::runs::RunLimits { time_limit_s: 90 };
+    let action = Action::Settings(SettingsAction::SetRunLimits { limits });
+    let state = after([action.clone()]);
+    matches_golden("command-set-run-limits", &Command::by_user("ada", AT, action));
+    matches_golden("state-run-limits", &state);
+    assert_eq!(state.version(), 7);
+    assert_eq!(after([restore(&state)]).run_limits(), limits);
+}
+
+#[test]
 fn the_local_name_is_stored_and_sent_to_nodes_but_not_backed_up() {
     let name = Some(api::names::LocalName {
         name: "bramble-2".to_owned(),

@@ -1,0 +1,65 @@
+//! The effects of console runs on their replicas.
+
+use api::ReplicaId;
+
+use super::{Known, LAST_GENERATION, Replicas, handles::SharedReplicas, plan::Now};
+
+/// Calls [`crate::engine::Engine::set_low_priority`].
+pub(crate) type SetPriority = Box<dyn Fn(&str, bool) + Send + Sync>;
+
+/// The console runs of one replica.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RunCounts {
+    pub(super) claims: u32,
+    low_priority: u32,
+}
+
+/// Undoes a change when it is dropped.
+struct Undo<F: Fn()>(F);
+
+impl<F: Fn()> Drop for Undo<F> {
+    fn drop(&mut self) {
+        self.0();
+    }
+}
+
+impl Replicas {
+    /// Restarts the draining of replicas that have runs. The leader stops a run if its replica cannot wait.
+    pub(super) fn wait_for_runs(&mut self, now: Now) {
+        if self.generation() != Some(LAST_GENERATION) {
+            for known in self.known.values_mut().filter(|known| known.runs.claims > 0) {
+                known.actual.unwanted_since = known.actual.unwanted_since.and(Some(now));
+            }
+        }
+    }
+}
+
+impl SharedReplicas {
+    /// Calls `count` with 1 now, and with -1 when the result is dropped.
+    fn counted(&self, replica: ReplicaId, count: impl Fn(&mut Known, i32) + Send) -> impl Send {
+        let apply = move |step| {
+            if let Some(known) = self.lock().known.get_mut(&replica) {
+                count(known, step);
+            }
+        };
+        apply(1);
+        Undo(move || apply(-1))
+    }
+
+    /// Keeps a replica running until the result is dropped, even if its function is scaled down or rebalanced.
+    pub(crate) fn claim(&self, replica: ReplicaId) -> impl Send {
+        self.counted(replica, |known, step| {
+            known.runs.claims = known.runs.claims.saturating_add_signed(step);
+        })
+    }
+
+    /// Lets other replicas use the CPU first, until the result is dropped.
+    pub(crate) fn lower_priority(&self, replica: ReplicaId, set: &SetPriority) -> impl Send {
+        self.counted(replica, move |known, step| {
+            known.runs.low_priority = known.runs.low_priority.saturating_add_signed(step);
+            if let Some(seen) = &known.actual.seen {
+                set(&seen.run, known.runs.low_priority > 0);
+            }
+        })
+    }
+}

@@ -1,0 +1,210 @@
+//! Takes a run from its start to its result, and keeps the leader informed.
+
+use std::{future::pending, sync::Arc, time::Duration};
+
+use api::{
+    Message, ReplicaId, ToMessage as _, message,
+    runs::{NewRun, REPORT_PATH, Report, RunExit, RunKey, RunLimits, Verdict},
+    source::RunFiles,
+    streams::Exit,
+    versioned::{decode, encode},
+};
+use bytes::Bytes;
+use gateway::RunCall;
+use http::Request;
+use http_body_util::{BodyExt as _, Limited};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    sync::mpsc,
+    time::{Instant, sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+use transport::{
+    Peer,
+    frames::{self, Frames},
+};
+
+use super::{
+    Host,
+    run::{Batch, Run, expiry},
+    session::{self, Ending},
+};
+
+/// The interval between reports, and the time limit for one.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+const REPORT_PATIENCE: Duration = Duration::from_secs(3);
+
+/// How long a watchdog may take to stop a program, and then to send its files.
+const WATCHDOG_PATIENCE: Duration = Duration::from_secs(60);
+
+/// The exit codes of a program that Ctrl+C has interrupted, and of one that was killed.
+const INTERRUPTED: u16 = 130;
+const KILLED: u16 = 137;
+
+pub(super) struct Lifecycle {
+    pub(super) host: Arc<Host>,
+    pub(super) run: Arc<Run>,
+    pub(super) key: RunKey,
+    pub(super) replica: ReplicaId,
+    pub(super) request: NewRun,
+    pub(super) limits: RunLimits,
+}
+
+impl Lifecycle {
+    pub(super) async fn execute(
+        &self,
+        watchdog: impl AsyncRead + AsyncWrite,
+        call: RunCall,
+        input: mpsc::Receiver<Batch>,
+    ) {
+        let (reader, writer) = tokio::io::split(watchdog);
+        let (mut frames, ended) = (frames::read(reader), CancellationToken::new());
+        let _claim = self.host.replicas.claim(self.replica);
+        let work = async {
+            let _ended = ended.drop_guard_ref();
+            let send = async {
+                _ = session::send(&self.run, &self.request, input, writer).await;
+                pending().await
+            };
+            let give_up = async {
+                // A program that is stopping gets its usual priority back, so that it can finish in time.
+                let priority = self
+                    .host
+                    .replicas
+                    .lower_priority(self.replica, &self.host.set_priority);
+                self.run.stopping.cancelled().await;
+                drop(priority);
+                sleep(WATCHDOG_PATIENCE).await;
+            };
+            let ending = tokio::select! {
+                ending = session::receive(&self.run, &mut frames) => ending,
+                never = send => never,
+                () = give_up => Err(session::lost()),
+            };
+            self.conclude(ending, frames, call).await
+        };
+        let (exit, ()) = tokio::join!(work, self.monitor(&ended));
+        // The user's share is free by now, so the client can start another run at once.
+        self.run.state.send_modify(|state| state.exit = Some(exit));
+    }
+
+    /// Keeps the program's files, and returns its result.
+    async fn conclude(
+        &self,
+        ending: Result<Ending, Message>,
+        frames: Frames<impl AsyncRead + Unpin>,
+        call: RunCall,
+    ) -> RunExit {
+        let stopped = self.run.stopping.is_cancelled();
+        let mut problems = Vec::from_iter(self.run.state.borrow().stop_reason.clone());
+        let (code, failure, version) = match ending {
+            Ok(Ending { code, failure }) => {
+                if code == KILLED && !stopped {
+                    problems.push(message!(
+                        "runs.killed",
+                        "the program was killed, probably because it ran out of memory"
+                    ));
+                }
+                (code, failure, self.keep_files(frames, code, &mut problems).await)
+            }
+            Err(problem) => {
+                problems.push(problem);
+                (KILLED, None, None)
+            }
+        };
+        let has_failed = !stopped && code != 0 && code != INTERRUPTED;
+        call.finish(has_failed.then(|| failure.unwrap_or_default()));
+        let error = problems
+            .into_iter()
+            .reduce(|first, next| Message::join("; ", [first, next]));
+        let exit = Exit {
+            code,
+            error: error.map(Into::into),
+        };
+        RunExit {
+            exit,
+            stopped,
+            version,
+        }
+    }
+
+    /// Returns the new version of the source code, if there is one.
+    async fn keep_files(
+        &self,
+        mut frames: Frames<impl AsyncRead + Unpin>,
+        code: u16,
+        problems: &mut Vec<Message>,
+    ) -> Option<u64> {
+        let collected = timeout(WATCHDOG_PATIENCE, session::collect(&mut frames)).await;
+        drop(frames);
+        let collected = collected.unwrap_or_else(|_| Err(session::lost()));
+        let mut files = collected.map_err(|problem| problems.push(problem)).ok()?;
+        problems.extend(files.skipped);
+        // A file that was still open has lost its buffered contents, and must not replace the saved one.
+        let is_unflushed =
+            |content: &Option<Vec<u8>>| code == KILLED && content.as_ref().is_some_and(Vec::is_empty);
+        if let Some((name, _)) = files
+            .changes
+            .extract_if(.., |_, content| is_unflushed(content))
+            .last()
+        {
+            problems.push(message!(
+                "runs.file-unfinished",
+                "the changes to `{name}` were not kept, because the program was killed before it had written the file",
+                name
+            ));
+        }
+        if files.changes.is_empty() {
+            return None;
+        }
+        let kept = self.host.keeper.keep(RunFiles {
+            function: self.key.function.clone(),
+            user: self.key.user.clone(),
+            base: files.base,
+            changes: files.changes,
+        });
+        let kept = kept.await;
+        problems.extend(kept.problem.map(|problem| problem.message()));
+        kept.version
+    }
+
+    /// Stops the run when a limit or the leader says so. Without a leader, it keeps running.
+    async fn monitor(&self, ended: &CancellationToken) {
+        let began = Instant::now();
+        while ended.run_until_cancelled(sleep(REPORT_INTERVAL)).await.is_some() {
+            let order = self.report(false).await;
+            let silence = self.run.state.borrow().last_contact.elapsed();
+            if let Some(reason) = order.or_else(|| expiry(self.limits, began.elapsed(), silence)) {
+                self.run.stop(Some(reason));
+            }
+        }
+        self.report(true).await;
+    }
+
+    /// Returns the leader's reason to stop the run, if it has one.
+    async fn report(&self, ended: bool) -> Option<Message> {
+        let leader = {
+            let routes = self.host.gateway.routes();
+            let id = routes.leader?;
+            Peer {
+                id,
+                address: *routes.nodes.get(&id)?,
+            }
+        };
+        let report = encode(&Report {
+            key: self.key.clone(),
+            replica: self.replica,
+            ended,
+        });
+        let exchange = async {
+            let request = Request::post(REPORT_PATH).body(Bytes::from(report).into()).ok()?;
+            let response = self.host.client.request(leader, request).await.ok()?;
+            let body = Limited::new(response.into_body(), 16 << 10)
+                .collect()
+                .await
+                .ok()?;
+            decode::<Verdict>(&body.to_bytes()).ok()?.stop
+        };
+        Some(timeout(REPORT_PATIENCE, exchange).await.ok()??.message())
+    }
+}

@@ -1,0 +1,195 @@
+//! Hosts the console runs of this node's replicas. The controller has authorised each request.
+//!
+//! | Module | Purpose |
+//! | --- | --- |
+//! | `lifecycle` | takes a run from its start to its result |
+//! | `run`, `backlog` | serve its client |
+//! | `session` | talks to its replica's watchdog |
+
+mod backlog;
+mod lifecycle;
+mod run;
+mod session;
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, Mutex, MutexGuard, OnceLock},
+    time::Duration,
+};
+
+use api::{
+    Message, ReplicaId,
+    apps::sync::Reason,
+    message,
+    runs::{MAX_REQUEST_BYTES, NewRun, NodeRequest, Operation, RunKey, RunLimits, not_found},
+    versioned::decode,
+};
+use bytes::Bytes;
+use gateway::{Body, Gateway};
+use http::{Request, Response, StatusCode};
+use http_body_util::{BodyExt as _, Limited};
+use hyper::body::Incoming;
+use hyper_util::rt::TokioIo;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use transport::{Client, frames};
+
+use crate::{
+    files::Keeper,
+    replicas::{handles::SharedReplicas, runs::SetPriority},
+};
+use lifecycle::Lifecycle;
+use run::{ABSENCE, Run};
+
+/// The most runs on one node, including ended ones whose clients may still reconnect.
+const MAX_RUNS: usize = 64;
+
+/// How long one attempt to start waits for a sleeping replica. The leader's reservation for the run lasts longer.
+const WAKE_PATIENCE: Duration = Duration::from_secs(8);
+
+type Refusal = (StatusCode, Message);
+
+/// What runs need from the rest of the agent.
+pub(crate) struct Host {
+    pub(crate) gateway: Gateway,
+    pub(crate) client: Client,
+    pub(crate) keeper: Keeper,
+    pub(crate) replicas: SharedReplicas,
+    pub(crate) set_priority: SetPriority,
+    pub(crate) stop: CancellationToken,
+}
+
+/// This node's console runs. Clones share them.
+#[derive(Clone, Default)]
+pub struct Runs {
+    host: Arc<OnceLock<Arc<Host>>>,
+    all: Arc<Mutex<BTreeMap<RunKey, Arc<Run>>>>,
+}
+
+impl fmt::Debug for Runs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Runs").finish_non_exhaustive()
+    }
+}
+
+impl Runs {
+    pub(crate) fn host_with(&self, host: Host) {
+        _ = self.host.set(Arc::new(host));
+    }
+
+    fn all(&self) -> MutexGuard<'_, BTreeMap<RunKey, Arc<Run>>> {
+        self.all.lock().expect("the lock is not poisoned")
+    }
+
+    /// Handles a controller's [`NodeRequest`].
+    pub async fn respond(&self, request: Request<Incoming>) -> Response<Body> {
+        self.handle(request).await.unwrap_or_else(|(status, message)| {
+            let json = serde_json::to_vec(&Reason::from(message)).unwrap_or_default();
+            let mut response = Response::new(Body::from(Bytes::from(json)));
+            *response.status_mut() = status;
+            response
+        })
+    }
+
+    async fn handle(&self, mut request: Request<Incoming>) -> Result<Response<Body>, Refusal> {
+        let upgrade = hyper::upgrade::on(&mut request);
+        let body = Limited::new(request.into_body(), 2 * MAX_REQUEST_BYTES)
+            .collect()
+            .await;
+        let body = body.unwrap_or_default().to_bytes();
+        let (head, input) = body.split_at(
+            body.iter()
+                .position(|byte| *byte == b'\n')
+                .map_or(0, |end| end + 1),
+        );
+        let NodeRequest { key, operation } =
+            decode(head).map_err(|error| (StatusCode::BAD_REQUEST, Message::from(error.to_string())))?;
+        let found = self
+            .all()
+            .get(&key)
+            .cloned()
+            .ok_or_else(|| (StatusCode::NOT_FOUND, not_found()));
+        match operation {
+            Operation::Start { replica, run, limits } => self.start(key, replica, run, limits).await?,
+            Operation::Input { sequence } => found?.input(sequence, input).await?,
+            Operation::Stop => found?.stop(None),
+            Operation::Follow { from } => {
+                let run = found?;
+                tokio::spawn(async move {
+                    if let Ok(client) = upgrade.await {
+                        run.follow(from, TokioIo::new(client)).await;
+                    }
+                });
+                return Ok(frames::accept(Body::empty()));
+            }
+        }
+        Ok(Response::new(Body::empty()))
+    }
+
+    async fn start(
+        &self,
+        key: RunKey,
+        replica: ReplicaId,
+        request: NewRun,
+        limits: RunLimits,
+    ) -> Result<(), Refusal> {
+        // The controller tries again after this status.
+        let not_ready = || (StatusCode::TOO_EARLY, Message::default());
+        let host = self.host.get().ok_or_else(not_ready)?.clone();
+        let opened = timeout(
+            WAKE_PATIENCE,
+            host.gateway.open_run(
+                &key.function,
+                replica,
+                request.version.unwrap_or_default(),
+                WAKE_PATIENCE,
+            ),
+        )
+        .await;
+        let (watchdog, call) = opened.ok().flatten().ok_or_else(not_ready)?;
+        let (run, input) = Run::new();
+        let (run, runs) = (Arc::new(run), self.clone());
+        self.insert(&key, &run)?;
+        tokio::spawn(host.stop.clone().run_until_cancelled_owned(async move {
+            let lifecycle = Lifecycle {
+                host,
+                run,
+                key: key.clone(),
+                replica,
+                request,
+                limits,
+            };
+            Box::pin(lifecycle.execute(watchdog, call, input)).await;
+            drop(lifecycle);
+            sleep(ABSENCE).await;
+            forget(&mut runs.all(), &key);
+        }));
+        Ok(())
+    }
+
+    fn insert(&self, key: &RunKey, run: &Arc<Run>) -> Result<(), Refusal> {
+        let mut all = self.all();
+        if all.len() >= MAX_RUNS {
+            let ended = all.iter().filter(|(_, run)| run.has_ended());
+            let Some((oldest, _)) = ended.min_by_key(|(_, run)| run.state.borrow().last_contact) else {
+                let text = message!(
+                    "runs.node-full",
+                    "the function's Pi is already running {limit} programs; try again when one has finished",
+                    limit = MAX_RUNS
+                );
+                return Err((StatusCode::TOO_MANY_REQUESTS, text));
+            };
+            let oldest = oldest.clone();
+            forget(&mut all, &oldest);
+        }
+        all.insert(key.clone(), run.clone());
+        Ok(())
+    }
+}
+
+fn forget(all: &mut BTreeMap<RunKey, Arc<Run>>, key: &RunKey) {
+    if let Some(run) = all.remove(key) {
+        run.state.borrow().follower.cancel();
+    }
+}

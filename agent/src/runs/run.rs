@@ -1,0 +1,240 @@
+//! The side of a run that faces its client: input, output and the decision to stop.
+
+use std::{io, time::Duration};
+
+use api::{
+    Message, message,
+    runs::{RunExit, RunLimits},
+    streams::{Kind, TerminalSize},
+};
+use bytes::{Bytes, BytesMut};
+use http::StatusCode;
+use tokio::{
+    io::{AsyncWrite, AsyncWriteExt as _},
+    sync::{Mutex, mpsc, watch},
+    time::{Instant, timeout},
+};
+use tokio_util::{codec::Decoder as _, sync::CancellationToken};
+use transport::frames::{self, Codec};
+
+use super::{Refusal, backlog::Backlog};
+
+/// How long a run continues without a request from its client.
+pub(super) const ABSENCE: Duration = Duration::from_secs(120);
+
+const HEARTBEAT: Duration = Duration::from_secs(5);
+
+/// The number of chunks of input that may be waiting for the program, and how long a further request waits.
+const MAX_UNREAD: usize = 4;
+const INPUT_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Frames for the watchdog.
+pub(super) type Batch = Vec<(Kind, Bytes)>;
+
+#[derive(Debug)]
+pub(super) struct Run {
+    pub(super) state: watch::Sender<State>,
+    /// Cancelled when the program must stop.
+    pub(super) stopping: CancellationToken,
+    /// The number of the last request with input, and the queue for it.
+    input: Mutex<(u64, mpsc::Sender<Batch>)>,
+}
+
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) backlog: Backlog,
+    pub(super) unread: usize,
+    pub(super) exit: Option<RunExit>,
+    /// Why the run was stopped, unless its user stopped it.
+    pub(super) stop_reason: Option<Message>,
+    pub(super) last_contact: Instant,
+    /// Ends the current stream of output. A run has only one.
+    pub(super) follower: CancellationToken,
+}
+
+/// Returns the reason why a run of this `age`, whose client has been silent for this long, must stop.
+pub(super) fn expiry(limits: RunLimits, age: Duration, silence: Duration) -> Option<Message> {
+    if age.as_secs() >= limits.time_limit_s.into() {
+        return Some(message!(
+            "runs.time-limit",
+            "the program was stopped at the time limit of {seconds} s; an admin can raise the limit in Settings",
+            seconds = limits.time_limit_s
+        ));
+    }
+    (silence >= ABSENCE).then(|| {
+        message!(
+            "runs.abandoned",
+            "the program was stopped because its console was disconnected for two minutes"
+        )
+    })
+}
+
+/// Converts a client's frames to the watchdog's. Returns `None` if any is invalid.
+fn parse_input(body: &[u8]) -> Option<Batch> {
+    let (mut rest, mut batch) = (BytesMut::from(body), Batch::new());
+    while !rest.is_empty() {
+        let (kind, payload) = Codec.decode(&mut rest).ok()??;
+        match kind {
+            Kind::Input | Kind::InputEnd => batch.push((kind, payload)),
+            Kind::Event if !payload.contains(&b'\n') => batch.push((kind, payload)),
+            Kind::Resize => {
+                let TerminalSize { rows, columns } = serde_json::from_slice(&payload).ok()?;
+                batch.push((Kind::Control, format!("resize {rows} {columns}").into()));
+            }
+            Kind::Heartbeat => {}
+            _ => return None,
+        }
+    }
+    Some(batch)
+}
+
+impl Run {
+    pub(super) fn new() -> (Self, mpsc::Receiver<Batch>) {
+        let (sender, receiver) = mpsc::channel(1);
+        let state = State {
+            backlog: Backlog::default(),
+            unread: 0,
+            exit: None,
+            stop_reason: None,
+            last_contact: Instant::now(),
+            follower: CancellationToken::new(),
+        };
+        let run = Self {
+            state: watch::Sender::new(state),
+            stopping: CancellationToken::new(),
+            input: Mutex::new((0, sender)),
+        };
+        (run, receiver)
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.state.borrow().exit.is_some()
+    }
+
+    pub(super) async fn until(&self, condition: impl FnMut(&State) -> bool) {
+        _ = self.state.subscribe().wait_for(condition).await;
+    }
+
+    pub(super) fn stop(&self, reason: Option<Message>) {
+        if !self.stopping.is_cancelled() {
+            self.state.send_modify(|state| state.stop_reason = reason);
+            self.stopping.cancel();
+        }
+    }
+
+    /// Queues all of a request's frames for the program, or none of them.
+    pub(super) async fn input(&self, sequence: Option<u64>, body: &[u8]) -> Result<(), Refusal> {
+        self.state
+            .send_modify(|state| state.last_contact = Instant::now());
+        let batch = parse_input(body).ok_or_else(|| {
+            let text = message!(
+                "runs.input-invalid",
+                "the body must consist of complete frames with input, its end, a terminal size or an event"
+            );
+            (StatusCode::BAD_REQUEST, text)
+        })?;
+        let chunks = batch
+            .iter()
+            .filter(|(kind, _)| matches!(kind, Kind::Input | Kind::InputEnd))
+            .count();
+        let queue = async {
+            let (last, sender) = &mut *self.input.lock().await;
+            if batch.is_empty() || sequence.is_some_and(|sequence| sequence <= *last) {
+                return;
+            }
+            self.until(|state| chunks == 0 || state.unread < MAX_UNREAD || state.exit.is_some())
+                .await;
+            if let Ok(slot) = sender.reserve().await {
+                self.state.send_modify(|state| state.unread += chunks);
+                slot.send(batch);
+            }
+            *last = sequence.unwrap_or(*last);
+        };
+        timeout(INPUT_PATIENCE, queue).await.map_err(|_| {
+            let text = message!(
+                "runs.input-full",
+                "the program has not read its earlier input yet; try again"
+            );
+            (StatusCode::SERVICE_UNAVAILABLE, text)
+        })
+    }
+
+    /// Sends the output from frame number `from`, until the run ends or another client takes over.
+    pub(super) async fn follow(&self, from: u64, client: impl AsyncWrite + Unpin) {
+        let replaced = CancellationToken::new();
+        self.state
+            .send_modify(|state| std::mem::replace(&mut state.follower, replaced.clone()).cancel());
+        replaced.run_until_cancelled(self.send_output(from, client)).await;
+    }
+
+    async fn send_output(&self, from: u64, mut client: impl AsyncWrite + Unpin) -> io::Result<()> {
+        let mut expected = None;
+        loop {
+            let (next, frame, exit) = {
+                let state = self.state.borrow();
+                let next = state.backlog.nearest(expected.unwrap_or(from));
+                (next, state.backlog.get(next), state.exit.clone())
+            };
+            if expected.replace(next) != Some(next) {
+                frames::write(&mut client, Kind::Position, next.to_string().as_bytes()).await?;
+            }
+            if let Some((kind, payload)) = frame {
+                frames::write(&mut client, kind, &payload).await?;
+                self.state.send_modify(|state| state.backlog.mark_sent(next));
+                expected = Some(next + 1);
+            } else if let Some(exit) = exit {
+                frames::write(&mut client, Kind::Exit, &serde_json::to_vec(&exit)?).await?;
+                return client.shutdown().await;
+            } else {
+                let news = self.until(|state| state.exit.is_some() || state.backlog.nearest(u64::MAX) > next);
+                if timeout(HEARTBEAT, news).await.is_err() {
+                    frames::write(&mut client, Kind::Heartbeat, &[]).await?;
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn frame(kind: Kind, payload: &str) -> Vec<u8> {
+        [&kind.header(payload.len()), payload.as_bytes()].concat()
+    }
+
+    #[test]
+    fn a_run_outlasts_a_short_absence_but_not_a_long_one_or_its_time_limit() {
+        let reason = |age, silence| {
+            expiry(
+                RunLimits::default(),
+                Duration::from_secs(age),
+                Duration::from_secs(silence),
+            )
+        };
+        assert_eq!(reason(1799, 90), None);
+        assert!(reason(200, 120).unwrap().contains("disconnected"));
+        assert!(reason(1800, 0).unwrap().contains("time limit"));
+    }
+
+    #[test]
+    fn clients_cannot_send_control_frames_or_partial_ones() {
+        assert_eq!(parse_input(&frame(Kind::Control, "stop ")), None);
+        assert_eq!(parse_input(&frame(Kind::Input, "hello")[..7]), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn repeated_input_is_ignored_and_unread_input_is_limited() {
+        let ((run, mut queue), typed) = (Run::new(), frame(Kind::Input, "a"));
+        for sequence in (1..).take(MAX_UNREAD) {
+            for is_new in [true, false] {
+                run.input(Some(sequence), &typed).await.unwrap();
+                assert_eq!(queue.try_recv().is_ok(), is_new);
+            }
+        }
+        assert_eq!(run.input(Some(9), &typed).await.unwrap_err().0, 503);
+        run.state.send_modify(|state| state.unread -= 1);
+        run.input(Some(9), &typed).await.unwrap();
+        assert!(queue.try_recv().is_ok());
+    }
+}

@@ -1,0 +1,132 @@
+//! Decides who may start a console run, where it runs, and when it must stop.
+
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{
+    FunctionName, Message, NodeId, ReplicaId, ToMessage as _, message,
+    runs::{Report, RunKey},
+};
+
+use crate::{
+    access::permissions::{Permission, allows},
+    state::{State, versions::Release},
+    time::Moment,
+};
+
+/// The number of runs that one user may have at once.
+const USER_SHARE: usize = 2;
+const ADMIN_SHARE: usize = 8;
+
+/// How long a run counts towards its user's share after its last report.
+const LEASE: Duration = Duration::from_secs(10);
+
+/// The runs that the leader has heard of recently. A new leader learns them from their reports.
+#[derive(Debug, Default)]
+pub struct ActiveRuns(BTreeMap<RunKey, Moment>);
+
+impl ActiveRuns {
+    /// Counts a new run.
+    ///
+    /// # Errors
+    /// Its user has no share left.
+    pub fn admit(&mut self, state: &State, key: &RunKey, now: Moment) -> Result<(), Message> {
+        self.0.retain(|_, heard| now.since(*heard) < LEASE);
+        let is_admin = allows(state, &key.user, Permission::Teach, None).is_ok();
+        let limit = if is_admin { ADMIN_SHARE } else { USER_SHARE };
+        if self.0.keys().filter(|other| other.user == key.user).count() >= limit {
+            return Err(message!(
+                "runs.share-used",
+                "you already have {limit} programs running; stop one, or wait two minutes if you have closed its console",
+                limit
+            ));
+        }
+        self.0.insert(key.clone(), now);
+        Ok(())
+    }
+
+    /// Stops counting a run.
+    pub fn release(&mut self, key: &RunKey) {
+        self.0.remove(key);
+    }
+
+    /// Records a report, and returns the reason why the run must stop, if it must.
+    pub fn report(&mut self, state: &State, report: &Report, now: Moment) -> Option<Message> {
+        if report.ended {
+            self.release(&report.key);
+            return None;
+        }
+        self.0.insert(report.key.clone(), now);
+        let RunKey { user, function, .. } = &report.key;
+        check_access(state, user, function)
+            .err()
+            .or_else(|| eviction(state, report))
+    }
+}
+
+/// Checks that `user` may have a console for `function` at the moment.
+///
+/// # Errors
+/// The user may not change the function, or its lesson is paused.
+pub fn check_access(state: &State, user: &str, function: &FunctionName) -> Result<(), Message> {
+    allows(
+        state,
+        user,
+        Permission::ChangeFunctions,
+        Some(function.namespace()),
+    )
+    .map_err(|denied| denied.message())?;
+    state
+        .suspension(function)
+        .map_or(Ok(()), |suspension| Err(suspension.message()))
+}
+
+/// Returns the reason why a run's replica cannot wait for it. One that is merely surplus drains until the run ends.
+fn eviction(state: &State, report: &Report) -> Option<Message> {
+    let function = state.function(&report.key.function);
+    let current = state.replica(report.replica).filter(|replica| {
+        function.is_some_and(|function| function.version == replica.version && function.wanted > 0)
+    });
+    let Some(replica) = current else {
+        return Some(message!(
+            "runs.function-changed",
+            "the program was stopped because its function was reconfigured, moved, switched off or deleted"
+        ));
+    };
+    state.node(replica.node)?.is_emptied().then(|| {
+        message!(
+            "runs.node-leaving",
+            "the program was stopped because {name} is being drained or switched off; run it again",
+            name = state.node_name(replica.node)
+        )
+    })
+}
+
+/// Chooses the replica for a run. Returns `None` while the function has no ready replica with its current settings.
+///
+/// # Errors
+/// All such replicas are on nodes that have no consoles.
+pub fn choose(state: &State, name: &FunctionName) -> Result<Option<(ReplicaId, NodeId)>, Message> {
+    let version = state.function(name).map(|function| function.version);
+    let mut result = Ok(None);
+    for (id, replica) in state.replicas_of(name) {
+        let is_ready = Some(replica.version) == version && state.is_serving(replica);
+        let Some(node) = state
+            .node(replica.node)
+            .filter(|node| is_ready && !node.is_emptied())
+        else {
+            continue;
+        };
+        if Release::of(&node.facts.version) >= Release::V0_8 {
+            return Ok(Some((id, replica.node)));
+        }
+        result = Err(message!(
+            "runs.needs-update",
+            "the console needs version 0.8 on the function's Pi; update {name} first",
+            name = node.facts.name
+        ));
+    }
+    result
+}

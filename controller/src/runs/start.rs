@@ -1,0 +1,132 @@
+//! Starts a run, once its function has a replica.
+
+use std::time::Duration;
+
+use api::{
+    FunctionName, NodeId, ReplicaId, message,
+    runs::{NewRun, Operation, RunKey, StartedRun},
+};
+use cluster::{
+    runs::{check_access, choose},
+    views::problem,
+};
+use http::StatusCode;
+use tokio::time::{sleep, timeout};
+
+use super::Runs;
+use crate::http::ApiError;
+
+/// How long a run waits for a replica.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The shortest and longest pause between attempts.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(250));
+
+pub(super) fn no_script(name: &str, namespace: &str) -> ApiError {
+    ApiError::not_found(message!(
+        "runs.no-source",
+        "there is no function {name}.{namespace} with source code; check the name, or call the function if it runs an image",
+        name,
+        namespace
+    ))
+}
+
+impl Runs {
+    pub(super) async fn start(
+        &self,
+        user: &str,
+        function: &FunctionName,
+        run: NewRun,
+    ) -> Result<StartedRun, ApiError> {
+        let attempts = async {
+            let (mut demand, mut pause) = (None, PAUSES.0);
+            loop {
+                let run = self.check(user, function, &run)?;
+                if let Some(place) = self.place(function)? {
+                    match self
+                        .start_at(place, user, function, run)
+                        .await
+                        .map_err(ApiError::into_parts)
+                    {
+                        // The program has certainly not started, or its Pi is gone.
+                        Err((StatusCode::TOO_EARLY | StatusCode::GONE, _)) => {}
+                        result => {
+                            return result.map_err(|(status, text)| ApiError::with_status(status, text));
+                        }
+                    }
+                }
+                demand = demand.or_else(|| self.gateway.demand(function));
+                sleep(pause).await;
+                pause = (pause * 5 / 4).min(PAUSES.1);
+            }
+        };
+        timeout(PATIENCE, attempts).await.unwrap_or_else(|_| {
+            Err(ApiError::unavailable(message!(
+                "runs.no-replica",
+                "the function did not become ready within a minute; check its status, and try again"
+            )))
+        })
+    }
+
+    /// Checks a request, and returns it with the newest version of the source code.
+    fn check(&self, user: &str, name: &FunctionName, run: &NewRun) -> Result<NewRun, ApiError> {
+        let state = self.bramble.state();
+        check_access(&state, user, name).map_err(ApiError::forbidden)?;
+        let source = state.function(name).and_then(|function| function.source.as_ref());
+        let newest = source
+            .ok_or_else(|| no_script(name.name(), name.namespace()))?
+            .version;
+        if let Some(version) = run.version.filter(|version| *version > newest) {
+            return Err(ApiError::not_found(message!(
+                "runs.version-not-found",
+                "version {version} of the source code has not been saved",
+                version
+            )));
+        }
+        Ok(NewRun {
+            version: Some(newest),
+            ..run.clone()
+        })
+    }
+
+    /// Returns a replica, or `None` if one is worth waiting for.
+    fn place(&self, function: &FunctionName) -> Result<Option<(ReplicaId, NodeId)>, ApiError> {
+        let state = self.bramble.state();
+        let place = choose(&state, function).map_err(ApiError::conflict)?;
+        if place.is_none()
+            && let Some(problem) = problem(
+                &state,
+                &self.bramble.memory(),
+                function,
+                self.bramble.clock.wall(),
+            )
+        {
+            return Err(ApiError::unavailable(problem));
+        }
+        Ok(place)
+    }
+
+    async fn start_at(
+        &self,
+        (replica, node): (ReplicaId, NodeId),
+        user: &str,
+        function: &FunctionName,
+        run: NewRun,
+    ) -> Result<StartedRun, ApiError> {
+        let key = RunKey {
+            id: format!("{node}-{:016x}", fastrand::u64(..)),
+            user: user.to_owned(),
+            function: function.clone(),
+        };
+        self.active()
+            .admit(&self.bramble.state(), &key, self.bramble.clock.now())
+            .map_err(|refusal| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, refusal))?;
+        let limits = self.bramble.state().run_limits();
+        let started = self
+            .relay(key.clone(), Operation::Start { replica, run, limits }, &[])
+            .await;
+        started.inspect_err(|_| self.active().release(&key))?;
+        let node = self.bramble.state().node_name(node);
+        Ok(StartedRun { id: key.id, node })
+    }
+}

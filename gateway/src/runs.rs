@@ -1,0 +1,78 @@
+//! Connects a console run to a local replica. The run counts as a call, which keeps its function awake.
+
+use std::time::Duration;
+
+use api::{FunctionName, ReplicaId};
+use http::{HeaderMap, Request, StatusCode, header};
+use hyper::{client::conn::http1::handshake, upgrade::Upgraded};
+use hyper_util::rt::TokioIo;
+
+use crate::{
+    Body, Gateway,
+    counters::{Call, Demand, LocalCall},
+    headers::TASK,
+    local::connect,
+};
+
+/// The protocol that a watchdog switches to for a run.
+const PROTOCOL: &str = "bramble-run";
+
+/// A run in progress.
+#[derive(Debug)]
+pub struct RunCall {
+    call: Call,
+    _here: LocalCall,
+}
+
+impl RunCall {
+    /// Records the run's result. A `failure` has the headers and body that a failed call would have had.
+    pub fn finish(mut self, failure: Option<(HeaderMap, String)>) {
+        let Some((headers, body)) = failure else {
+            return self.call.answered(StatusCode::OK);
+        };
+        let (status, counts) = (StatusCode::INTERNAL_SERVER_ERROR, self.call.counts());
+        let error = Gateway::describe_failure(status, &headers, body.as_bytes());
+        counts.last_error.record(error, counts.succeeded());
+        self.call.answered(status);
+    }
+}
+
+impl Gateway {
+    /// Asks the leader for a replica of `function` as a waiting call does, until the result is dropped.
+    pub fn demand(&self, function: &FunctionName) -> Option<Demand> {
+        let counts = self.0.table.load().find(&function.to_string())?.counts.clone();
+        let demand = Demand::new(counts);
+        self.0.wake.notify_one();
+        Some(demand)
+    }
+
+    /// Wakes this node's `replica`, and opens the connection for a run. Returns `None` if it is not ready for one,
+    /// or does not have this `version` of the source code yet.
+    pub async fn open_run(
+        &self,
+        function: &FunctionName,
+        replica: ReplicaId,
+        version: u64,
+        patience: Duration,
+    ) -> Option<(TokioIo<Upgraded>, RunCall)> {
+        let counts = self.0.table.load().find(&function.to_string())?.counts.clone();
+        let target = self.0.table.load().here(replica)?.clone();
+        let here = LocalCall::begin(target.load.clone());
+        let local = self.0.awake(&target, patience).await?;
+        let stream = connect(local.address).await.ok()?;
+        let (mut sender, connection) = handshake(TokioIo::new(stream)).await.ok()?;
+        tokio::spawn(connection.with_upgrades());
+        // No client can send the mark of a job's item. An older watchdog responds to this path without running any code.
+        let request = Request::get("/_/health")
+            .header(header::HOST, &local.host)
+            .header(header::CONNECTION, "upgrade")
+            .header(header::UPGRADE, PROTOCOL)
+            .header(TASK.as_str(), version)
+            .body(Body::empty());
+        let response = sender.send_request(request.ok()?).await.ok()?;
+        let upgraded = hyper::upgrade::on(response).await.ok()?;
+        let mut call = Call::begin(counts);
+        call.go_to(&target.load);
+        Some((TokioIo::new(upgraded), RunCall { call, _here: here }))
+    }
+}
