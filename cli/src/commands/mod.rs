@@ -44,6 +44,7 @@ mod package;
 mod passwords;
 mod power;
 mod recover;
+mod run;
 mod secret;
 mod settings;
 mod shares;
@@ -127,6 +128,10 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     Deploy(Box<deploy::DeployArgs>),
     /// Invoke a function
     Invoke(Box<invoke::InvokeArgs>),
+    /// Run a function's script in this terminal
+    Run(run::RunArgs),
+    /// Show or set the time limit for console runs
+    RunLimit(run::LimitArgs),
     /// Call a function for each of many items, using all nodes
     Map(jobs::map::MapArgs),
     /// List and cancel jobs, and set their limits
@@ -219,6 +224,8 @@ async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result
         Command::Up(args) => up::up(*args, out).await,
         Command::Deploy(args) => deploy::deploy(*args, out).await,
         Command::Invoke(args) => invoke::invoke(*args, out).await,
+        Command::Run(args) => run::run(args, out).await,
+        Command::RunLimit(args) => run::limit(args, out).await,
         Command::Map(args) => jobs::map::map(args, out).await,
         Command::Job(command) => jobs::run(command, out).await,
         Command::Calls(command) => calls::run(command, out).await,

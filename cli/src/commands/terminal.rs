@@ -23,7 +23,7 @@ use super::{
 use crate::client::whole;
 
 /// The most bytes that are read from standard input at once.
-const PIECE: usize = 64 << 10;
+pub(super) const PIECE: usize = 60 << 10;
 
 /// The local streams that the process gets, besides the output.
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +60,7 @@ pub(super) async fn attach(
                 exit = receive(reader) => exit?,
                 failure = send(writer, attachment) => return Err(failure),
                 // The terminal must be restored.
-                () = terminated() => return Err(Failure::new(Exit::Process(143), "")),
+                () = signalled(SignalKind::terminate()) => return Err(Failure::new(Exit::Process(143), "")),
             }
         }
         // A proxy has dropped the upgrade, which a process without input does not need.
@@ -77,15 +77,15 @@ pub(super) async fn attach(
     }
 }
 
-fn lost() -> Failure {
+pub(super) fn lost() -> Failure {
     Failure::new(
         Exit::Unreachable,
         "the connection was lost before the command had finished; check what it had done by then",
     )
 }
 
-async fn terminated() {
-    match signal(SignalKind::terminate()) {
+pub(super) async fn signalled(kind: SignalKind) {
+    match signal(kind) {
         Ok(mut signals) => _ = signals.recv().await,
         Err(_) => pending().await,
     }
@@ -93,23 +93,29 @@ async fn terminated() {
 
 /// Prints the process's output, and returns its result.
 async fn receive(reader: impl AsyncRead + Unpin) -> Result<streams::Exit, Failure> {
-    let (mut frames, mut stdout, mut stderr) =
-        (frames::read(reader), tokio::io::stdout(), tokio::io::stderr());
+    let mut frames = frames::read(reader);
     while let Some(Ok((kind, payload))) = frames.next().await {
-        let sink: &mut (dyn AsyncWrite + Unpin) = match kind {
-            Kind::Output => &mut stdout,
-            Kind::Errors => &mut stderr,
-            Kind::Exit => return serde_json::from_slice(&payload).map_err(|_| lost()),
-            _ => continue,
-        };
-        sink.write_all(&payload).await?;
-        sink.flush().await?;
+        if kind == Kind::Exit {
+            return serde_json::from_slice(&payload).map_err(|_| lost());
+        }
+        print(kind, &payload).await?;
     }
     Err(lost())
 }
 
+/// Prints a frame if it holds output.
+pub(super) async fn print(kind: Kind, payload: &[u8]) -> io::Result<()> {
+    let sink: &mut (dyn AsyncWrite + Unpin) = match kind {
+        Kind::Output => &mut tokio::io::stdout(),
+        Kind::Errors => &mut tokio::io::stderr(),
+        _ => return Ok(()),
+    };
+    sink.write_all(payload).await?;
+    sink.flush().await
+}
+
 /// Sends input and new sizes of the terminal. Returns only if standard input cannot be read.
-async fn send(mut writer: impl AsyncWrite + Unpin, attachment: Attachment) -> Failure {
+pub(super) async fn send(mut writer: impl AsyncWrite + Unpin, attachment: Attachment) -> Failure {
     let (mut stdin, mut is_open, mut buffer) = (tokio::io::stdin(), attachment.stdin, vec![0; PIECE]);
     let mut resizes = signal(SignalKind::window_change())
         .ok()
@@ -143,10 +149,10 @@ async fn send(mut writer: impl AsyncWrite + Unpin, attachment: Attachment) -> Fa
 }
 
 /// Passes every key to the process, until it is dropped.
-struct RawMode(Termios);
+pub(super) struct RawMode(Termios);
 
 impl RawMode {
-    fn enter() -> Option<Self> {
+    pub(super) fn enter() -> Option<Self> {
         let before = termios::tcgetattr(io::stdin()).ok()?;
         let mut raw = before.clone();
         raw.make_raw();

@@ -66,7 +66,7 @@ pub(crate) struct LimitsArgs {
     target: Target,
 }
 
-fn seconds(text: &str) -> Result<u32, &'static str> {
+pub(super) fn seconds(text: &str) -> Result<u32, &'static str> {
     let seconds = duration::parse(text).and_then(|time| u32::try_from(time.as_secs()).ok());
     seconds.ok_or("use a duration such as 90s, 30m or 2h")
 }
