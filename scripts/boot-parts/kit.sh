@@ -82,7 +82,39 @@ PYTHON
   until_it 60 "pulses on GPIO 27" pin_has_pulsed "$name" 27 "$since"
   echo "gpiozero switched and pulsed GPIO 27"
   ask "$name" DELETE /system/functions '{"functionName":"lamp"}'
+  blinks_until_stopped "$name"
 }
+
+# blinks_until_stopped NAME: runs an endless loop in a console. The second run proves that Stop has released the pin.
+blinks_until_stopped() {
+  local name=$1 runs=/api/v1/functions/openfaas-fn/blinker/runs run since
+  deploy_code "$name" blinker python handler.py '{"annotations": {"bramble.devices": "gpio"}}' <<'PYTHON'
+from time import sleep
+from gpiozero import LED
+
+led = LED(23)
+while True:
+    led.toggle()
+    sleep(0.5)
+PYTHON
+  until_it "$patience" "a replica for the console" has_replica "$name" blinker
+  for _ in 1 2; do
+    since=$(wc -l <"$work/$name/levels")
+    run=$runs/$(ask "$name" POST "$runs" '{"terminal": {"rows": 24, "columns": 80}}' | jq -r .id)
+    until_it "$patience" "twenty seconds of blinking on GPIO 23" has_blinked "$name" "$run" "$since"
+    ask "$name" DELETE "$run"
+    ask "$name" GET "$run" >"$work/$name/run"
+    grep -qa '"stopped":true' "$work/$name/run" || fail "the loop ended before it was stopped"
+    since=$(wc -l <"$work/$name/levels")
+    sleep 5
+    ! pin_has_pulsed "$name" 23 "$since" || fail "GPIO 23 is still blinking after Stop"
+  done
+  echo "an endless gpiozero loop blinked GPIO 23 until it was stopped, twice"
+  ask "$name" DELETE /system/functions '{"functionName":"blinker"}'
+}
+
+has_replica() { ask "$1" GET "/system/function/$2" | jq -e '.availableReplicas > 0'; }
+has_blinked() { ask "$1" POST "$2/input" && [ "$(pin_levels "$1" 23 "$3" | uniq | wc -l)" -ge 40 ]; }
 
 pin_is() { [ "$(pin_levels "$1" "$2" 0 | tail -1)" = "$3" ]; }
 pin_has_pulsed() { [ "$(pin_levels "$@" | uniq | wc -l)" -ge 5 ]; }

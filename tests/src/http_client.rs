@@ -147,6 +147,12 @@ impl Client {
         Following::begin(&self.pool, self.request("GET", path, Bytes::new()))
     }
 
+    /// Sends a GET request, and returns the streaming body if it succeeds.
+    pub async fn stream(&self, path: &str) -> Option<hyper::body::Incoming> {
+        let response = self.pool.request(self.request("GET", path, Bytes::new())).await.ok()?;
+        response.status().is_success().then(|| response.into_body())
+    }
+
     /// The exchange that [`Self::try_send`] waits for, for a runtime of the caller's choice.
     pub fn exchange(
         &self,

@@ -22,6 +22,7 @@ pub mod apps;
 pub mod browser;
 pub mod classroom;
 pub mod dashboard;
+pub mod console;
 pub mod demo;
 pub mod docker;
 pub mod following;
