@@ -26,13 +26,10 @@ fn deploy(demo: &Demo, name: &str, runtime: &str, limit: &str, code: &str) {
     demo.wait_for_ready(name, 1);
 }
 
-/// Saves new code for `work`, and returns a client that waits for it.
-fn save(client: &Client, code: &str) -> Client {
-    let files = json!({"files": {"handler.py": code}}).to_string();
-    let saved = client.send("PUT", "/api/v1/functions/openfaas-fn/work/source", files);
-    client
-        .clone()
-        .with("x-function-version", &saved.json()["version"].to_string())
+/// Saves new code for `work`.
+fn save(client: &Client, code: &str) {
+    let path = "/api/v1/functions/openfaas-fn/work/source";
+    change(client, "PUT", path, &json!({"files": {"handler.py": code}}));
 }
 
 #[test]
@@ -155,7 +152,7 @@ fn each_job_has_fresh_interpreters_and_the_latest_code() {
 #[test]
 fn corrected_code_gets_an_empty_tmp_and_can_start_commands() {
     let (demo, client) = start();
-    deploy(&demo, "work", "python", "60s", "print()");
+    deploy(&demo, "work", "python", "60s", "print('new')");
     let prelude = "import os, subprocess\ntmp = os.environ.get('TMPDIR', '/tmp')\n";
     let corrected = "def handle(req):\n \
         subprocess.check_call(['dd', 'if=/dev/zero', f'of={tmp}/new', 'bs=1k', 'count=10'])\n \
@@ -170,15 +167,15 @@ fn corrected_code_gets_an_empty_tmp_and_can_start_commands() {
         "open(f'{tmp}/{i}', 'w').close()",
         "open(f'{tmp}/large', 'a').write('x' * 100000)",
     ] {
-        let answer =
-            save(&client, &format!("{prelude}for i in range({count}): {mistake}")).get("/function/work");
+        save(&client, &format!("{prelude}for i in range({count}): {mistake}"));
+        let answer = demo.wait("the mistake to run", || {
+            Some(client.get("/function/work")).filter(|answer| answer.text() != "new\n")
+        });
         assert_eq!(answer.status, status, "{}", answer.text());
-        assert_eq!(
-            save(&client, &format!("{prelude}{corrected}"))
-                .get("/function/work")
-                .text(),
-            "new\n"
-        );
+        save(&client, &format!("{prelude}{corrected}"));
+        demo.wait("the correction to work", || {
+            client.get("/function/work").text() == "new\n"
+        });
     }
 }
 

@@ -111,11 +111,15 @@ impl Source {
         }
     }
 
-    /// Switches to the newest version of the code, and deletes the temporary files of the previous one. Returns
-    /// whether it is at least the version that a console run asks for.
-    pub(crate) fn refresh(&self, run: &Head) -> bool {
+    /// Switches to the newest version of the code for a console run, unless the one that it asks for has not arrived.
+    /// The result protects the run's temporary files and its version from deletion.
+    pub(crate) fn begin_run(&self, run: &Head) -> Option<impl Sized + use<>> {
         let wanted = run.text(TASK).and_then(|version| version.parse::<u64>().ok());
-        self.look().is_ok_and(|pool| pool.version.parse().ok() >= wanted)
+        let pool = self
+            .look()
+            .ok()
+            .filter(|pool| pool.version.parse().ok() >= wanted)?;
+        Some((self.running.clone(), Pool::new(&self.launcher, &pool.version)))
     }
 
     pub(crate) async fn call(
