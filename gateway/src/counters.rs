@@ -1,14 +1,14 @@
 //! Counts invocations with guards.
 //!
 //! A call starts when its guard is created, and finishes when the guard is dropped for any reason: a response, a
-//! failure or a disconnect. Therefore `started = finished + in flight + waiting` always holds.
+//! failure or a disconnect. Therefore `started = finished + in flight + waiting` holds, apart from any [`Demand`].
 
 use std::{
     collections::BTreeMap,
     sync::{
         Arc, RwLock,
         atomic::{
-            AtomicU32, AtomicU64,
+            AtomicBool, AtomicU32, AtomicU64,
             Ordering::{Relaxed, SeqCst},
         },
     },
@@ -36,6 +36,7 @@ pub(crate) struct FunctionCounts {
     started: AtomicU64,
     in_flight: AtomicU32,
     waiting: AtomicU32,
+    was_demanded: AtomicBool,
     /// The counts for the status that nearly every call has.
     ok: Ended,
     /// Write-locked when a status is seen for the first time, read-locked otherwise.
@@ -110,7 +111,7 @@ impl FunctionCounts {
 
     /// Whether nothing was ever counted here.
     pub(crate) fn is_unused(&self) -> bool {
-        self.started.load(Relaxed) == 0
+        self.started.load(Relaxed) == 0 && !self.was_demanded.load(Relaxed)
     }
 
     /// Whether any call is in flight or waiting.
@@ -261,6 +262,24 @@ impl LocalCall {
 impl Drop for LocalCall {
     fn drop(&mut self) {
         self.load.here.fetch_sub(1, Relaxed);
+    }
+}
+
+/// Counts as waiting for a replica, on behalf of a console run that another gateway may count as a call.
+#[derive(Debug)]
+pub struct Demand(Arc<FunctionCounts>);
+
+impl Demand {
+    pub(crate) fn new(counts: Arc<FunctionCounts>) -> Self {
+        counts.was_demanded.store(true, Relaxed);
+        counts.waiting.fetch_add(1, Relaxed);
+        Self(counts)
+    }
+}
+
+impl Drop for Demand {
+    fn drop(&mut self) {
+        self.0.waiting.fetch_sub(1, Relaxed);
     }
 }
 

@@ -39,7 +39,7 @@ impl LastError {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn record(&self, error: CallError, succeeded: u64) {
+    pub(crate) fn record(&self, error: CallError, succeeded: u64) {
         let mut last = self.lock();
         let run = last.as_ref().filter(|(_, before)| *before == succeeded);
         let in_a_row = run.map_or(0, |(last, _)| last.in_a_row) + 1;

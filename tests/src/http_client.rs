@@ -149,7 +149,11 @@ impl Client {
 
     /// Sends a GET request, and returns the streaming body if it succeeds.
     pub async fn stream(&self, path: &str) -> Option<hyper::body::Incoming> {
-        let response = self.pool.request(self.request("GET", path, Bytes::new())).await.ok()?;
+        let response = self
+            .pool
+            .request(self.request("GET", path, Bytes::new()))
+            .await
+            .ok()?;
         response.status().is_success().then(|| response.into_body())
     }
 

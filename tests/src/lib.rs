@@ -21,8 +21,8 @@
 pub mod apps;
 pub mod browser;
 pub mod classroom;
-pub mod dashboard;
 pub mod console;
+pub mod dashboard;
 pub mod demo;
 pub mod docker;
 pub mod following;

@@ -59,6 +59,10 @@ pub trait Engine: Send + Sync + 'static {
     /// Sets the policy for starts. Processes start quickly, so only Docker needs one.
     fn set_start_policy(&self, _policy: StartPolicy) {}
 
+    /// Lowers or restores the CPU priority of the replica identified by [`Seen::run`]. Plain processes need only their
+    /// own niceness.
+    fn set_low_priority(&self, _run: &str, _is_low: bool) {}
+
     /// Keeps the policy's sandboxes ready until `stop` is cancelled.
     fn keep_sandboxes(&self, _stop: CancellationToken) -> impl Future<Output = ()> + Send {
         async {}

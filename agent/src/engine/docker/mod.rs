@@ -34,6 +34,7 @@ pub mod labels;
 mod log_shares;
 mod logs;
 mod network;
+mod priority;
 mod rules;
 mod sandboxes;
 pub(crate) mod self_test;
@@ -393,6 +394,14 @@ impl Engine for DockerEngine {
 
     fn is_on_closed_network(&self, address: IpAddr) -> bool {
         self.closed.contain(address)
+    }
+
+    fn set_low_priority(&self, run: &str, is_low: bool) {
+        if let Err(error) = priority::set(&self.cgroups, run, is_low)
+            && is_low
+        {
+            tracing::warn!(%error, "failed to lower the CPU priority of a console run");
+        }
     }
 
     fn measure(&self, runs: &BTreeMap<ReplicaId, String>) -> BTreeMap<ReplicaId, Measured> {

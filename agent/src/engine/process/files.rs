@@ -47,7 +47,7 @@ impl Files {
             _ => {}
         }
         let root = self.root();
-        for directory in ["usr/bin", "bin", "tmp", "proc", "dev", "etc", SECRETS, SOURCE] {
+        for directory in ["usr/bin", "bin", "tmp", "proc", "dev/pts", "etc", SECRETS, SOURCE] {
             fs::create_dir_all(root.join(directory))?;
         }
         fs::create_dir_all(below(&root, Path::new(PACKAGES)))?;

@@ -16,7 +16,7 @@ use std::{
 
 use rustix::{
     fs::{FileType, StatVfsMountFlags, statvfs},
-    mount::{MountFlags, MountPropagationFlags, mount_bind_recursive, mount_change, mount_remount},
+    mount::{MountFlags, MountPropagationFlags, mount, mount_bind_recursive, mount_change, mount_remount},
     process::{Gid, Resource, Rlimit, Signal, Uid, getgid, getppid, getuid, setrlimit},
     thread::UnshareFlags,
 };
@@ -24,10 +24,11 @@ use rustix::{
 use crate::engine::{OOM_SCORE, cpu_group::CpuGroup};
 
 /// Devices that programs expect.
-pub(super) const DEVICES: [&str; 4] = ["null", "zero", "random", "urandom"];
+pub(super) const DEVICES: [&str; 5] = ["null", "zero", "random", "urandom", "tty"];
 
-/// The names that programs expect for the standard streams in `/dev`, and their targets.
-pub(super) const STREAMS: [(&str, &str); 4] = [
+/// The names that programs expect for the standard streams and terminals in `/dev`, and their targets.
+pub(super) const STREAMS: [(&str, &str); 5] = [
+    ("ptmx", "pts/ptmx"),
     ("fd", "/proc/self/fd"),
     ("stdin", "/proc/self/fd/0"),
     ("stdout", "/proc/self/fd/1"),
@@ -252,6 +253,15 @@ fn isolate(root: &Path, settings: &Settings) -> io::Result<()> {
     for device in DEVICES {
         mount_bind_recursive(Path::new("/dev").join(device), root.join("dev").join(device))?;
     }
+    // Only console runs need terminals, and they report it if there are none.
+    let flags = MountFlags::NOSUID | MountFlags::NOEXEC;
+    _ = mount(
+        "devpts",
+        root.join("dev/pts"),
+        "devpts",
+        flags,
+        c"ptmxmode=0666,max=32",
+    );
     if let Some(tmp) = &settings.tmp {
         mount_bind_recursive(tmp, root.join("tmp"))?;
     }

@@ -29,6 +29,7 @@ use hyper::StatusCode;
 pub(crate) use self::buffered::BufferedAnswer;
 pub(crate) use self::http::Forked;
 pub(crate) use self::reply::Reply;
+pub(crate) use self::source::jobs::verify_item;
 pub(crate) use self::streaming::Output;
 use crate::answer::Content;
 use crate::children::Children;
