@@ -142,7 +142,7 @@ fn name(node: &Value) -> &str {
     node["name"].as_str().unwrap()
 }
 
-fn wait_for_all_nodes(target: &Target) {
+pub(super) fn wait_for_all_nodes(target: &Target) {
     target.wait("every Pi", || {
         target.nodes().iter().all(|node| node["phase"] == "up")
     });

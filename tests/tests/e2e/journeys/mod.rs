@@ -2,6 +2,7 @@
 //!
 //! The gate runs them on Docker. `scripts/boot-test` runs the same code on emulated cards (see [`target`]).
 
+mod game;
 mod homelab;
 mod network;
 mod openfaas;
@@ -28,7 +29,7 @@ fn a_homelab_owner_a_teacher_and_an_openfaas_user_share_one_bramble() {
 
     homelab::journey(&mut target);
     done("the homelab owner's journey");
-    let class = teacher::journey(&target);
+    let class = teacher::journey(&mut target);
     done("the teacher's journey");
     openfaas::journey(&target);
     done("the OpenFaaS user's journey");

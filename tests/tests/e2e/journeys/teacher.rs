@@ -1,15 +1,17 @@
-//! A teacher runs a lesson for three pupils who share one browser. They write code, add a package and start a job.
+//! A teacher runs a lesson for three pupils who share one browser. They write code, add a package, start a job and
+//! play a game.
 
 use serde_json::{Value, json};
 use tests::browser::{Browser, Screen};
 
 use super::{
+    game,
     network::assert_access,
     target::{Target, python},
 };
 use crate::{
     engines::packages::{file, wheel},
-    portal::{code::write, visit::invoke},
+    portal::{code::write, console::greet, visit::invoke},
 };
 
 /// The responses to the pupils' mistakes.
@@ -55,7 +57,7 @@ impl Class {
 }
 
 /// Types the name on the page for pupils, and presses *Join*.
-fn join(pupil: &Browser, name: &str) {
+pub(super) fn join(pupil: &Browser, name: &str) {
     pupil.fill("input[name=name]", name);
     pupil.click("#join button");
 }
@@ -98,7 +100,7 @@ fn is_seen(browser: &Browser, selector: &str) -> Value {
     ))
 }
 
-pub(super) fn journey(target: &Target) -> Class {
+pub(super) fn journey(target: &mut Target) -> Class {
     let class = Class {
         teacher: target.browser(),
         pupil: target.browser(),
@@ -124,6 +126,7 @@ pub(super) fn journey(target: &Target) -> Class {
     for browser in [teacher, &class.pupil] {
         browser.open("about:blank");
     }
+    game::high_score_survives(target, &code);
     class
 }
 
@@ -187,7 +190,7 @@ fn write_code(target: &Target, class: &Class, code: &str) {
     join(pupil, "Zoë");
     pupil.wait("the editor", "!!document.querySelector('.cm-line span')");
     assert_eq!(pupil.text("header .user"), "Zoë");
-    run(pupil, "Hello, world!");
+    greet(pupil);
     shows(teacher, "Zoë", "ready");
 
     pupil.screen(Screen::projector(true));
@@ -203,7 +206,7 @@ fn write_code(target: &Target, class: &Class, code: &str) {
     pupil.click("#no");
     join(pupil, "Zoë B.");
     pupil.wait("the editor", "!!document.querySelector('.cm-line span')");
-    run(pupil, "Hello, world!");
+    greet(pupil);
     let own = pupil.address();
     assert!(own.ends_with("/ui/functions/zoe-b/hello/code"), "{own}");
 
@@ -214,6 +217,7 @@ fn write_code(target: &Target, class: &Class, code: &str) {
 
     // Others' functions can be read and run, and nothing is offered that would be refused.
     target.open(pupil, "/ui/functions/zoe/hello/code");
+    pupil.fill("#body", "world");
     run(pupil, "Hello, world!");
     assert!(pupil.text("#state").contains("not change it"));
     target.open(pupil, "/ui/functions/zoe/hello");

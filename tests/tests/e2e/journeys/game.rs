@@ -1,0 +1,83 @@
+//! Part of the teacher's journey: a pupil plays a guessing game, whose high score outlasts the Pi that it ran on.
+
+use serde_json::json;
+use tests::browser::{Browser, Screen};
+
+use super::{homelab::wait_for_all_nodes, target::Target, teacher::join};
+use crate::portal::{
+    code::shows,
+    console::{answer, ends, prints, start},
+};
+
+const FUNCTION: &str = "functions/zoe-b/hello";
+
+const GAME: &str = r#"import os, random
+
+if os.path.exists("score.txt"):
+    print("High score:", open("score.txt").read())
+secret = random.randint(1, 7)
+tries = 1
+while (guess := int(input(f"Guess {tries}: "))) != secret:
+    print(guess, "is too low" if guess < secret else "is too high")
+    tries += 1
+with open("score.txt", "w") as file:
+    file.write(f"{tries} tries")
+print(guess, "is right")
+"#;
+
+/// Joins the lesson again on another tablet, and opens the editor.
+fn take_tablet(target: &Target, code: &str) -> Browser {
+    let tablet = target.browser();
+    tablet.screen(Screen::TABLET);
+    target.open(&tablet, &format!("/join?code={code}"));
+    join(&tablet, "Zoë B.");
+    tablet.click("#yes");
+    tablet.wait("the editor", "!!document.querySelector('.cm-line span')");
+    target.open(&tablet, &format!("/ui/{FUNCTION}/code"));
+    tablet
+}
+
+/// Returns the number of guesses.
+fn win(tablet: &Browser) -> u32 {
+    let mut guess = 4;
+    for (tries, step) in [(1, 2), (2, 1), (3, 0)] {
+        answer(tablet, &format!("Guess {tries}: "), &guess.to_string());
+        let verdict = format!("/{guess} is .*(low|high|right)/.exec(document.body.innerText)?.[1]");
+        match tablet.wait("the verdict", &verdict).as_str() {
+            Some("low") => guess += step,
+            Some("high") => guess -= step,
+            _ => return tries,
+        }
+    }
+    panic!("three guesses were not enough: {}", tablet.text("#console"));
+}
+
+pub(super) fn high_score_survives(target: &mut Target, code: &str) {
+    let tablet = take_tablet(target, code);
+    shows(&tablet, "nmae");
+    start(&tablet, GAME);
+    let tries = win(&tablet);
+    ends(&tablet, "Done");
+    let node = tablet.text("#answer .node");
+    drop(tablet);
+
+    if target.nodes().iter().filter(|node| node["votes"] == true).count() < 3 {
+        println!("omitted: unplugging the game's Pi, which needs three controllers");
+        return;
+    }
+    target.set_power(&node, false);
+    target.wait("the game to move", || {
+        let function = target.get(&format!("/api/v1/{FUNCTION}"));
+        let mut placements = function["placements"].as_array().into_iter().flatten();
+        placements.any(|placement| placement["node"] != json!(node) && placement["phase"] == "ready")
+    });
+    let tablet = take_tablet(target, code);
+    shows(&tablet, "High score");
+    tablet.click("#send");
+    prints(&tablet, &format!("High score: {tries} tries"));
+    assert_ne!(tablet.text("#answer .node"), node);
+    tablet.click("#stop");
+    ends(&tablet, "Stopped");
+    target.set_power(&node, true);
+    wait_for_all_nodes(target);
+}
