@@ -43,7 +43,7 @@ pub(crate) struct LoginArgs {
     password_stdin: bool,
 
     /// Password; visible to other users of this computer, so prefer the prompt or --password-stdin
-    #[arg(short, long)]
+    #[arg(short, long, allow_hyphen_values = true)]
     password: Option<String>,
 }
 
