@@ -31,7 +31,9 @@ pub fn merge(
         ..FileChanges::default()
     };
     let mut problems = Vec::new();
-    for (path, contents) in &run.changes {
+    let mut writes_first = Vec::from_iter(&run.changes);
+    writes_first.sort_by_key(|(_, contents)| contents.is_none());
+    for (path, contents) in writes_first {
         let (text, stored) = (current.source.files.get(path), current.data.get(path));
         // This also makes a repeated request harmless.
         let is_same = match text {
@@ -53,6 +55,8 @@ pub fn merge(
                 "{name} was changed while the program was running, so the newer file remains",
                 name = path.as_str()
             ));
+        } else if contents.is_none() && !problems.is_empty() {
+            // The file may have been renamed to one that was refused, so this could be its only copy.
         } else if let Some(source) = contents
             .as_ref()
             .and_then(|contents| with_text(source, path, contents))

@@ -225,3 +225,13 @@ fn older_nodes_never_run_a_function_without_its_data_files() {
     let world = world.node_with(2, 924, old).scaled("game", 2).settled();
     assert_eq!(world.spread("game"), [(1, 2)]);
 }
+
+#[test]
+fn a_file_that_is_renamed_to_a_refused_name_keeps_its_old_one() {
+    let mut world = game();
+    let base = current(&world).version;
+    for (renamed, remains) in [("old/.best", true), ("old/best", false)] {
+        keep(&mut world, base, &[("best.txt", None), (renamed, Some("0"))]);
+        assert_eq!(current(&world).source.files.contains_key("best.txt"), remains);
+    }
+}
