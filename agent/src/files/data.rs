@@ -39,7 +39,7 @@ const RESERVE: u64 = 24 << 20;
 /// The time limit for fetching one file.
 const FETCH_LIMIT: Duration = Duration::from_secs(20);
 
-/// How long an unused version stays after it is replaced, because a job on another node may yet send items for it.
+/// How long the previous version stays even if unused, because a job on another node may yet send items for it.
 const REPLACED_GRACE: Duration = Duration::from_secs(120);
 
 /// The contents of the data files on this node.
@@ -180,18 +180,21 @@ fn entries(folder: &Path) -> Vec<PathBuf> {
 
 fn remove_replaced(function: &Path) -> io::Result<()> {
     let pointer = function.join("current");
-    if fs::metadata(&pointer)?
+    let is_recent = fs::metadata(&pointer)?
         .modified()?
         .elapsed()
-        .is_ok_and(|age| age < REPLACED_GRACE)
-    {
-        return Ok(());
-    }
+        .is_ok_and(|age| age < REPLACED_GRACE);
     let current = function.join(fs::read_to_string(pointer)?);
-    let mut replaced = entries(function)
-        .into_iter()
-        .filter(|path| path.is_dir() && *path != current && !is_in_use(path));
-    replaced.try_for_each(fs::remove_dir_all)
+    let mut replaced = entries(function);
+    replaced.retain(|path| path.is_dir() && *path != current);
+    replaced.sort_by_key(|path| path.file_name()?.to_str()?.parse::<u64>().ok());
+    if is_recent {
+        replaced.pop();
+    }
+    replaced
+        .iter()
+        .filter(|path| !is_in_use(path))
+        .try_for_each(fs::remove_dir_all)
 }
 
 async fn download(
@@ -229,7 +232,7 @@ mod tests {
         let quiz = cache.sources.join("quiz.ada");
         fs::create_dir_all(&quiz).unwrap();
         let files = |contents: &[u8]| DataFiles::from([("my data/größe".to_owned(), DataFile::of(contents))]);
-        for (version, contents) in [(1, b"one"), (2, b"two")] {
+        for (version, contents) in [(0, b"old"), (1, b"one"), (2, b"two")] {
             cache.insert(&DataFile::of(contents), contents).unwrap();
             let source = Source {
                 runtime: Runtime::Python,
@@ -245,6 +248,7 @@ mod tests {
         }
         assert!(cache.insert(&DataFile::of(b"new"), b"bad").is_err());
         assert!(!cache.make_room(&files(b"new"), 6));
+        assert!(!quiz.join("0").exists());
         assert_eq!(fs::read(quiz.join("1/my data/größe")).unwrap(), b"one");
 
         let pointer = fs::File::open(quiz.join("current")).unwrap();

@@ -114,7 +114,7 @@ fn a_long_call_keeps_its_files_while_newer_versions_come_and_go() {
     let demo = Demo::builder().nodes(1).start();
     demo.deploy(json!({
         "service": "quiz",
-        "envVars": {"exec_timeout": "120s", "write_timeout": "120s"},
+        "envVars": {"exec_timeout": "15m"},
         "source": {"runtime": "python", "files": {"handler.py": SLOW_READER}},
     }));
     let wait_for = |text: &str| {
