@@ -102,7 +102,7 @@ export function dataFiles({ fn, text, locked, save, refresh }) {
     queue = queue.then(() => addAll(files));
   }
 
-  const chooser = h("input", { type: "file", multiple: true, hidden: true });
+  const chooser = h("input", { type: "file", multiple: true, hidden: true, "aria-label": t("data_files.upload") });
   chooser.addEventListener("change", () => {
     enqueue(chooser.files);
     chooser.value = "";
