@@ -25,7 +25,8 @@ export function hasHandler(files) {
   const code = files["handler.py"].replace(PYTHON_TEXT, "");
   // A game may pass its commands to an ordinary function called `handle`. A real handler may also call itself, as a test.
   const callsIt = /(^|[^.\w])handle\(/.test(code.replace(DEFINITION, "").split(/^if +__name__/m)[0]);
-  if (DEFINITION.test(code)) return !callsIt || TAKES_REQUEST.test(code);
+  const asksUser = /\binput\(/.test(code) && /\bhandle\(/.test(code.replace(DEFINITION, ""));
+  if (DEFINITION.test(code)) return !asksUser && (!callsIt || TAKES_REQUEST.test(code));
   // A script may have an ordinary variable called `handle`, but then it also reads it.
   const isAssigned = /^handle *=(?! *(input|open)\b) *[a-z_]/im.test(code) && code.match(/\bhandle\b(?!\()/g)?.length === 1;
   const isInModule = /^from +\S+ +import +\*/m.test(code) && Object.values(files).some((text) => DEFINITION.test(text));
