@@ -126,6 +126,7 @@ class Mapping {
   #outcome(item, { status, result: chunk }, position) {
     if (status !== 200) return { status, failure: { reason: String(chunk).trim() } };
     if (chunk.results.length === 0) return this.#runHere(item, "a Pi has not been updated yet.");
+    if (chunk.usedFiles && hooks.ownFiles.areChanged) return this.#runHere(item, "the function uses files, and this program has changed some.");
     if (chunk.converted) notifyConversion(chunk.converted);
     const failure = chunk.errors[position];
     if (failure) return failure.isRefusal && this.#task.mayRunInCaller ? this.#runHere(item, failure.reason) : { failure };

@@ -1,5 +1,6 @@
 // Runs chunks. The watchdog gives them an interpreter of their own, so they cannot hold up or stop other calls.
 const { asText } = require("../node/bytes.js");
+const hooks = require("../node/hooks.js");
 const { isExact, parse, plainResult } = require("./values.js");
 
 /** @typedef {{run: (item: any, onConversion: (kind: string) => void) => Promise<unknown>, refusal?: Error}} Program */
@@ -39,7 +40,7 @@ async function run(body, job) {
       errors[results.push(null) - 1] = { ...require("../calls/failures.js").itemFailure(isRefusal ? program.refusal : error, item), isRefusal };
     }
   }
-  return JSON.stringify({ results, errors, converted });
+  return JSON.stringify({ results, errors, converted, usedFiles: hooks.ownFiles.areUsed || undefined });
 }
 
 /** @param {import("../calls/handler.js").Call} call */

@@ -47,18 +47,24 @@ function exists(path) {
   }
 }
 
+/** @param {string} path */
+const isOwn = (path) => !path.startsWith("/") || path.startsWith(host.folder) || path.startsWith("/home/app/function");
+
 /** OpenFaaS's templates keep the code in /home/app/function and run it from /home/app, so such paths mean the function's folder. @param {string} path */
 function locate(path) {
   if (hooks.isWorker && `${path}/`.startsWith(`${hooks.callerFolder}/`)) path = host.folder + path.slice(hooks.callerFolder.length);
+  hooks.ownFiles.areUsed ||= isOwn(path);
   const [prefix] = path.replace(`${host.folder}/`, "./").match(/^(\/home\/app\/|(\.\/)*)function(?=\/|$)/) ?? [];
   return prefix && !exists(prefix) ? `.${path.replace(`${host.folder}/`, "./").slice(prefix.length)}` : path;
 }
 
 /** Runs a function of the host and converts its error. @template T @param {string} syscall @param {Path} path @param {(path: string) => T} work */
-function attempt(syscall, path, work) {
+function attempt(syscall, path, work, isChange = ["mkdir", "rename", "rmdir", "unlink"].includes(syscall)) {
   const name = nameOf(path);
   try {
-    return work(locate(name));
+    const result = work(locate(name));
+    hooks.ownFiles.areChanged ||= isChange && (isOwn(name) || syscall === "rename");
+    return result;
   } catch (number) {
     if (typeof number !== "number") throw number;
     const text = ERRORS[number] ?? `UNKNOWN: system error ${number}`;
@@ -132,7 +138,7 @@ function writeFile(path, data, options) {
   const content = asContent(typeof data === "string" && encoding ? require("./buffer.js").Buffer.from(data, encoding) : data);
   if (path === 1 || path === "/dev/stdout") hooks.write(content, false);
   else if (path === 2 || path === "/dev/stderr") hooks.write(content, true);
-  else attempt("open", path, (name) => host.files.write(name, content, flag, mode));
+  else attempt("open", path, (name) => host.files.write(name, content, flag, mode), true);
 }
 
 /** @param {"stat" | "lstat"} syscall */

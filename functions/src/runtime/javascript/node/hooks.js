@@ -20,6 +20,9 @@ module.exports = {
   /** Whether this engine runs the items of `bramble.map`. */
   isWorker: false,
 
+  /** Whether code has used, and whether it has changed, the files in the function's folder. */
+  ownFiles: { areUsed: false, areChanged: false },
+
   /** The folder of the program whose items this engine runs. Paths into it lead to the worker's own copy. */
   callerFolder: host.folder,
 
