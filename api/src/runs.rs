@@ -103,7 +103,7 @@ pub struct RunKey {
 pub struct NodeRequest {
     /// The run.
     pub key: RunKey,
-    /// What to do.
+    /// The requested operation.
     pub operation: Operation,
 }
 

@@ -50,7 +50,7 @@ const WAKE_PATIENCE: Duration = Duration::from_secs(8);
 
 type Refusal = (StatusCode, Message);
 
-/// What runs need from the rest of the agent.
+/// The parts of the agent that console runs depend on.
 pub(crate) struct Host {
     pub(crate) gateway: Gateway,
     pub(crate) client: Client,

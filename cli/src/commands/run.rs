@@ -125,7 +125,7 @@ pub(crate) async fn run(args: RunArgs, out: &Out) -> Result<(), Failure> {
     }
 }
 
-/// What has arrived from a run so far.
+/// A summary of the frames received so far.
 #[derive(Default)]
 struct Seen {
     frames: u64,

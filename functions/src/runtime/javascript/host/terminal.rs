@@ -1,4 +1,4 @@
-//! What a run in the console needs: its input, its arguments, and ways to end.
+//! Host functions for console runs: input, arguments and exiting.
 
 use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;

@@ -34,7 +34,7 @@ const MOST_INTERPRETERS: usize = 4;
 /// How long an interpreter may take to report the location of a call that has timed out.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
-/// What all pools need to start an interpreter.
+/// The settings for starting an interpreter, shared by all pools.
 pub(super) struct Launcher {
     pub(super) fprocess: Fprocess,
     /// The folder that contains all versions.
