@@ -5,7 +5,7 @@
 //! | Basics | [`ids`], [`units`], [`mod@message`], [`words`], [`suggest`] |
 //! | HTTP API | [`openfaas`], [`v1`], [`fit`], [`store`], [`portal`], [`gateway`], [`https`], [`logs`] |
 //! | Functions | [`spec`], [`source`], [`packages`], [`images`], [`builds`], [`secrets`], [`devices`], [`schedule`], [`topic`] |
-//! | Projects | [`stack`], [`templates`] |
+//! | Projects | [`stack`], [`templates`], [`tasks`] |
 //! | Apps | [`apps`] |
 //! | Namespaces | [`namespaces`], [`shares`] |
 //! | Nodes | [`node`], [`sensors`], [`light`], [`power`], [`settings`], [`doctor`] |
@@ -62,6 +62,7 @@ pub mod store;
 pub mod streams;
 pub mod suggest;
 pub mod sync;
+pub mod tasks;
 pub mod templates;
 mod tolerant;
 pub mod topic;

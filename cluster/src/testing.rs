@@ -170,7 +170,7 @@ impl World {
             began: Timestamp::default(),
             by: "admin".to_owned(),
             quota: api::Quota::default(),
-            is_paused: false,
+            ..Lesson::default()
         };
         let world = self.does(LessonAction::StartLesson { code: code(), lesson });
         pupils.iter().fold(world, |world, &name| {
@@ -181,6 +181,7 @@ impl World {
                     lesson: code(),
                     name: name.to_owned(),
                     colour: 0,
+                    ..Pupil::default()
                 },
                 session: None,
                 client: None,

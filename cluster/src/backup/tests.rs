@@ -54,6 +54,7 @@ fn full() -> World {
         by: "admin".to_owned(),
         quota: Default::default(),
         is_paused: true,
+        ..Lesson::default()
     };
     let visits = KeyChanges {
         relies_on: 0,
@@ -76,6 +77,7 @@ fn full() -> World {
                 lesson: String::new(),
                 name: "Zoë".to_owned(),
                 colour: 3,
+                ..Pupil::default()
             },
             session: None,
             client: None,

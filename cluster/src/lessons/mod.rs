@@ -2,18 +2,22 @@
 
 mod action;
 pub(crate) mod apply;
+pub mod drafts;
+pub mod progress;
 #[cfg(test)]
 mod tests;
 pub mod view;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{Quota, Timestamp};
+use api::{FunctionName, Quota, SessionId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 pub use action::LessonAction;
 
 use crate::state::State;
+use drafts::Draft;
+use progress::Progress;
 
 /// Maximum number of lessons.
 pub const MAX_LESSONS: usize = 32;
@@ -22,7 +26,7 @@ pub const MAX_LESSONS: usize = 32;
 pub const MAX_PUPILS: usize = 100;
 
 /// A lesson. Anyone with its code can join and gets a namespace.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lesson {
     /// Its title.
     pub title: String,
@@ -36,10 +40,29 @@ pub struct Lesson {
     /// Whether it is paused. If so, its pupils cannot make changes, and their functions have no replicas.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_paused: bool,
+    /// Whether it is closed until next time. If so, its pupils are signed out, and their functions have no replicas.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_closed: bool,
+    /// Whether each pupil's work is hidden from the others, and returning on a new device needs approval.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_private: bool,
+    /// Whether new names are refused. Existing pupils can still return.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_joining_closed: bool,
+    /// The teacher's functions that were handed out as tasks, oldest first. A pupil's copy has the same short name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tasks: Vec<FunctionName>,
+}
+
+impl Lesson {
+    /// Whether earlier releases would lose a part of it.
+    pub(crate) fn needs_0_8(&self) -> bool {
+        self.is_closed || self.is_private || self.is_joining_closed || !self.tasks.is_empty()
+    }
 }
 
 /// The owner of a namespace in a lesson. The pupil's user has the same name as the namespace.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pupil {
     /// The code of the lesson.
     pub lesson: String,
@@ -47,6 +70,22 @@ pub struct Pupil {
     pub name: String,
     /// A colour, from 0 to 11.
     pub colour: u8,
+    /// The hashes of the keys of the devices on which the pupil can return without approval, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub devices: Vec<SessionId>,
+    /// Code that has been typed but not saved.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub drafts: Vec<Arc<Draft>>,
+    /// The latest results, by the function's short name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub progress: BTreeMap<String, Arc<Progress>>,
+}
+
+impl Pupil {
+    /// Whether earlier releases would lose a part of it.
+    pub(crate) fn needs_0_8(&self) -> bool {
+        !self.devices.is_empty() || !self.drafts.is_empty() || !self.progress.is_empty()
+    }
 }
 
 impl State {
@@ -69,10 +108,32 @@ impl State {
             .is_some_and(|namespace| namespace.pupil.is_some())
     }
 
+    /// Returns the pupil who owns the namespace `name`.
+    pub fn pupil(&self, name: &str) -> Option<&Pupil> {
+        self.namespaces.get(name)?.pupil.as_ref()
+    }
+
+    /// Returns the lesson that the namespace `name` belongs to.
+    pub fn lesson_of(&self, name: &str) -> Option<&Lesson> {
+        self.lessons.get(&self.pupil(name)?.lesson).map(Arc::as_ref)
+    }
+
     /// The lesson that the namespace `name` belongs to, while it is paused.
     pub fn paused_lesson(&self, name: &str) -> Option<&Lesson> {
-        let pupil = self.namespaces.get(name)?.pupil.as_ref()?;
-        let lesson = self.lessons.get(&pupil.lesson)?;
-        lesson.is_paused.then_some(lesson)
+        self.lesson_of(name).filter(|lesson| lesson.is_paused)
+    }
+
+    /// Whether the namespace `name` belongs to a closed class.
+    pub fn is_in_closed_class(&self, name: &str) -> bool {
+        self.lesson_of(name).is_some_and(|lesson| lesson.is_closed)
+    }
+
+    /// Whether lessons have left anything in the state that earlier releases would lose.
+    pub fn lessons_need_0_8(&self) -> bool {
+        let mut pupils = self
+            .namespaces
+            .values()
+            .filter_map(|namespace| namespace.pupil.as_ref());
+        self.lessons.values().any(|lesson| lesson.needs_0_8()) || pupils.any(Pupil::needs_0_8)
     }
 }

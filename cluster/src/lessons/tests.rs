@@ -23,6 +23,7 @@ fn join(namespace: &str, name: &str) -> Action {
             lesson: String::new(),
             name: name.to_owned(),
             colour: 3,
+            ..Pupil::default()
         },
         session: None,
         client: None,
@@ -40,7 +41,7 @@ fn lesson() -> World {
         began: Timestamp::default(),
         by: "admin".to_owned(),
         quota,
-        is_paused: false,
+        ..Lesson::default()
     };
     let code = CODE.to_owned();
     let world = bramble()
@@ -65,6 +66,7 @@ fn a_pupil_gets_a_namespace_with_the_lessons_quota_and_no_access_elsewhere() {
         lesson: CODE.to_owned(),
         name: "Zoë".to_owned(),
         colour: 3,
+        ..Pupil::default()
     };
     assert_eq!(pupils, [("zoe", &zoe)]);
     let user = &world.state.users()["zoe"];

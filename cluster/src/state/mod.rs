@@ -122,7 +122,7 @@ impl Versioned for State {
     /// USB sticks. For 0.5 and earlier, it is the portal's name, the time zone, the projector's link and HTTPS. For 0.6
     /// and earlier, it is shares, schedules without the cron topic, the MQTT session, topic prefixes, system
     /// updates, Python packages, the limits for jobs and apps. For 0.7, it is the `.local` name, apps' updates,
-    /// excluded volumes and data files.
+    /// excluded volumes, data files, and what classes add to lessons.
     fn version(&self) -> u32 {
         let has_source = |function: &Arc<Function>| function.sources().next().is_some();
         let has_people = !self.tokens.is_empty()
@@ -133,25 +133,28 @@ impl Versioned for State {
         let exclusions = self.apps.exclusions_version();
         let has_orders = self.nodes.values().any(|node| node.is_emptied());
         let mut namespaces = self.namespaces.values();
-        let version =
-            if self.apps.have_updates() || self.uses_data_files() || self.exempt_from_pause.is_some() {
-                7
-            } else if namespaces.any(|namespace| namespace.needs_0_7())
-                || self.has_new_triggers()
-                || self.updates.has_system()
-                || !self.packages.is_unused()
-                || !self.apps.is_unused()
-            {
-                6
-            } else if has_orders || !self.updates.is_unused() {
-                4
-            } else if has_people || !self.kv.is_empty() || self.functions.values().any(has_source) {
-                3
-            } else if !is_unused(&self.queue) {
-                2
-            } else {
-                1
-            };
+        let version = if self.apps.have_updates()
+            || self.uses_data_files()
+            || self.exempt_from_pause.is_some()
+            || self.lessons_need_0_8()
+        {
+            7
+        } else if namespaces.any(|namespace| namespace.needs_0_7())
+            || self.has_new_triggers()
+            || self.updates.has_system()
+            || !self.packages.is_unused()
+            || !self.apps.is_unused()
+        {
+            6
+        } else if has_orders || !self.updates.is_unused() {
+            4
+        } else if has_people || !self.kv.is_empty() || self.functions.values().any(has_source) {
+            3
+        } else if !is_unused(&self.queue) {
+            2
+        } else {
+            1
+        };
         version.max(exclusions).max(self.settings.format_version())
     }
 }

@@ -150,12 +150,13 @@ impl History {
             began: Timestamp::default(),
             by: "admin".to_owned(),
             quota: Quota::default(),
-            is_paused: false,
+            ..Lesson::default()
         };
         let pupil = Pupil {
             lesson: CODE.to_owned(),
             name: "Zoë".to_owned(),
             colour: 0,
+            ..Pupil::default()
         };
         let mut history = Self::default();
         history.does(LessonAction::StartLesson {

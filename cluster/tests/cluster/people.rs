@@ -62,7 +62,7 @@ fn start(code: String) -> Action {
         began: Timestamp::default(),
         by: "ada".to_owned(),
         quota: Quota::default(),
-        is_paused: false,
+        ..Lesson::default()
     };
     Action::Lesson(LessonAction::StartLesson { code, lesson })
 }
@@ -72,6 +72,7 @@ fn join(code: String, namespace: String) -> Action {
         lesson: String::new(),
         name: namespace.clone(),
         colour: 0,
+        ..Pupil::default()
     };
     Action::Lesson(LessonAction::JoinLesson {
         code,

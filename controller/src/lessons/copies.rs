@@ -101,7 +101,7 @@ mod tests {
             began: Timestamp::default(),
             by: "admin".to_owned(),
             quota: Default::default(),
-            is_paused: false,
+            ..Lesson::default()
         };
         let code = CODE.to_owned();
         does(
@@ -117,6 +117,7 @@ mod tests {
                     lesson: CODE.to_owned(),
                     name: name.to_owned(),
                     colour: 0,
+                    ..Pupil::default()
                 },
                 session: None,
                 client: None,

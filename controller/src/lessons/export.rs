@@ -158,7 +158,7 @@ mod tests {
             began: Timestamp::default(),
             by: "admin".to_owned(),
             quota: Default::default(),
-            is_paused: false,
+            ..Lesson::default()
         };
         let join = |namespace: &str, name: &str| {
             Action::Lesson(LessonAction::JoinLesson {
@@ -168,6 +168,7 @@ mod tests {
                     lesson: CODE.to_owned(),
                     name: name.to_owned(),
                     colour: 0,
+                    ..Pupil::default()
                 },
                 session: None,
                 client: None,

@@ -112,7 +112,7 @@ async fn start(
         began: bramble.clock.wall(),
         by: user.clone(),
         quota: quota.map_or(USUAL_QUOTA, read_quota),
-        is_paused: false,
+        ..Lesson::default()
     };
     let action = LessonAction::StartLesson {
         code: code.clone(),

@@ -104,6 +104,7 @@ fn seat(state: &State, under_way: &BTreeMap<String, Pupil>, code: &str, name: &s
             lesson: code.to_owned(),
             name: name.to_owned(),
             colour: colours.min_by_key(used).unwrap_or_default(),
+            ..Pupil::default()
         },
     }
 }
@@ -209,7 +210,7 @@ mod tests {
             began: Timestamp::default(),
             by: "admin".to_owned(),
             quota: Default::default(),
-            is_paused: false,
+            ..Lesson::default()
         };
         let code = CODE.to_owned();
         apply(

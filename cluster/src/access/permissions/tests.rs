@@ -196,12 +196,13 @@ fn lesson() -> World {
         began: Timestamp::default(),
         by: "ada".to_owned(),
         quota: api::Quota::default(),
-        is_paused: false,
+        ..Lesson::default()
     };
     let pupil = Pupil {
         lesson: CODE.to_owned(),
         name: "Zoë".to_owned(),
         colour: 0,
+        ..Pupil::default()
     };
     let code = || CODE.to_owned();
     let start = LessonAction::StartLesson { code: code(), lesson };

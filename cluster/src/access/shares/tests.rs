@@ -30,7 +30,7 @@ impl World {
             began: Default::default(),
             by: "admin".to_owned(),
             quota: Default::default(),
-            is_paused: false,
+            ..Lesson::default()
         };
         let join = |world: Self, name: &&str| {
             world.does(LessonAction::JoinLesson {
@@ -40,6 +40,7 @@ impl World {
                     lesson: code(),
                     name: (*name).to_owned(),
                     colour: 0,
+                    ..Pupil::default()
                 },
                 session: None,
                 client: None,

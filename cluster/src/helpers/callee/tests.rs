@@ -22,7 +22,7 @@ fn school() -> State {
             began: Timestamp::default(),
             by: "admin".to_owned(),
             quota: Quota::default(),
-            is_paused: false,
+            ..Lesson::default()
         };
         world = world.does(LessonAction::StartLesson {
             code: code.to_owned(),
@@ -36,6 +36,7 @@ fn school() -> State {
                     lesson: String::new(),
                     name: (*name).to_owned(),
                     colour: 3,
+                    ..Pupil::default()
                 },
                 session: None,
                 client: None,

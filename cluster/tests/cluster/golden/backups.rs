@@ -51,7 +51,7 @@ fn items() -> Vec<Item> {
         began: AT,
         by: "admin".to_owned(),
         quota: Default::default(),
-        is_paused: false,
+        ..Lesson::default()
     };
     let vera = User {
         password_hash: "$argon2id$v=19$m=19456,t=2,p=1$c2FsdA$aGFzaA".to_owned(),

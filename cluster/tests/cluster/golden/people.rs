@@ -49,12 +49,13 @@ fn additions() -> Vec<(&'static str, Action)> {
             memory: Some(Memory::from_mib(256)),
             ..Quota::default()
         },
-        is_paused: false,
+        ..Lesson::default()
     };
     let pupil = Pupil {
         lesson: code(),
         name: "Zoë".to_owned(),
         colour: 3,
+        ..Pupil::default()
     };
     vec![
         (
@@ -117,6 +118,7 @@ fn removals() -> Vec<(&'static str, Action)> {
         lesson: "silver-otter".to_owned(),
         name: "Zoë".to_owned(),
         colour: 3,
+        ..Pupil::default()
     };
     vec![
         // This is how pupils join in the portal. It differs only in the session.
