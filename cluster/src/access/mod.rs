@@ -11,5 +11,6 @@ pub mod shares;
 mod tests;
 pub mod tokens;
 pub mod users;
+pub mod visibility;
 
 pub use action::AccessAction;
