@@ -136,11 +136,15 @@ async function askAndOpen() {
   else lost(0, words);
 }
 
-/** The session has ended: to the sign-in page and back, unless something typed would be lost. */
+/** The session has ended: to the sign-in page and back, or to the join page for a pupil, unless something typed would be lost. */
 function ended(reason) {
+  const isPupil = "pupil" in document.body.dataset;
   if (window.hasTyped()) {
-    tell(...parts("frame.session_ended", { link: h("a", { href: "/ui/sign-in", target: "_blank" }, t("frame.sign_in_again")) }));
+    if (isPupil) tell(...parts("frame.class_ended", { link: h("a", { href: "/ui/join?ended", target: "_blank" }, t("frame.join_again")) }));
+    else tell(...parts("frame.session_ended", { link: h("a", { href: "/ui/sign-in", target: "_blank" }, t("frame.sign_in_again")) }));
     retry = setTimeout(askAndOpen, RETRY_MS);
+  } else if (isPupil) {
+    location.replace("/ui/join?ended");
   } else if (reason === "access.no-session-key") {
     // The cookie is still valid, so a reload would show this page again.
     location.replace(`/ui/sign-in?to=${encodeURIComponent(location.pathname.replace(/^.*?(?=\/ui\/)/, ""))}`);

@@ -1,4 +1,4 @@
-// What pupils notice of their lesson: when the teacher pauses it, their pages stand still.
+// What every page shows of classes: the current one in the header, and a banner while a pupil's class is paused.
 
 import { $ } from "./dom.js";
 import { on } from "./live.js";
@@ -7,7 +7,8 @@ import { on } from "./live.js";
 const { home } = document.body.dataset;
 
 on("lessons", (lessons) => {
-  const paused = lessons.some((lesson) => lesson.paused && home in lesson.pupils);
+  import("./lessons/header.js");
+  const paused = lessons.some((lesson) => lesson.paused && Object.hasOwn(lesson.pupils, home));
   $("paused").hidden = !paused;
   $("content").inert = paused;
 });

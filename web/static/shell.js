@@ -3,6 +3,7 @@
 import "./pupil.js";
 import { $, notify } from "./dom.js";
 import { signOut, unsaved } from "./kept.js";
+import { setJoinedClass } from "./lessons/joined.js";
 import { t } from "./texts.js";
 
 const NEXT = { "": "dark", dark: "light", light: "" };
@@ -34,7 +35,10 @@ show();
 let told;
 document.querySelector("header form").addEventListener("submit", (event) => {
   const names = unsaved().map((about) => about.split("/").pop() || t("frame.new_function"));
-  if (!names.length || told?.isConnected) return signOut();
+  if (!names.length || told?.isConnected) {
+    setJoinedClass(null);
+    return signOut();
+  }
   event.preventDefault();
   told = notify(t("frame.unsaved", { names: names.join(", ") }), "bad");
 });

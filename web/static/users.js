@@ -3,6 +3,7 @@
 import { $, h, notify, say, set } from "./dom.js";
 import { get, send } from "./api.js";
 import { attempt, follower, sends } from "./form.js";
+import { classOf } from "./lessons/classes.js";
 import { namedList, titleOf } from "./lists/named.js";
 import { sure } from "./sure.js";
 import { t } from "./texts.js";
@@ -39,10 +40,10 @@ function rights({ role, namespaces }) {
 }
 
 function row(user) {
-  const [title, about] = [h("bdi"), h("span", { class: "faint" })];
+  const [title, about, username] = [h("bdi"), h("span", { class: "faint" }), h("span", { class: "hint" })];
   const { role, namespaces, password, arrange, elements } = fields(t("users.new_password"));
   const remove = h("button", { type: "button" }, t("users.remove"));
-  const form = h("form", null, elements, h("p", { class: "line" }, h("button", { class: "primary" }, t("users.save")), remove), h("p", { class: "problem", role: "alert" }));
+  const form = h("form", null, elements, h("p", { class: "line" }, h("button", { class: "primary" }, t("users.save")), remove, username), h("p", { class: "problem", role: "alert" }));
   const roles = follower(role, "value");
   const places = follower(namespaces, "value");
   sends(form, async () => {
@@ -68,7 +69,9 @@ function row(user) {
       // An empty field is all of them, also for who has none at present.
       places.hear(now.namespaces ? now.namespaces.join(", ") || NONE : "");
       arrange();
-      say(about, now.has_password ? rights(now) : t("users.without_password", { rights: rights(now) }));
+      if (now.has_password) say(about, classOf(now.name) ? `${now.name} · ${rights(now)}` : rights(now));
+      else say(about, classOf(now.name) ? t("users.pupil") : t("users.without_password", { rights: rights(now) }));
+      say(username, classOf(now.name) ? t("users.username", { name: now.name }) : "");
     },
   };
 }

@@ -1,30 +1,24 @@
 // Pupils' names as they typed them, for pages that otherwise know only usernames and namespaces.
 
-import { on } from "../live.js";
+import { classOf, shownClass } from "./classes.js";
 
-/** @typedef {{ name: string, colour: number }} Pupil */
-/** @typedef {{ title: string, pupils: Record<string, Pupil> }} Lesson */
-
-/** @type {Map<string, string>} */
-let names = new Map();
-
-on("lessons", (/** @type {Lesson[]} */ lessons) => {
-  const all = lessons.flatMap(({ title, pupils }) => Object.entries(pupils).map(([namespace, { name }]) => ({ namespace, name, title })));
-  /** @type {Map<string, number>} */
-  const uses = new Map();
-  for (const { name } of all) uses.set(name, (uses.get(name) ?? 0) + 1);
-  names = new Map(all.map(({ namespace, name, title }) => [namespace, uses.get(name) === 1 ? name : `${name} (${title})`]));
-});
+export { onClasses as onPupils } from "./classes.js";
 
 /**
- * Returns the name of the pupil with this username or namespace, if there is one. Namesakes in different lessons get
- * their lesson's title as well.
+ * Returns the name of the pupil with this username or namespace, if there is one. The class's title follows it, unless
+ * that is the current class.
  * @param {string} namespace
  */
-export const pupilName = (namespace) => names.get(namespace);
+export function pupilName(namespace) {
+  const lesson = classOf(namespace);
+  return lesson && lesson === shownClass() ? lesson.pupils[namespace].name : nameWithClass(namespace);
+}
 
 /**
- * Calls `changed` when the names may have changed.
- * @param {() => void} changed
+ * Returns a pupil's name and class, as in "Ada, Class 7b".
+ * @param {string} namespace
  */
-export const onPupils = (changed) => on("lessons", changed);
+export function nameWithClass(namespace) {
+  const lesson = classOf(namespace);
+  return lesson && `${lesson.pupils[namespace].name}, ${lesson.title}`;
+}

@@ -8,7 +8,7 @@ import { t } from "../texts.js";
 import { STAGES, problemOf, progress, stageOf } from "./progress.js";
 
 /** @typedef {import("./progress.js").Work} Work */
-/** @typedef {import("./pupils.js").Pupil & { namespace: string } & ReturnType<typeof progress>} Seat */
+/** @typedef {import("./classes.js").Pupil & { namespace: string } & ReturnType<typeof progress>} Seat */
 
 /** Images of functions with source code. */
 export const RUNTIMES = ["bramble/python", "bramble/javascript", "bramble/shell"];
@@ -102,7 +102,7 @@ const order = steady(part("pupils"), keyOf, () => showTiles(order.arrange(seats)
 
 /**
  * Shows the pupils of a lesson, with those who need help first.
- * @param {import("./pupils.js").Lesson["pupils"]} pupils
+ * @param {import("./classes.js").Lesson["pupils"]} pupils
  * @param {Work[]} functions
  */
 export function showClass(pupils, functions) {

@@ -1,33 +1,39 @@
-// The users and namespaces on the Users page, which share one search field.
+// The users and namespaces on the Users page, which share one search field and keep to the current class.
 
 import { list } from "../dom.js";
-import { onPupils, pupilName } from "../lessons/pupils.js";
+import { nameWithClass } from "../lessons/pupils.js";
+import { classScope } from "../lessons/scope.js";
 import { search } from "../search.js";
+import { compare } from "./sort.js";
 
 /** @type {(() => void)[]} */
 const lists = [];
 const showAll = () => lists.forEach((show) => show());
 const matches = search(showAll);
-onPupils(showAll);
+const inScope = classScope(/** @type {Element} */ (document.querySelector("label.search")), showAll);
 
 /**
- * Returns a username or namespace, preceded by its pupil's name if it has one.
+ * Returns a pupil's name and class, or else the username or namespace itself.
  * @param {string} name
  */
-export const titleOf = (name) => (pupilName(name) ? `${pupilName(name)} (${name})` : name);
+export const titleOf = (name) => nameWithClass(name) ?? name;
+
+/** The user's own entry comes first, and pupils come last. */
+const rank = (/** @type {string} */ name) => (name === document.body.dataset.home ? 0 : nameWithClass(name) ? 2 : 1);
 
 /**
- * Like `list`, but shows only the items whose title or role matches the search, with the user's own first.
- * @template {{ name: string, role?: string }} T
+ * Like `list`, but shows only the items whose title, name or role matches the search.
+ * @template {{ name: string, role?: string, pupil?: object }} T
  * @param {HTMLElement} parent
  * @param {(item: T) => { element: HTMLElement, update: (item: T) => void }} make
  */
 export function namedList(parent, make) {
   const showRows = list(parent, (/** @type {T} */ { name }) => name, make);
-  const isOwn = (/** @type {T} */ { name }) => Number(name === document.body.dataset.home);
   /** @type {T[]} */
   let all = [];
-  const show = () => showRows(all.filter(({ name, role }) => matches(titleOf(name), role ?? "")).sort((a, b) => isOwn(b) - isOwn(a)));
+  const show = () => showRows(all
+    .filter(({ name, role, pupil }) => inScope(name, pupil) && matches(titleOf(name), name, role ?? ""))
+    .sort((a, b) => rank(a.name) - rank(b.name) || compare(titleOf(a.name), titleOf(b.name))));
   lists.push(show);
   return (/** @type {T[]} */ items) => {
     all = items;

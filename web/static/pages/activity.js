@@ -6,6 +6,7 @@ import { on } from "../live.js";
 import { get } from "../api.js";
 import { events } from "../events.js";
 import { pupilName } from "../lessons/pupils.js";
+import { classScope } from "../lessons/scope.js";
 import { translateEvents } from "../messages.js";
 import { search } from "../search.js";
 import { t } from "../texts.js";
@@ -21,10 +22,12 @@ let asking = false;
 /** Counts the lists received, so that one that waited for its translations does not replace a newer one. */
 let turns = 0;
 const matches = search(show);
+const inScope = classScope($("search").parentElement, show);
 const showEvents = events($("events"));
 
 const keyOf = ({ time, text }) => `${time} ${text}`;
-const pupilsOf = (event) => [event.actor, event.function?.split(".")[1]].map((name) => pupilName(name) ?? "");
+const namesIn = (event) => [event.actor, event.function?.split(".")[1]];
+const pupilsOf = (event) => namesIn(event).map((name) => pupilName(name) ?? "");
 
 /** Asks for all events. */
 async function ask() {
@@ -47,7 +50,8 @@ function show() {
   const later = newest.filter((event) => !known.has(keyOf(event)));
   // Where the two do not meet, events between them are missing.
   if ((words || whole) && later.length > 0 && later.length === newest.length) ask();
-  const found = [...later, ...whole ?? []].filter((event) => matches(event.actor, event.function ?? "", event.node ?? "", event.text, ...pupilsOf(event)));
+  const found = [...later, ...whole ?? []].filter((event) => namesIn(event).every((name) => inScope(name)))
+    .filter((event) => matches(event.actor, event.function ?? "", event.node ?? "", event.text, ...pupilsOf(event)));
   showEvents(found);
   $("more").hidden = whole !== null;
   say($("count"), found.length ? t("activity.count", { count: found.length }) : words ? t("functions.not_found", { words }) : t("activity.none"));

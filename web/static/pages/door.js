@@ -1,5 +1,12 @@
 // Pages for those who are not signed in: what they quote from the API, in the page's language.
 
+import { joinedClass, setJoinedClass } from "../lessons/joined.js";
 import { translateElements } from "../messages.js";
+
+// Pupils have no password, so a page that asks for one sends them to the join page, unless they have signed out.
+if (document.querySelector("form[action$=sign-in]") && joinedClass()) {
+  if (location.pathname.includes("/ui/sign-")) setJoinedClass(null);
+  else location.replace("/ui/join?ended");
+}
 
 translateElements(document);

@@ -6,7 +6,8 @@ import { on } from "../live.js";
 import { HOME } from "../api.js";
 import { count, status } from "../format.js";
 import { card, tableRow } from "../functions/rows.js";
-import { onPupils, pupilName } from "../lessons/pupils.js";
+import { pupilName } from "../lessons/pupils.js";
+import { classScope } from "../lessons/scope.js";
 import { choice } from "../lists/choice.js";
 import { compare, sorter } from "../lists/sort.js";
 import { steady } from "../lists/steady.js";
@@ -25,6 +26,7 @@ const ascending = (valueOf) => (a, b) => (valueOf(a) ?? 0) - (valueOf(b) ?? 0);
 
 let functions = null;
 const matches = search(rearrange);
+const inScope = classScope($("filters"), show);
 const filter = choice("filter", Object.keys(FILTERS));
 const view = choice("view", ["cards", "table"], { remember: true });
 const sorted = sorter({
@@ -43,7 +45,8 @@ let defaultView;
 
 function show() {
   if (!functions) return;
-  const all = functions.map((fn) => ({ ...fn, owner: pupilName(fn.namespace) ?? fn.pupil?.name ?? fn.namespace }));
+  const all = functions.filter((fn) => inScope(fn.namespace, fn.pupil))
+    .map((fn) => ({ ...fn, owner: pupilName(fn.namespace) ?? fn.pupil?.name ?? fn.namespace }));
   const chosen = filter.get() ?? "";
   const found = all.filter(FILTERS[chosen])
     .filter((fn) => matches(fn.name, fn.owner, fn.namespace, fn.image, status(fn.status)[0], fn.sentence, fn.error ?? ""));
@@ -53,9 +56,9 @@ function show() {
   for (const { name, showRows, order } of views) showRows(order.arrange(name === shown ? sorted(found) : []));
   $("table").hidden = shown !== "table" || !found.length;
   $("list").hidden = shown !== "cards" || !found.length;
-  $("unmatched").hidden = found.length > 0 || !all.length;
-  $("newcomer").hidden = all.length > 0;
-  $("arrange").hidden = !all.length;
+  $("unmatched").hidden = found.length > 0 || !functions.length;
+  $("newcomer").hidden = functions.length > 0;
+  $("arrange").hidden = !functions.length;
 
   for (const button of $("views").children) set(button, "aria-pressed", String(button.value === shown));
   for (const button of $("filters").children) {
@@ -82,5 +85,4 @@ for (const [buttons, setting] of [[$("filters"), filter], [$("views"), view]]) {
   }
 }
 
-onPupils(show);
 on("functions", (data) => { functions = data; show(); });

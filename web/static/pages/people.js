@@ -6,7 +6,7 @@ import { get, may, send } from "../api.js";
 import { copyButton } from "../copy.js";
 import { attempt, sends } from "../form.js";
 import { ago } from "../format.js";
-import { pupilName } from "../lessons/pupils.js";
+import { nameWithClass } from "../lessons/pupils.js";
 import { on } from "../live.js";
 import { showNamespaces } from "../namespaces.js";
 import { changesPassword } from "../password.js";
@@ -39,7 +39,7 @@ const sessions = (place) => list(place, ({ id }) => id, ({ id, user, client, is_
   const ending = { press: t("people.end"), label: t("people.end_named", { name }), question: t("people.end_sure") };
   const { element, button, words } = entry(name, ending, `/api/v1/sessions/${id}`);
   button.hidden = isThis;
-  const where = () => [isThis && t("people.this_one"), place !== $("sessions") && (pupilName(user) ?? user)];
+  const where = () => [isThis && t("people.this_one"), place !== $("sessions") && (nameWithClass(user) ?? user)];
   return { element, update: ({ at }) => say(words, [...where(), at && t("people.since", { time: new Date(at).toLocaleString(LANGUAGE) })].filter(Boolean).join(" · ")) };
 });
 const showOwn = sessions($("sessions"));

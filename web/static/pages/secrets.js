@@ -6,7 +6,8 @@ import { on } from "../live.js";
 import { HOME, get, may, send } from "../api.js";
 import { attempt } from "../form.js";
 import { pageOf } from "../format.js";
-import { onPupils, pupilName } from "../lessons/pupils.js";
+import { pupilName } from "../lessons/pupils.js";
+import { classScope } from "../lessons/scope.js";
 import { search } from "../search.js";
 import { askSecret } from "../secret-form.js";
 import { sure } from "../sure.js";
@@ -69,14 +70,15 @@ const showGroups = list($("secrets"), ({ namespace }) => namespace, ({ namespace
 
 let all = null;
 const matches = search(show);
+const inScope = classScope($("search").parentElement, show);
 
 function show() {
   if (!all) return;
-  const found = all.filter(({ name, namespace, used_by: users }) => matches(name, namespace, pupilName(namespace) ?? "", ...users));
+  const found = all.filter(({ name, namespace, used_by: users }) => inScope(namespace) && matches(name, namespace, pupilName(namespace) ?? "", ...users));
   const namespaces = [...new Set([HOME, ...found.map((secret) => secret.namespace)])];
   const groups = namespaces.map((namespace) => ({ namespace, secrets: found.filter((secret) => secret.namespace === namespace) }));
   showGroups(groups.filter(({ secrets }) => secrets.length));
-  say($("none"), found.length ? "" : all.length ? t("functions.not_found", { words: $("search").value.trim() }) : t("secrets.none"));
+  say($("none"), found.length ? "" : $("search").value.trim() ? t("functions.not_found", { words: $("search").value.trim() }) : t("secrets.none"));
 }
 
 let loaded = -Infinity;
@@ -94,6 +96,5 @@ $("new").addEventListener("click", () => attempt(async () => {
 
 const look = () => load().catch((error) => say($("none"), error.message));
 look();
-onPupils(show);
 on("activity", look);
 on("nodes", () => performance.now() - loaded > AGAIN && look());
