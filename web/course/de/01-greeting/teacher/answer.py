@@ -1,0 +1,3 @@
+print("Willkommen!")
+name = input("Wie heißt du? ")
+print(f"Hallo, {name}!")

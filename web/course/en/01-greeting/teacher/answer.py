@@ -1,0 +1,3 @@
+print("Welcome!")
+name = input("What is your name? ")
+print(f"Hello, {name}!")

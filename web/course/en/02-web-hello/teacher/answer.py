@@ -1,0 +1,4 @@
+# mypy: allow-untyped-defs, allow-untyped-calls
+def handle(event, context):
+    name = event.query.get("name", "world")
+    return f"Hello, {name}!"
