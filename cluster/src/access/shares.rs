@@ -73,6 +73,13 @@ pub fn share(state: &State, namespace: &str, resource: Resource) -> u64 {
     })
 }
 
+/// Whether the data that `other` stores uses up the pool of `namespace`. A closed class keeps its data outside the
+/// pool, so that it never blocks the open one.
+pub fn shares_pool(state: &State, namespace: &str, other: &str) -> bool {
+    let is_same_pool = (other == DEFAULT_NAMESPACE) == (namespace == DEFAULT_NAMESPACE);
+    other == namespace || is_same_pool && !state.is_in_closed_class(other)
+}
+
 /// Checks a share that an admin wants to set.
 ///
 /// # Errors

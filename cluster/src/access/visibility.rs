@@ -25,7 +25,9 @@ pub fn is_private_function(state: &State, name: &FunctionName) -> bool {
 
 /// Whether `function` is a task, or still stores the model answer or checks of one in any version.
 fn holds_answer(function: &Function) -> bool {
-    let mut sources = function.sources().map(|version| &*version.source);
+    // Only pupils' functions are compressed, and their copies of a task never have these files.
+    let earlier = function.earlier_sources.uncompressed().iter();
+    let mut sources = earlier.chain(&function.source).map(|version| &*version.source);
     tasks::is_task(&function.spec)
         || sources.any(|source| source.files.contains_key(CHECKS_FILE) || tasks::answer(source).is_some())
 }

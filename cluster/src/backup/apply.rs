@@ -86,10 +86,8 @@ impl Change<'_> {
     fn add_function(&mut self, kept: KeptFunction) -> Result<(), Refusal> {
         let name = kept.spec.name.clone();
         self.check_namespace(name.namespace())?;
-        let others = self.state.functions.values();
-        let code: usize = others.map(|function| function.source_bytes()).sum();
-        if code + bytes(kept.earlier_sources.iter().chain(&kept.source))
-            > self.limits.total(source::MAX_BYTES)
+        let code = kept.earlier_sources.bytes().saturating_add(bytes(&kept.source));
+        if code.saturating_add(source::total_bytes(self.state, &name)) > self.limits.total(source::MAX_BYTES)
         {
             return Err(Refusal::NoRoomForSource);
         }
@@ -97,7 +95,9 @@ impl Change<'_> {
             revision: self.revision,
             values: kept.keys,
         };
-        let all: usize = self.state.kv.values().map(|keys| keys.bytes()).sum();
+        let others = self.state.kv.iter();
+        let others = others.filter(|(other, _)| !self.state.is_in_closed_class(other.namespace()));
+        let all: usize = others.map(|(_, keys)| keys.bytes()).sum();
         let most = self.limits.total(kv::MAX_RESTORED);
         if all + keys.bytes() > most {
             return Err(too_many(limit::KEY_VALUE_MB, most >> 20));

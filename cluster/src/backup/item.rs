@@ -11,7 +11,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
     access::{namespaces::Namespace, users::User},
-    functions::{secrets::SecretName, source::SourceVersion},
+    functions::{
+        secrets::SecretName,
+        source::{SourceVersion, earlier::EarlierSources},
+    },
     kv::Value,
     lessons::Lesson,
     packages::{Index, Lock, Wheel},
@@ -91,9 +94,9 @@ pub struct KeptFunction {
     /// Its source code, if it runs source code instead of an image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Arc<SourceVersion>>,
-    /// Earlier versions of the source code, the oldest first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier_sources: Vec<Arc<SourceVersion>>,
+    /// Earlier versions of the source code.
+    #[serde(default, skip_serializing_if = "EarlierSources::is_empty")]
+    pub earlier_sources: EarlierSources,
     /// Its data in the key-value store.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub keys: BTreeMap<String, Value>,

@@ -88,7 +88,7 @@ pub fn items(state: &State) -> Vec<Item> {
         value: secret.value.clone(),
     });
     let functions = state.functions.iter().map(|(name, function)| {
-        let item = match function.sources().any(|source| source.needs_0_8()) {
+        let item = match function.source_needs_0_8() {
             true => Item::FunctionWithData,
             false => Item::Function,
         };

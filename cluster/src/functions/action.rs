@@ -62,6 +62,11 @@ pub enum FunctionAction {
         /// The changes.
         changes: FileChanges,
     },
+    /// Compress the earlier versions of functions' source code.
+    CompressSources {
+        /// The functions.
+        names: Vec<FunctionName>,
+    },
     /// Remove a function and its replicas.
     RemoveFunction {
         /// The function.
@@ -142,6 +147,10 @@ impl FeatureAction for FunctionAction {
                 based_on,
                 changes,
             } => change.change_files(&name, based_on, changes),
+            Self::CompressSources { names } => {
+                change.compress_sources(&names);
+                Ok(())
+            }
             Self::RemoveFunction { name } => change.remove_function(&name),
             Self::PutImageFacts { .. } => Ok(()),
             Self::PinImage {
@@ -185,7 +194,9 @@ impl FeatureAction for FunctionAction {
             Self::PutImage { .. } | Self::RemoveImage { .. } | Self::PutImageFacts { .. } => {
                 Requirement::global(Permission::ChangeFunctions)
             }
-            Self::CleanImages { .. } | Self::PutKey { .. } => Requirement::global(Permission::ChangeNodes),
+            Self::CleanImages { .. } | Self::PutKey { .. } | Self::CompressSources { .. } => {
+                Requirement::global(Permission::ChangeNodes)
+            }
         }
     }
 
@@ -202,7 +213,7 @@ impl FeatureAction for FunctionAction {
             | Self::RemoveSecret { .. }
             | Self::PutKey { .. } => Release::V0_1,
             Self::DeploySource { .. } | Self::ChangeSource { .. } => Release::V0_6,
-            Self::ChangeFiles { .. } => Release::V0_8,
+            Self::ChangeFiles { .. } | Self::CompressSources { .. } => Release::V0_8,
         }
     }
 
@@ -254,6 +265,7 @@ impl fmt::Display for FunctionAction {
             Self::DeploySource { spec, .. } => write!(f, "put function {} with its source code", spec.name),
             Self::ChangeSource { name, .. } => write!(f, "change the source code of {name}"),
             Self::ChangeFiles { name, .. } => write!(f, "change the files of {name}"),
+            Self::CompressSources { names } => write!(f, "compress the history of {} functions", names.len()),
             Self::RemoveFunction { name } => write!(f, "remove function {name}"),
             Self::PutImageFacts { image, .. } => write!(f, "put facts for image {image}"),
             Self::PinImage { function, facts, .. } => match &facts.problem {

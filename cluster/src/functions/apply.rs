@@ -37,7 +37,7 @@ impl Change<'_> {
                 older: BTreeMap::new(),
                 older_images: BTreeMap::new(),
                 source: None,
-                earlier_sources: Vec::new(),
+                earlier_sources: Default::default(),
                 older_sources: BTreeMap::new(),
                 older_egress: BTreeMap::new(),
                 spec,
@@ -47,7 +47,7 @@ impl Change<'_> {
                 // versions.
                 let (source, earlier_sources) = match old.spec.image == spec.image {
                     true => (old.source.clone(), old.earlier_sources.clone()),
-                    false => (None, old.sources().cloned().collect()),
+                    false => (None, Vec::from_iter(old.sources()).into()),
                 };
                 let wanted = match spec.scale_min() {
                     Some(min) => min,

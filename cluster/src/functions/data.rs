@@ -22,7 +22,7 @@ use api::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    access::shares::Tier,
+    access::shares::{Tier, shares_pool},
     functions::source::SourceVersion,
     state::{State, command::Actor, outcome::Refusal, versions::Release},
 };
@@ -119,11 +119,9 @@ impl State {
 
     /// Whether data files have left anything in the state that earlier releases cannot read.
     pub fn uses_data_files(&self) -> bool {
-        let mut sources = self
-            .functions()
+        self.functions()
             .values()
-            .flat_map(|function| function.sources().chain(function.older_sources.values()));
-        sources.any(|source| source.needs_0_8())
+            .any(|function| function.source_needs_0_8())
     }
 }
 
@@ -203,7 +201,7 @@ pub fn admit(
             limit = share >> 20
         ));
     }
-    if namespace != DEFAULT_NAMESPACE && exceeds(POOL, &|other| other != DEFAULT_NAMESPACE) {
+    if namespace != DEFAULT_NAMESPACE && exceeds(POOL, &|other| shares_pool(state, namespace, other)) {
         return Err(message!(
             "files.pool-full",
             "the data files of all namespaces would exceed the limit of {limit} MiB; ask an admin to remove unused functions",

@@ -8,7 +8,10 @@ use api::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{functions::source::SourceVersion, state::State};
+use crate::{
+    functions::source::{SourceVersion, earlier::EarlierSources},
+    state::State,
+};
 
 /// The desired state of one function.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -39,9 +42,9 @@ pub struct Function {
     /// Its source code, if it runs source code instead of an image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Arc<SourceVersion>>,
-    /// Earlier versions of the source code, the oldest first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier_sources: Vec<Arc<SourceVersion>>,
+    /// Earlier versions of the source code.
+    #[serde(default, skip_serializing_if = "EarlierSources::is_empty")]
+    pub earlier_sources: EarlierSources,
     /// The source code for each of `older` that has any.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub older_sources: BTreeMap<u64, Arc<SourceVersion>>,
@@ -87,14 +90,23 @@ impl Function {
         }
     }
 
-    /// All stored versions of its source code, oldest first.
-    pub fn sources(&self) -> impl DoubleEndedIterator<Item = &Arc<SourceVersion>> {
-        self.earlier_sources.iter().chain(&self.source)
+    /// Returns all stored versions of its source code, oldest first. They may have to be decompressed.
+    pub fn sources(&self) -> impl DoubleEndedIterator<Item = Arc<SourceVersion>> + use<> {
+        self.earlier_sources
+            .versions()
+            .into_iter()
+            .chain(self.source.clone())
+    }
+
+    /// Whether earlier releases would lose a part of its source code.
+    pub(crate) fn source_needs_0_8(&self) -> bool {
+        let mut in_use = self.source.iter().chain(self.older_sources.values());
+        self.earlier_sources.needs_0_8() || in_use.any(|source| source.needs_0_8())
     }
 
     /// Returns the size of all stored versions of the source code.
     pub(crate) fn source_bytes(&self) -> usize {
-        super::source::bytes(self.sources())
+        self.earlier_sources.bytes() + super::source::bytes(&self.source)
     }
 
     /// How many replicas a call starts if there are none.

@@ -92,12 +92,13 @@ impl SourceVersion {
 /// created, only the newest is retained, so that they do not displace the user's own.
 pub(crate) fn retained_versions(new: &Source, function: &Function) -> Vec<Arc<SourceVersion>> {
     let mut room = MAX_VERSIONS_BYTES.saturating_sub(new.bytes());
-    let last_run = function
-        .sources()
+    let versions: Vec<_> = function.sources().collect();
+    let last_run = versions
+        .iter()
         .rfind(|saved| saved.by_run)
         .map(|saved| saved.version);
-    let worthwhile = function
-        .sources()
+    let worthwhile = versions
+        .iter()
         .rev()
         .filter(|saved| !saved.by_run || Some(saved.version) == last_run);
     let newest = worthwhile.take(MAX_VERSIONS - 1);
@@ -117,6 +118,15 @@ pub(crate) fn retained_versions(new: &Source, function: &Function) -> Vec<Arc<So
 /// Returns the total size of these versions, in bytes.
 pub(crate) fn bytes<'a>(versions: impl IntoIterator<Item = &'a Arc<SourceVersion>>) -> usize {
     versions.into_iter().map(|version| version.source.bytes()).sum()
+}
+
+/// Returns the size of the source code that counts towards [`MAX_BYTES`], apart from that of the function `except`.
+/// Closed classes do not count, so that they never block the open one.
+pub(crate) fn total_bytes(state: &State, except: &FunctionName) -> usize {
+    let functions = state.functions().iter();
+    let counted =
+        functions.filter(|(name, _)| *name != except && !state.is_in_closed_class(name.namespace()));
+    counted.map(|(_, function)| function.source_bytes()).sum()
 }
 
 /// Whether the image of `spec` needs source code that the function does not have. A function retains its source code as
@@ -168,5 +178,6 @@ pub fn changes(before: Option<&Source>, after: &Source) -> String {
 }
 
 pub(crate) mod apply;
+pub mod earlier;
 #[cfg(test)]
 mod tests;

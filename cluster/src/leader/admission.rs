@@ -125,13 +125,12 @@ impl<'a> Check<'a> {
     /// the namespace's budget if `apply` needs it: to drop earlier versions, or to go beyond its own total.
     fn source(&mut self, name: &FunctionName, new: &Source) -> Result<Option<u64>, Exhausted> {
         let namespace = name.namespace();
-        // The source code of all other functions, and of those in this namespace with and without their earlier versions.
-        let (mut all, mut nearby, mut current) = (0, 0, 0);
+        let all = source::total_bytes(self.state, name) as u64;
+        // The source code of the other functions in this namespace, with and without their earlier versions.
+        let (mut nearby, mut current) = (0, 0);
         for (other, function) in self.state.functions.iter().filter(|(other, _)| *other != name) {
-            let stored = function.source_bytes() as u64;
-            all += stored;
             if other.namespace() == namespace {
-                nearby += stored;
+                nearby += function.source_bytes() as u64;
                 current += bytes(&function.source) as u64;
             }
         }

@@ -69,8 +69,11 @@ impl History {
         self.since = Some(if is_whole { since.after(EVERY) } else { now });
         self.intervals = self.intervals.saturating_add(due);
         let (mut all_ready, mut all_wanted) = (0, 0_u32);
-        self.functions.retain(|name, _| state.function(name).is_some());
-        for (name, function) in state.functions() {
+        // A school's closed classes have thousands of functions, and nothing to graph.
+        let is_open = |name: &FunctionName| !state.is_in_closed_class(name.namespace());
+        self.functions
+            .retain(|name, _| state.function(name).is_some() && is_open(name));
+        for (name, function) in state.functions().iter().filter(|(name, _)| is_open(name)) {
             let (before, series) = self.functions.entry(name.clone()).or_default();
             let all = rates.ended(name);
             let ended = all.since(&std::mem::replace(before, all));

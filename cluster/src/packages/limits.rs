@@ -11,7 +11,7 @@ use std::{
 use api::{Message, Timestamp, ids::DEFAULT_NAMESPACE, message};
 
 use crate::{
-    access::shares::Tier,
+    access::shares::{Tier, shares_pool},
     packages::PackageAction,
     state::{State, command::Command},
     time::Moment,
@@ -74,7 +74,12 @@ fn stored(state: &State, namespace: &str) -> (u64, u64) {
             LOCK_ENTRY * (1 + lock.wheels().count() as u64),
         )
     });
-    totals(namespace, wheels.chain(locks))
+    totals(
+        namespace,
+        wheels
+            .chain(locks)
+            .filter(|(other, _)| shares_pool(state, namespace, other)),
+    )
 }
 
 /// Checks that `action` fits the storage, and makes it evict unused locks if that is necessary: first those of its own

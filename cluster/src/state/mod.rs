@@ -124,7 +124,8 @@ impl Versioned for State {
     /// updates, Python packages, the limits for jobs and apps. For 0.7, it is the `.local` name, apps' updates,
     /// excluded volumes, data files, and what classes add to lessons.
     fn version(&self) -> u32 {
-        let has_source = |function: &Arc<Function>| function.sources().next().is_some();
+        let has_source =
+            |function: &Arc<Function>| function.source.is_some() || !function.earlier_sources.is_empty();
         let has_people = !self.tokens.is_empty()
             || !self.card_passwords.is_empty()
             || !self.namespaces.is_empty()

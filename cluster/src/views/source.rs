@@ -1,5 +1,7 @@
 //! API responses about source code and its versions.
 
+use std::sync::Arc;
+
 use api::{FunctionName, v1};
 
 use crate::{
@@ -23,7 +25,11 @@ pub fn source(state: &State, name: &FunctionName) -> Option<v1::FunctionSource> 
         version: current.version,
         files: current.source.files.clone(),
         data: current.data_files(),
-        versions: function.sources().rev().map(|version| summary(version)).collect(),
+        versions: function
+            .sources()
+            .rev()
+            .map(|version| summary(&version))
+            .collect(),
     })
 }
 
@@ -50,22 +56,19 @@ pub fn source_changes(
     let after = find(state, name, version)?;
     let before = match since {
         Some(since) => Some(find(state, name, since)?),
-        None => {
-            let versions = state.function(name)?.sources().rev();
-            versions
-                .map(AsRef::as_ref)
-                .find(|earlier| earlier.version < version)
-        }
+        None => state
+            .function(name)?
+            .sources()
+            .rfind(|earlier| earlier.version < version),
     };
     Some(changes(
-        before.map(|before| before.source.as_ref()),
+        before.as_ref().map(|before| before.source.as_ref()),
         &after.source,
     ))
 }
 
-fn find<'a>(state: &'a State, name: &FunctionName, version: u64) -> Option<&'a SourceVersion> {
+fn find(state: &State, name: &FunctionName, version: u64) -> Option<Arc<SourceVersion>> {
     let function = state.function(name)?;
     function.source.as_ref()?;
-    let mut versions = function.sources().map(AsRef::as_ref);
-    versions.find(|found: &&SourceVersion| found.covers(version))
+    function.sources().find(|found| found.covers(version))
 }

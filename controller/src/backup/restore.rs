@@ -39,9 +39,11 @@ use crate::{
     settings::https::{GIVEN_PURPOSE, seal_chain},
 };
 
-/// The maximum file size, which allows for a full queue, a full state and all wheels and data files in base64.
-const MAX_BYTES: u64 =
-    (512 << 20) + 3 * (cluster::packages::limits::STORAGE_POOL + cluster::functions::data::POOL);
+/// The maximum file size, which allows for a full queue, a full state and all wheels and data files in base64. Each
+/// closed class can have filled the pools before it was closed.
+const MAX_BYTES: u64 = (512 << 20)
+    + (2 + cluster::lessons::MAX_LESSONS as u64) * 3 / 2
+        * (cluster::packages::limits::STORAGE_POOL + cluster::functions::data::POOL);
 
 /// The size that is assumed for a file of unknown length.
 const ASSUMED_BYTES: u64 = 512 << 20;

@@ -7,6 +7,7 @@
 //! - [`store`], [`templates`]: built-in functions, and templates for new ones
 
 pub(crate) mod builds;
+mod compression;
 mod images;
 mod list;
 pub(crate) mod openfaas;
@@ -119,8 +120,11 @@ impl Functions {
         routes
     }
 
-    /// Resolves image names while this controller is the leader, until `stop` is cancelled.
+    /// Resolves image names and compresses old source code while this controller is the leader, until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
-        images::resolver::run(&self.bramble, &self.vault, stop).await;
+        tokio::join!(
+            images::resolver::run(&self.bramble, &self.vault, stop),
+            crate::leader::run_while_leading(&self.bramble, stop, compression::Compression(&self.bramble)),
+        );
     }
 }

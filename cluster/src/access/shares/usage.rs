@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::{FunctionSpec, ids::DEFAULT_NAMESPACE};
 
-use super::{Exhausted, Resource, pool, share};
+use super::{Exhausted, Resource, pool, share, shares_pool};
 use crate::{sealed::Sealed, state::State};
 
 /// A namespace can use this fraction of the pool even when the pool is full. With 512 namespaces, that adds half a pool.
@@ -96,8 +96,12 @@ impl<'a> Usage<'a> {
         if namespace == DEFAULT_NAMESPACE {
             return own;
         }
+        // Anyone can queue calls for a closed class, so those must stay within the pool.
+        let is_queue = matches!(self.resource, Resource::QueuedCalls | Resource::QueuedBytes);
+        let counts =
+            |other: &str| shares_pool(self.state, namespace, other) || is_queue && other != DEFAULT_NAMESPACE;
         // Data beyond a share was stored before the share applied. It must not use up the pool for the others.
-        let others = self.used.iter().filter(|(name, _)| **name != DEFAULT_NAMESPACE);
+        let others = self.used.iter().filter(|(name, _)| counts(name));
         let taken = others.map(|(name, used)| share(self.state, name, self.resource).min(*used));
         let pool = pool(self.resource);
         let reserve = (pool / RESERVE).saturating_sub(self.used(namespace));

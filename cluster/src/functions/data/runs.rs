@@ -44,7 +44,7 @@ pub fn merge(
             continue;
         }
         // If the base has left the history, any text file may have been edited.
-        let is_edited = text != base.and_then(|base| base.source.files.get(path))
+        let is_edited = text != base.as_ref().and_then(|base| base.source.files.get(path))
             || stored.is_some_and(|stored| stored.version > run.base);
         let source = changes.source.as_ref().unwrap_or(&current.source);
         if let Err(problem) = check_path(source, path) {

@@ -161,7 +161,13 @@ fn frequent_runs_leave_the_history_intact() {
     }
     let function = world.state.function(&name("game")).unwrap();
     assert_eq!(function.sources().filter(|saved| !saved.by_run).count(), 16);
-    assert!(function.earlier_sources.iter().all(|saved| saved.data.is_empty()));
+    assert!(
+        function
+            .earlier_sources
+            .versions()
+            .iter()
+            .all(|saved| saved.data.is_empty())
+    );
 }
 
 #[test]

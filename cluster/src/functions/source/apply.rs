@@ -8,7 +8,7 @@ use crate::{
     access::shares::{Exhausted, Resource},
     functions::{
         data::{FileChanges, StoredFile, check_folders},
-        source::{MAX_BYTES, SourceVersion, bytes, retained_versions},
+        source::{MAX_BYTES, SourceVersion, bytes, retained_versions, total_bytes},
     },
     state::{
         activity::{Event, QUIET},
@@ -158,8 +158,7 @@ impl Change<'_> {
             }
         }
         let mut kept = function.map_or_else(Vec::new, |function| retained_versions(new, function));
-        let others = self.state.functions().iter().filter(|(other, _)| *other != name);
-        let others: usize = others.map(|(_, function)| function.source_bytes()).sum();
+        let others = total_bytes(self.state, name);
         let room = self.limits.total(MAX_BYTES).checked_sub(others + new.bytes());
         let room = room.ok_or(Refusal::NoRoomForSource)?;
         while bytes(&kept) > room {
@@ -189,7 +188,7 @@ impl Change<'_> {
             return;
         }
         let function = Arc::make_mut(function);
-        function.earlier_sources = earlier;
+        function.earlier_sources = earlier.into();
         function.source = Some(Arc::new(SourceVersion {
             data,
             ..SourceVersion::new(self.revision, source, self.at, self.actor.clone())
@@ -213,11 +212,15 @@ impl Change<'_> {
             let with_history = functions
                 .iter_mut()
                 .filter(|function| !function.earlier_sources.is_empty());
-            let Some(function) = with_history.min_by_key(|function| function.earlier_sources[0].version)
-            else {
+            let histories = with_history.map(|function| (function.earlier_sources.versions(), function));
+            let oldest = histories.min_by_key(|(versions, _)| versions.first().map(|first| first.version));
+            let Some((versions, function)) = oldest else {
                 return;
             };
-            used -= Arc::make_mut(function).earlier_sources.remove(0).source.bytes();
+            let earlier = &mut Arc::make_mut(function).earlier_sources;
+            used -= earlier.bytes();
+            *earlier = Vec::from_iter(versions.into_iter().skip(1)).into();
+            used += earlier.bytes();
         }
     }
 

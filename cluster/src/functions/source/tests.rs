@@ -170,7 +170,7 @@ fn the_newest_versions_are_kept_up_to_the_limits() {
         world = world.does(change(&format!("{number}{long}"), None));
     }
     assert_eq!(function(&world).sources().count(), 5);
-    assert!(bytes(function(&world).sources()) <= MAX_VERSIONS_BYTES);
+    assert!(function(&world).source_bytes() <= MAX_VERSIONS_BYTES);
 }
 
 #[test]

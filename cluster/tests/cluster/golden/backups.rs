@@ -62,7 +62,7 @@ fn items() -> Vec<Item> {
         spec,
         wanted: 2,
         source: Some(version(9, "two")),
-        earlier_sources: vec![version(7, "one")],
+        earlier_sources: vec![version(7, "one")].into(),
         keys: [("visits".to_owned(), Value::from(&b"17"[..]))].into(),
     };
     vec![

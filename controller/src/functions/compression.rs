@@ -1,0 +1,26 @@
+//! Compresses the earlier versions of closed classes' source code, a few functions at a time.
+
+use std::time::Duration;
+
+use cluster::{functions::source::earlier::next_compression, state::versions::Release};
+
+use crate::leader::{Bramble, LeaderTask};
+
+/// The pause between commands while there is work left.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// Proposes one command in each pass.
+#[derive(Debug)]
+pub(super) struct Compression<'a>(pub(super) &'a Bramble);
+
+impl LeaderTask for Compression<'_> {
+    const INTERVAL: Duration = Duration::from_secs(10);
+
+    async fn pass(&mut self) -> Option<Duration> {
+        let bramble = self.0;
+        let action = next_compression(&bramble.state())?;
+        bramble.all_controllers_have(Release::V0_8).then_some(())?;
+        bramble.propose_and_log(action.into()).await;
+        Some(PAUSE)
+    }
+}
