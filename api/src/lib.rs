@@ -29,6 +29,7 @@ pub mod checksum;
 pub mod clock;
 pub mod devices;
 pub mod doctor;
+pub mod drafts;
 pub mod fit;
 pub mod gateway;
 pub mod history;

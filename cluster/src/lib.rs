@@ -68,6 +68,7 @@ pub use kv::KvAction;
 pub use leader::LeaderAction;
 pub use leader::memory::LeaderMemory;
 pub use lessons::LessonAction;
+pub use lessons::drafts::DraftAction;
 pub use nodes::NodeAction;
 pub use nodes::apply::recovering::Recovery;
 pub use packages::PackageAction;

@@ -1,9 +1,23 @@
 //! Code that pupils have typed but not saved.
+//!
+//! Each open editor has its own draft, so two devices never overwrite each other. The leader collects changes in
+//! [`PendingDrafts`], which also enforces the limits, and writes those of all pupils with one [`DraftAction`].
 
-use std::sync::Arc;
+mod pending;
+#[cfg(test)]
+mod tests;
 
-use api::{Timestamp, source::Source};
+use std::{collections::BTreeMap, fmt, sync::Arc};
+
+use api::{FunctionName, Timestamp, drafts::ListedDraft, source::Source};
 use serde::{Deserialize, Serialize};
+
+pub use pending::{DraftError, PendingDrafts};
+
+use crate::{
+    roles::{Permission, Requirement},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+};
 
 /// The unsaved code of one function on one device.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,4 +33,121 @@ pub struct Draft {
     pub source: Arc<Source>,
     /// When it was last changed.
     pub at: Timestamp,
+}
+
+impl Draft {
+    /// Returns a number that changes whenever the draft does.
+    pub fn tag(&self) -> u64 {
+        self.at.millis()
+    }
+
+    /// Returns the draft as the API shows it.
+    pub fn view(&self) -> ListedDraft {
+        ListedDraft {
+            editor: self.editor.clone(),
+            tag: self.tag(),
+            function: self.function.clone(),
+            based_on: self.based_on,
+            source: Source::clone(&self.source),
+            at: self.at.to_rfc3339(),
+        }
+    }
+
+    /// Whether the draft is for a new function, or for one that `namespace` still has.
+    fn has_target(&self, state: &State, namespace: &str) -> bool {
+        self.function.is_empty()
+            || FunctionName::new(&self.function, namespace)
+                .is_ok_and(|name| state.current_source(&name).is_ok())
+    }
+}
+
+/// Changes to one pupil's drafts, by editor. `None` removes a draft.
+pub type DraftChanges = BTreeMap<String, Option<Arc<Draft>>>;
+
+/// A change to drafts.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DraftAction {
+    /// Store and remove drafts. Those of pupils and functions that no longer exist are skipped.
+    WriteDrafts {
+        /// The changes, by namespace.
+        pupils: BTreeMap<String, DraftChanges>,
+    },
+}
+
+impl FeatureAction for DraftAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        let Self::WriteDrafts { pupils } = self;
+        for (namespace, changes) in pupils {
+            let mut drafts = stored(change.state, &namespace).to_vec();
+            overlay(&mut drafts, &changes);
+            drafts.retain(|draft| draft.has_target(change.state, &namespace));
+            change.set_drafts(&namespace, drafts);
+        }
+        Ok(())
+    }
+
+    fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
+        Requirement::global(Permission::Teach)
+    }
+
+    fn first_release(&self) -> Release {
+        Release::V0_8
+    }
+
+    fn takes_space(&self) -> bool {
+        let Self::WriteDrafts { pupils } = self;
+        pupils.values().flat_map(BTreeMap::values).any(Option::is_some)
+    }
+}
+
+impl fmt::Display for DraftAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self::WriteDrafts { pupils } = self;
+        write!(f, "store the drafts of {} pupils", pupils.len())
+    }
+}
+
+impl Change<'_> {
+    /// Removes the drafts of the function `name` that are `obsolete`.
+    pub(crate) fn remove_drafts(&mut self, name: &FunctionName, obsolete: impl Fn(&Draft) -> bool) {
+        let mut drafts = stored(self.state, name.namespace()).to_vec();
+        drafts.retain(|draft| draft.function != name.name() || !obsolete(draft));
+        self.set_drafts(name.namespace(), drafts);
+    }
+
+    fn set_drafts(&mut self, namespace: &str, drafts: Vec<Arc<Draft>>) {
+        if stored(self.state, namespace) != drafts
+            && let Some(namespace) = self.state.namespaces.get_mut(namespace)
+            && let Some(pupil) = &mut Arc::make_mut(namespace).pupil
+        {
+            pupil.drafts = drafts;
+        }
+    }
+}
+
+/// Returns the short name of the function whose code or draft changed last. Returns `None` if there is none, or if
+/// that draft is for a new function.
+pub fn last_edited(state: &State, namespace: &str) -> Option<String> {
+    let functions = state.functions().iter();
+    let own = functions.filter(|(name, _)| name.namespace() == namespace);
+    let saved = own.filter_map(|(name, function)| Some((name.name(), function.source.as_ref()?)));
+    let saved = saved.max_by_key(|(_, source)| source.version);
+    let draft = stored(state, namespace).last();
+    let draft = draft.filter(|draft| saved.is_none_or(|(_, source)| source.at < draft.at));
+    let name = draft
+        .map(|draft| draft.function.as_str())
+        .or(saved.map(|(name, _)| name))?;
+    (!name.is_empty()).then(|| name.to_owned())
+}
+
+/// Returns the drafts of `namespace` that are on the cards, oldest first.
+fn stored<'a>(state: &'a State, namespace: &str) -> &'a [Arc<Draft>] {
+    state.pupil(namespace).map_or(&[], |pupil| &pupil.drafts)
+}
+
+fn overlay(drafts: &mut Vec<Arc<Draft>>, changes: &DraftChanges) {
+    drafts.retain(|draft| !changes.contains_key(&draft.editor));
+    drafts.extend(changes.values().flatten().cloned());
+    drafts.sort_by_key(|draft| draft.at);
 }

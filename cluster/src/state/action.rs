@@ -6,8 +6,8 @@ use api::Revision;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    AccessAction, AppAction, BackupAction, FunctionAction, KvAction, LeaderAction, LessonAction, NodeAction,
-    PackageAction, PlacementAction, QueueAction, SettingsAction, UpdateAction,
+    AccessAction, AppAction, BackupAction, DraftAction, FunctionAction, KvAction, LeaderAction, LessonAction,
+    NodeAction, PackageAction, PlacementAction, QueueAction, SettingsAction, UpdateAction,
     roles::Requirement,
     state::{
         State,
@@ -110,6 +110,7 @@ actions! {
     Access(AccessAction),
     App(AppAction),
     Backup(BackupAction),
+    Draft(DraftAction),
     Function(FunctionAction),
     Kv(KvAction),
     Leader(LeaderAction),

@@ -90,7 +90,7 @@ fn an_unknown_value_asks_for_an_update() {
 
 /// Commands and states, by golden file, that the released version does not know or knows without a field. Each is written
 /// only when every controller knows it: see docs/internals/decisions/0023-versions-side-by-side.md before you add one.
-const NEW: [&str; 117] = [
+const NEW: &[&str] = &[
     // `versions::controllers_before`
     "command-admit-node-python",
     "command-admitted",
@@ -180,6 +180,7 @@ const NEW: [&str; 117] = [
     "command-update-start-system",
     "command-update-stop",
     "command-update-turn",
+    "command-write-drafts",
     "command-write-keys",
     "outcome-app-refused",
     "state-app-updates",
@@ -187,6 +188,7 @@ const NEW: [&str; 117] = [
     "state-apps-removed",
     "state-card-password",
     "state-data-files",
+    "state-drafts",
     "state-exclusions",
     "state-exempt-from-pause",
     "state-gateway",

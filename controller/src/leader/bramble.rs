@@ -10,6 +10,7 @@ use std::{
 use api::NodeId;
 use cluster::{
     Action, Command, LeaderMemory, Moment, Outcome, State,
+    lessons::drafts::PendingDrafts,
     nodes::{Node, standstill::unheard},
     placement::autoscale,
 };
@@ -19,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use transport::Peer;
 
-use super::{Clock, claims::PendingClaims, standstill::StandstillMonitor};
+use super::{Clock, claims::PendingClaims, drafts::DraftBuffer, standstill::StandstillMonitor};
 
 /// This controller's view of the bramble: the replicated state, the leadership and the leader's memory. Clones share everything.
 ///
@@ -39,6 +40,7 @@ pub(crate) struct Bramble {
     /// Wakes the held sync requests while calls are waiting for replicas to start.
     pub(super) urgent: watch::Sender<()>,
     pub(super) claims: PendingClaims,
+    pub(super) drafts: DraftBuffer,
     /// Each change by a user holds this for reading until it has been applied.
     pub(super) user_changes: Arc<tokio::sync::RwLock<()>>,
     state: watch::Receiver<Arc<State>>,
@@ -58,6 +60,7 @@ impl Bramble {
             wake: Arc::default(),
             urgent: watch::Sender::default(),
             claims: PendingClaims::default(),
+            drafts: DraftBuffer::default(),
             user_changes: Arc::default(),
             state,
             leadership: raft.leadership(),
@@ -142,6 +145,7 @@ impl Bramble {
     /// Resets the leader's memory after an election.
     pub(crate) fn reset_memory(&self) {
         self.memory().renew(&self.state.borrow(), self.clock.now());
+        *self.pending_drafts() = PendingDrafts::default();
     }
 
     /// Proposes one of the bramble's own decisions and logs the outcome. Returns early during a standstill. A refusal is not an

@@ -2,6 +2,7 @@
 //!
 //! - [`bramble`], [`change`]: the [`Bramble`] handle, which reads the state and proposes changes
 //! - [`reconciler`]: the loop that plans replicas; [`periodic`]: the driver for other features' leader loops
+//! - [`drafts`]: collects pupils' drafts, and writes them in batches
 //! - [`sync_server`]: receives agents' reports and returns their orders
 //! - [`vault`], [`key`]: encryption of secrets, and distribution of the key
 
@@ -9,6 +10,7 @@ mod bramble;
 mod change;
 mod claims;
 mod clock;
+mod drafts;
 mod errors;
 mod http;
 mod key;
@@ -72,10 +74,11 @@ impl Leader {
         ]
     }
 
-    /// Runs the reconciler and fetches the encryption key if necessary, until `stop` is cancelled.
+    /// Runs the reconciler, writes drafts and fetches the encryption key if necessary, until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         tokio::join!(
             Box::pin(reconciler::run(&self.bramble, stop)),
+            Box::pin(drafts::run(&self.bramble, stop)),
             Box::pin(key::fetch_if_missing(
                 &self.bramble,
                 &self.vault,

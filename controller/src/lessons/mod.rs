@@ -1,12 +1,13 @@
 //! Lessons: a class joins with a code, and each pupil gets a namespace (docs/teaching/lessons.md).
 //!
-//! - [`http`]: the teacher's routes; [`join`]: the pupils' routes
+//! - [`http`]: the teacher's routes; [`join`], [`drafts`]: the pupils' routes
 //! - [`codes`], [`seats`], [`copies`], [`export`]: pure logic for lesson codes, pupils' namespaces, copying a function and exporting work
 //!
 //! `cluster` enforces what pupils may change and use.
 
 mod codes;
 mod copies;
+mod drafts;
 mod export;
 mod http;
 mod join;
@@ -56,6 +57,6 @@ impl Lessons {
 
     /// Returns the feature's management API routes.
     pub(crate) fn routes(&self) -> Vec<Route> {
-        bind(self, [http::routes(), join::routes()])
+        bind(self, [http::routes(), join::routes(), drafts::routes()])
     }
 }

@@ -81,6 +81,8 @@ async fn order_power_action(
     body: &[u8],
 ) -> Result<StatusCode, ApiError> {
     let v1::Power { action } = read_json(body)?;
+    // The leader may be the last controller to stop, and then has no majority.
+    bramble.flush_drafts().await;
     let deadline = Instant::now() + PATIENCE;
     let ordered = loop {
         // Only a leader has heard from the nodes.

@@ -17,6 +17,7 @@ mod clocks;
 mod data_files;
 mod deploying;
 mod doctor;
+mod drafts;
 mod founding;
 mod history;
 mod https;

@@ -1,0 +1,214 @@
+use api::{
+    FunctionSpec,
+    drafts::{DraftReceipt, NewDraft},
+    source::Runtime,
+};
+
+use super::{
+    pending::{MAX_CLASS_BYTES, MAX_DRAFTS, MAX_PUPIL_BYTES},
+    *,
+};
+use crate::{
+    FunctionAction,
+    state::command::Expect,
+    testing::{World, bramble, spec},
+};
+
+const NOW: Timestamp = Timestamp::from_millis(4_000_000_000_000);
+
+fn code(text: &str) -> Source {
+    Source {
+        runtime: Runtime::Python,
+        files: [("handler.py".to_owned(), text.to_owned())].into(),
+    }
+}
+
+fn draft(function: &str, text: &str) -> NewDraft {
+    NewDraft {
+        function: function.to_owned(),
+        based_on: None,
+        source: code(text),
+        replaces: BTreeMap::new(),
+    }
+}
+
+fn hello() -> FunctionName {
+    FunctionName::new("hello", "ada").unwrap()
+}
+
+fn save_hello(text: &str) -> FunctionAction {
+    let spec = FunctionSpec {
+        name: hello(),
+        image: Runtime::Python.image().to_owned(),
+        ..FunctionSpec::clone(&spec("hello"))
+    };
+    FunctionAction::DeploySource {
+        spec: Arc::new(spec),
+        source: Arc::new(code(text)),
+        expect: Expect::Any,
+    }
+}
+
+struct Class {
+    world: World,
+    pending: PendingDrafts,
+}
+
+impl Class {
+    /// A class in which Ada has the function `hello`.
+    fn of(pupils: &[&str]) -> Self {
+        Self {
+            world: bramble().current_node(1).lesson(pupils).does(save_hello("saved")),
+            pending: PendingDrafts::default(),
+        }
+    }
+
+    fn put(&mut self, pupil: &str, editor: &str, new: NewDraft) -> Result<DraftReceipt, DraftError> {
+        self.pending.put(&self.world.state, pupil, editor, new, NOW)
+    }
+
+    /// Writes the pending changes, and returns the number of commands.
+    fn flush(&mut self) -> usize {
+        let batches = self.pending.batches(&self.world.state);
+        for batch in &batches {
+            self.world.apply(batch.clone()).into_result().unwrap();
+        }
+        self.pending.drop_written(&self.world.state);
+        batches.len()
+    }
+
+    fn stored(&self, pupil: &str) -> Vec<&str> {
+        let drafts = stored(&self.world.state, pupil).iter();
+        drafts
+            .map(|draft| draft.source.files["handler.py"].as_str())
+            .collect()
+    }
+}
+
+#[test]
+fn a_class_is_written_with_one_command_and_only_after_a_change() {
+    let mut class = Class::of(&["ada", "ben"]);
+    for text in ["p", "print"] {
+        assert!(!class.put("ada", "a", draft("hello", text)).unwrap().stored);
+        assert!(!class.put("ben", "b", draft("", text)).unwrap().stored);
+    }
+    assert_eq!(class.flush(), 1);
+    assert_eq!([class.stored("ada"), class.stored("ben")], [["print"], ["print"]]);
+    assert!(class.put("ada", "a", draft("hello", "print")).unwrap().stored);
+    class.put("ben", "c", draft("", "soon saved")).unwrap();
+    assert!(class.pending.remove(&class.world.state, "ben", "c", None).stored);
+    assert_eq!(class.flush(), 0);
+}
+
+#[test]
+fn a_failed_batch_is_repeated_and_later_changes_win() {
+    let mut class = Class::of(&["ada"]);
+    class.put("ada", "a", draft("hello", "one")).unwrap();
+    class.put("ada", "b", draft("hello", "two")).unwrap();
+    class.pending.batches(&class.world.state);
+    let in_flight = class.pending.batches(&class.world.state).remove(0);
+    class.pending.remove(&class.world.state, "ada", "a", None);
+    class.world.apply(in_flight);
+    class.flush();
+    assert_eq!(class.stored("ada"), ["two"]);
+}
+
+#[test]
+fn a_device_replaces_only_the_text_that_it_has_seen() {
+    let mut class = Class::of(&["ada"]);
+    let continuing = |tag: Option<u64>| NewDraft {
+        replaces: [("laptop".to_owned(), tag.unwrap())].into(),
+        ..draft("hello", "tablet")
+    };
+    let seen = class.put("ada", "laptop", draft("hello", "old")).unwrap().tag;
+    let unseen = class.put("ada", "laptop", draft("hello", "new")).unwrap().tag;
+    class.put("ada", "tablet", continuing(seen)).unwrap();
+    class.pending.remove(&class.world.state, "ada", "laptop", seen);
+    class.flush();
+    assert_eq!(class.stored("ada"), ["tablet", "new"]);
+    class.put("ada", "tablet", continuing(unseen)).unwrap();
+    class.flush();
+    assert_eq!(class.stored("ada"), ["tablet"]);
+}
+
+#[test]
+fn a_draft_beyond_a_pupils_limits_is_refused_and_displaces_nothing() {
+    let mut class = Class::of(&["ada", "ben"]);
+    for number in 0..MAX_DRAFTS {
+        class.put("ada", &number.to_string(), draft("", "x")).unwrap();
+    }
+    assert_eq!(
+        class.put("ada", "more", draft("", "y")),
+        Err(DraftError::PupilFull)
+    );
+    let long = "x".repeat(MAX_PUPIL_BYTES);
+    assert_eq!(
+        class.put("ada", "0", draft("", &long)),
+        Err(DraftError::PupilFull)
+    );
+    class.put("ben", "b", draft("", "x")).unwrap();
+    class.flush();
+    assert_eq!(class.stored("ada"), ["x"; MAX_DRAFTS]);
+}
+
+#[test]
+fn a_class_has_a_limit_and_large_batches_are_split() {
+    let names: Vec<_> = (0..MAX_CLASS_BYTES / MAX_PUPIL_BYTES)
+        .map(|number| format!("p{number}"))
+        .collect();
+    let mut class = Class::of(
+        &names
+            .iter()
+            .map(String::as_str)
+            .chain(["ada"])
+            .collect::<Vec<_>>(),
+    );
+    let full = "x".repeat(MAX_PUPIL_BYTES - code("").bytes());
+    for name in &names {
+        class.put(name, "a", draft("", &full)).unwrap();
+    }
+    assert_eq!(class.put("ada", "a", draft("", "x")), Err(DraftError::ClassFull));
+    assert_eq!(class.flush(), 2);
+}
+
+#[test]
+fn invalid_drafts_are_refused() {
+    let mut class = Class::of(&["ada"]);
+    assert_eq!(class.put("ada", "a b", draft("", "x")), Err(DraftError::Editor));
+    assert_eq!(
+        class.put("ada", "a", draft("other", "x")),
+        Err(DraftError::NoTarget)
+    );
+    assert_eq!(
+        class.put("openfaas-fn", "a", draft("", "x")),
+        Err(DraftError::NoTarget)
+    );
+    assert!(matches!(
+        class.put("ada", "a", draft("", "\0")),
+        Err(DraftError::Source(_))
+    ));
+}
+
+#[test]
+fn saving_clears_the_same_text_and_removing_the_function_clears_the_rest() {
+    let mut class = Class::of(&["ada"]);
+    class.put("ada", "a", draft("hello", "one")).unwrap();
+    class.put("ada", "b", draft("hello", "two")).unwrap();
+    class.flush();
+    class.world.apply(save_hello("one"));
+    assert_eq!(class.stored("ada"), ["two"]);
+    class.put("ada", "c", draft("hello", "three")).unwrap();
+    class
+        .world
+        .apply(FunctionAction::RemoveFunction { name: hello() });
+    assert_eq!((class.flush(), class.stored("ada").len()), (0, 0));
+}
+
+#[test]
+fn a_pupil_returns_to_a_draft_that_is_newer_than_the_saved_code() {
+    let mut class = Class::of(&["ada"]);
+    assert_eq!(last_edited(&class.world.state, "ada").as_deref(), Some("hello"));
+    class.put("ada", "a", draft("", "new")).unwrap();
+    class.flush();
+    assert_eq!(last_edited(&class.world.state, "ada"), None);
+}

@@ -1,0 +1,106 @@
+//! Drafts: code that pupils have typed but not saved.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tests::{
+    demo::Client,
+    in_process::Nodes,
+    table::{KEY, PASSWORD},
+};
+
+use super::{lessons::joined, that};
+
+/// Starts a class, and returns its path and the browsers of Ada and Ben at `node`.
+fn class(nodes: &mut Nodes, node: usize) -> (String, [Client; 2]) {
+    let class = nodes.ask(node, "POST", "/api/v1/lessons", &json!({})).json();
+    let pupils = ["Ada", "Ben"].map(|name| {
+        let join = json!({"code": class["code"], "name": name});
+        let answer = nodes.answer(&nodes.visitor(node), "POST", "/api/v1/join", &join);
+        joined(nodes, node, &answer)
+    });
+    (
+        format!("/api/v1/lessons/{}", class["code"].as_str().unwrap()),
+        pupils,
+    )
+}
+
+fn draft(text: &str) -> Value {
+    json!({"source": {"runtime": "python", "files": {"handler.py": text}}})
+}
+
+/// Sends a draft of Ada's, and returns whether it is on the cards.
+fn put(nodes: &mut Nodes, ada: &Client, editor: &str, text: &str) -> bool {
+    let answer = nodes.answer(ada, "PUT", &format!("/api/v1/drafts/ada/{editor}"), &draft(text));
+    answer.status == 200 && answer.json()["stored"] == true
+}
+
+/// Ada's drafts, as the teacher sees them.
+fn texts(nodes: &mut Nodes, node: usize) -> Vec<Value> {
+    let drafts = nodes.list(node, "/api/v1/drafts/ada");
+    drafts
+        .iter()
+        .map(|draft| draft["source"]["files"]["handler.py"].clone())
+        .collect()
+}
+
+#[test]
+fn drafts_are_private_and_survive_a_power_cut_straight_after_closing() {
+    let mut nodes = Nodes::set(1, KEY);
+    nodes.power_on_all();
+    nodes.first_visit(0);
+    let (class, [ada, ben]) = class(&mut nodes, 0);
+    assert!(!put(&mut nodes, &ada, "laptop", "one"));
+    nodes.wait("the batch", |nodes| {
+        put(nodes, &ada, "laptop", "one").then_some(())
+    });
+
+    for (method, path) in [("GET", "ada"), ("PUT", "ada/laptop"), ("DELETE", "ada/laptop")] {
+        let answer = nodes.answer(&ben, method, &format!("/api/v1/drafts/{path}"), &draft("Ben's"));
+        assert_eq!(answer.status, 403, "{method}");
+    }
+
+    // The last keystrokes arrive after the teacher has pressed the button.
+    let teacher = nodes.signed_in(0, "admin", PASSWORD);
+    let closing = nodes.send(&teacher, "PATCH", &class, &json!({"closed": true}));
+    nodes.pass(Duration::from_secs(1));
+    put(&mut nodes, &ada, "tablet", "two");
+    assert_eq!(nodes.answer_to(closing).unwrap().status, 204);
+    nodes.unplug(0);
+    nodes.power_on(0);
+    nodes.wait_for_up(0, 1);
+    assert_eq!(texts(&mut nodes, 0), ["one", "two"]);
+}
+
+#[test]
+fn a_planned_stop_writes_the_drafts() {
+    let mut nodes = Nodes::set(1, KEY);
+    nodes.power_on_all();
+    nodes.first_visit(0);
+    let (_, [ada, _]) = class(&mut nodes, 0);
+    assert!(!put(&mut nodes, &ada, "laptop", "one"));
+    nodes.end(0);
+    nodes.power_on(0);
+    nodes.wait_for_up(0, 1);
+    assert_eq!(texts(&mut nodes, 0), ["one"]);
+}
+
+#[test]
+fn a_repeated_draft_is_stored_by_the_next_leader() {
+    let mut nodes = Nodes::set(3, KEY);
+    nodes.power_on_all();
+    nodes.first_visit(0);
+    let up = nodes.wait("three voters", |nodes| {
+        let up = nodes.up(0);
+        (up.iter().filter(|node| node["votes"] == true).count() == 3).then_some(up)
+    });
+    let leader = nodes.number(&that(&up, "leader", true));
+    let other = (leader + 1) % 3;
+    let (_, [ada, _]) = class(&mut nodes, other);
+    assert!(!put(&mut nodes, &ada, "laptop", "one"));
+    nodes.unplug(leader);
+    nodes.wait("the batch", |nodes| {
+        put(nodes, &ada, "laptop", "one").then_some(())
+    });
+    assert_eq!(texts(&mut nodes, other), ["one"]);
+}
