@@ -3,7 +3,7 @@
 CARGO ?= cargo
 HOST = $(shell rustc -vV | sed -n 's/^host: //p')
 DENY = scripts/tool cargo-deny --locked
-CHECKS = check-format check-lints check-dependencies check-modules check-guards check-scripts check-workflows check-appliance check-docs
+CHECKS = check-format check-lints check-dependencies check-modules check-guards check-scripts check-browsers check-workflows check-appliance check-docs
 
 .DEFAULT_GOAL := help
 .PHONY: help demo build builtin test test-quick test-all test-list soak fuzz check $(CHECKS) bench signing-key dist image release boot-test screenshot plot clean
@@ -50,7 +50,7 @@ soak: ## Simulate whole nodes with random faults (HISTORIES=100, SEED=…, NODES
 fuzz: ## Fuzz our parsers for five minutes each (TARGET=…, TIME=… in seconds; INPUT=… replays one file)
 	FUZZ_SECONDS="$(TIME)" FUZZ_INPUT="$(INPUT)" scripts/fuzz $(TARGET)
 
-check: $(CHECKS) ## Check formatting, lints, dependencies, licences, scripts, workflows and documentation
+check: $(CHECKS) ## Check formatting, lints, dependencies, licences, scripts, browser support, workflows and documentation
 
 check-format:
 	$(CARGO) fmt --all --check
@@ -73,6 +73,9 @@ check-guards:
 check-scripts:
 	scripts/check-scripts
 	scripts/read-light --check
+
+check-browsers:
+	scripts/tool eslint --config .config/browsers/eslint.config.mjs --no-inline-config web/static web/setup web/templates
 
 check-workflows:
 	scripts/tool actionlint -shellcheck "scripts/tool shellcheck" .github/workflows/*.yml

@@ -71,7 +71,7 @@ export function countryOptions(language) {
 }
 
 /** @param {string} name */
-export const isHostName = (name) => /^(?!-)[a-z0-9-]{1,63}(?<!-)$/.test(name) && name !== "localhost";
+export const isHostName = (name) => /^(?!-)[a-z0-9-]{0,62}[a-z0-9]$/.test(name) && name !== "localhost";
 
 /** @param {string} ssid */
 export const isSsid = (ssid) => ssid !== "" && new TextEncoder().encode(ssid).length <= 32;

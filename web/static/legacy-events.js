@@ -24,9 +24,16 @@ function compile(pairs) {
 }
 
 const PATTERNS = "./legacy/events.js";
-const tables = await import(PATTERNS);
-const events = compile(tables.events);
-const clauses = compile(tables.clauses);
+/** @type {Pattern[]} */
+let events = [];
+/** @type {Pattern[]} */
+let clauses = [];
+
+/** Resolves once events can be translated. */
+export const loaded = import(PATTERNS).then((tables) => {
+  events = compile(tables.events);
+  clauses = compile(tables.clauses);
+});
 
 /**
  * Translates `english` with the first pattern that matches, if any does.

@@ -129,7 +129,7 @@ export async function translateFields(data) {
  */
 export async function translateEvents(events) {
   const hasLegacy = features.size > 0 && events.some((event) => !event.text_i18n);
-  const legacy = hasLegacy ? await import("./legacy-events.js").catch(() => null) : null;
+  const legacy = hasLegacy ? await import("./legacy-events.js").then((module) => module.loaded.then(() => module)).catch(() => null) : null;
   return Promise.all(events.map(async (event) => ({
     ...event,
     text: legacy && !event.text_i18n ? legacy.translateEvent(event.text) : await translate(event.text, event.text_i18n),

@@ -17,9 +17,21 @@ const AFTER_STRING = /^(\s*$|\s*[)\]};+]|[,:]\s*$)/;
 /** Text that is neither code nor a quoted string: comments, regular expressions, here-documents and escaped characters. */
 const SKIPPED = {
   python: /#.*/y,
-  javascript: /\/\/.*|\/\*[^]*?(?:\*\/|$)|\/(?<=(?:^|[(,=:[!&|?{};>]|\breturn)\s*\/)(?:\\.|\[(?:\\.|[^\]\\\n])*\]?|[^/\\\n])*\/?/y,
-  shell: /(?<=^|[\s;])#.*|\\[^]|<<-?[ \t]*["']?([A-Za-z_]\w*)["']?.*\n[^]*?(?:(?<=\n)\t*\1(?=\n|$)|$)/y,
+  javascript: /\/\/.*|\/\*[^]*?(?:\*\/|$)|\/(?:\\.|\[(?:\\.|[^\]\\\n])*\]?|[^/\\\n])*\/?/y,
+  shell: /#.*|\\[^]|<<-?[ \t]*["']?([A-Za-z_]\w*)["']?.*(?=\n)[^]*?(?:\n\t*\1(?=\n|$)|$)/y,
 };
+
+/**
+ * Whether the character at `at` is a division sign, or a `#` inside a word of the shell, and therefore starts nothing to skip.
+ * @param {string} text
+ * @param {Language} language
+ * @param {number} at
+ */
+function isOrdinary(text, language, at) {
+  if (language === "shell") return text[at] === "#" && /[^\s;]/.test(text.charAt(at - 1));
+  const isSlash = text[at] === "/" && !/[/*]/.test(text.charAt(at + 1));
+  return isSlash && !/(^|[(,=:[!&|?{};>]|\breturn)$/.test(text.slice(0, at).trimEnd().slice(-" return".length));
+}
 
 /** @param {string} character */
 const familyOf = (character) => (CURLY.test(character) ? FAMILIES.find(({ curly }) => curly.includes(character)) : undefined);
@@ -121,7 +133,7 @@ export function curlyDelimiters(text, language, earlier = new Map(), cursor = -1
       // The shell accepts any character in a word, as in `echo it’s`.
       const isWord = isShell && (isApostrophe() || "«»".includes(character));
       skipped.lastIndex = at;
-      if (!(isField && language === "python") && skipped.test(text)) {
+      if (!(isField && language === "python") && !isOrdinary(text, language, at) && skipped.test(text)) {
         at = skipped.lastIndex;
       } else if (!isWord && (`"'`.includes(straightOf(character)) || (character === "`" && language === "javascript"))) {
         scanString();

@@ -4,6 +4,16 @@ const attempt = (what) => { try { return what(); } catch {} };
 const theme = attempt(() => localStorage.getItem("bramble-theme"));
 if (theme === "dark" || theme === "light") document.documentElement.dataset.theme = theme;
 
+{#- Safari 15 lacks these. Scripts handle every form that they submit, so the event is enough. #}
+AbortSignal.timeout ??= (ms) => {
+  const controller = new AbortController();
+  setTimeout(() => controller.abort(new DOMException("", "TimeoutError")), ms);
+  return controller.signal;
+};
+HTMLFormElement.prototype.requestSubmit ??= function (submitter) {
+  if (this.noValidate || this.reportValidity()) this.dispatchEvent(new SubmitEvent("submit", { bubbles: true, cancelable: true, submitter }));
+};
+
 {#- Proves that a request comes from the portal, and not from an app that received its cookie (controller/src/access/auth/key.rs). #}
 window.sessionKey = () => attempt(() => localStorage["bramble-key"] ??= crypto.getRandomValues(new Uint32Array(8)).join("-")) ?? "";
 addEventListener("formdata", ({ target, formData }) => target.method === "post" && formData.set("session_key", sessionKey()));

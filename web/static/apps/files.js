@@ -106,7 +106,7 @@ export function fileList(files, changed) {
       const notes = [];
       const before = spare.size;
       // A file goes to its exact path before it can stand for one in a subfolder.
-      for (const wanted of paths.toSorted((one, other) => one.length - other.length)) {
+      for (const wanted of [...paths].sort((one, other) => one.length - other.length)) {
         const found = matching(wanted).map(([from, to]) => ({ from, to, file: /** @type {File} */ (spare.get(from)) }));
         if (found.reduce((sum, { file }) => sum + file.size, 0) > MAX_BYTES) {
           notes.push(t("apps.too_large", { name: wanted }));

@@ -16,9 +16,9 @@ const [SNIPPET, LEAD_IN] = [220, 60];
 export function patterns(query) {
   const words = [...new Set(query.toLowerCase().replaceAll("-", "").match(/[\p{L}\p{N}]+([._][\p{L}\p{N}]+)*/gu))];
   const meaningful = words.filter((word) => !FILLER.has(word));
-  const stems = (meaningful.length ? meaningful : words).map((word) => word.replace(/(?<=.{4})(ing|ed|es|s)$/, ""));
+  const stems = (meaningful.length ? meaningful : words).map((word) => word.replace(/^(.{4,}?)(ing|ed|es|s)$/, "$1"));
   const sources = stems.map((stem) => [...stem].join("-?").replaceAll(".", "\\."));
-  return sources.map((source) => new RegExp(`(?<![\\p{L}\\p{N}])${source}\\p{L}*`, "giu"));
+  return sources.map((source) => new RegExp(`${/^\w/.test(source) ? "(?:\\b|_)" : ""}${source}\\p{L}*`, "giu"));
 }
 
 /**
