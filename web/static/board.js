@@ -46,7 +46,7 @@ const ordered = (node) => (node.power === "reboot" ? t("pi.restarting") : isAway
 /** Returns the text and the style of a node's badge. */
 export const phaseOf = (node) => (node.power ? [ordered(node), "warn"] : PHASES[node.phase]);
 
-const isFailing = ({ fn, phase }) => Number(phase === "failing" || fn.status === "failing");
+const isFailing = ({ fn, phase }) => Number(!fn.pupil && (phase === "failing" || fn.status === "failing"));
 
 /** A bar with its words: `{ element, show(part, words) }`. */
 function bar(title) {

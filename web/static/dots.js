@@ -43,7 +43,9 @@ export function dots(parent) {
     return {
       element,
       update({ fn: now, phase: own, more: rest }) {
-        const phase = own === "ready" && now.status === "failing" ? "failing" : own;
+        let phase = own === "ready" && now.status === "failing" ? "failing" : own;
+        // The dot bears the pupil's name, so it must not show an error.
+        if (now.pupil && phase === "failing") phase = own === "ready" ? own : "stopped";
         say(dot, now.pupil?.name ?? monogram(now.name));
         set(dot, "class", `dot ${look(phase)}${phase === "draining" ? " draining" : ""}${now.pupil ? " named" : ""}`);
         const told = { letters: dot.textContent, name: called(now), phase: status(phase)[0], count: rest };

@@ -44,8 +44,8 @@ export function ago(time) {
   return new Date(time).toLocaleDateString(LANGUAGE);
 }
 
-/** Hues that people tell apart, few where hues look alike; each with the lightness at which it can be read with white. */
-const HUES = [[4, 44], [26, 36], [44, 28], [78, 25], [128, 26], [168, 25], [190, 28], [212, 42], [238, 52], [268, 50], [302, 38], [334, 42]];
+/** Hues that people tell apart, few where hues look alike; each with the lightness at which it can be read with white. Red is reserved for errors. */
+const HUES = [[212, 42], [145, 26], [280, 44], [34, 32], [192, 28], [78, 25], [234, 52], [172, 25], [302, 36], [52, 26], [258, 52], [110, 26]];
 
 function colour(element, [hue, light]) {
   element.style.setProperty("--hue", String(hue));

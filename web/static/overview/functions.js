@@ -1,4 +1,5 @@
-// The overview's short list of functions: the user's own first, then those that are failing.
+// The overview's short list of functions: the user's own first, then those with errors. Others may see this page, so
+// it never shows a pupil's status to anyone but that pupil.
 
 import { $, h, list, say, sayWithCode, set } from "../dom.js";
 import { mark } from "../dots.js";
@@ -11,6 +12,9 @@ import { t } from "../texts.js";
 const MOST = 7;
 
 /** @param {Summary} fn */
+const isOthersWork = (fn) => Boolean(fn.pupil) && fn.namespace !== document.body.dataset.home;
+
+/** @param {Summary} fn */
 function entry(fn) {
   const dot = mark(h("span", { class: "dot", "aria-hidden": "true" }), fn);
   const [badge, note] = [h("span"), h("span")];
@@ -19,8 +23,8 @@ function entry(fn) {
     element: h("li", null, link),
     /** @param {Summary} now */
     update(now) {
-      const [text, kind] = status(now.status);
-      const error = now.status === "failing" && now.error;
+      const [text, kind] = isOthersWork(now) ? ["", "rest"] : status(now.status);
+      const error = !isOthersWork(now) && now.status === "failing" && now.error;
       set(say(badge, text), "class", `status ${kind}`);
       sayWithCode(note, error || `${t("overview.of", { some: now.ready, all: now.replicas ?? 0 })} · ${rate(now.rate)}`);
       set(note, "class", error ? "note problem" : "note");
@@ -32,11 +36,28 @@ function entry(fn) {
 const showEntries = list($("legend"), (/** @type {Summary} */ fn) => `${fn.namespace}/${fn.name}`, entry);
 
 /** @param {Summary} fn */
-const rank = (fn) => (fn.pupil && fn.namespace === document.body.dataset.home ? 0 : fn.status === "failing" ? 1 : fn.pupil ? 3 : 2);
+const rank = (fn) => (isOthersWork(fn) ? 3 : fn.pupil ? 0 : fn.status === "failing" ? 1 : 2);
+
+/** @type {Summary[]} */
+let latest = [];
+/** Whether to list a pupil's functions. @type {(namespace: string) => boolean} */
+let isListed = () => false;
+/** @type {Promise<void> | undefined} */
+let following;
+
+/** Follows the classes. Most brambles have none, so their modules are loaded on demand. */
+async function followClasses() {
+  const [{ classOf, onClasses }, { inCurrentClass }] = await Promise.all([import("../lessons/classes.js"), import("../lessons/scope.js")]);
+  isListed = (namespace) => inCurrentClass(namespace, true) && !classOf(namespace)?.closed;
+  onClasses(() => showFunctions(latest));
+}
 
 /** @param {Summary[]} functions */
 export function showFunctions(functions) {
-  showEntries([...functions].sort((a, b) => rank(a) - rank(b)).slice(0, MOST));
-  say($("all-functions"), t("overview.show_all", { count: functions.length })).hidden = functions.length === 0;
-  set($("no-functions"), "hidden", functions.length > 0);
+  latest = functions;
+  if (functions.some(isOthersWork)) following ??= followClasses();
+  const listed = functions.filter((fn) => !isOthersWork(fn) || isListed(fn.namespace));
+  showEntries(listed.sort((a, b) => rank(a) - rank(b)).slice(0, MOST));
+  say($("all-functions"), t("overview.show_all", { count: listed.length })).hidden = listed.length === 0;
+  set($("no-functions"), "hidden", listed.length > 0);
 }

@@ -12,7 +12,7 @@ use super::visit::Visit;
 const LEGACY_EVENTS: [(&str, &str); 5] = [
     (
         "Replica r1 fails on pi-1: exits with code 1 after 3 min (2 times); last words: <b>{name}</b> was removed.",
-        "Replik r1 ist auf pi-1 gestört: endet nach 3 min mit Code 1 (2-mal); letzte Ausgabe: <b>{name}</b> was removed.",
+        "Replik r1 auf pi-1 hat einen Fehler: endet nach 3 min mit Code 1 (2-mal); letzte Ausgabe: <b>{name}</b> was removed.",
     ),
     (
         "Zoë B. joined the lesson 7. Klasse.",

@@ -21,20 +21,26 @@ fn four_pis_and_a_class_fit_on_a_laptop_and_each_pi_reports_its_own_load() {
     browser.screen(Screen::LAPTOP);
     only_the_busy_pi_has_a_load(demo);
 
-    fill_class(demo);
+    let code = fill_class(demo);
     for language in ["de", "en"] {
         browser.speak(language);
         visit.open("/ui/");
         browser.wait(
-            "a failing function at the top of the list, with its error",
-            "document.querySelector('#legend > :first-child:has(.status.bad) .problem')?.textContent.includes('nmae')",
+            "the pupils' functions",
+            "document.querySelectorAll('#legend > li').length === 7",
         );
+        let errors = "document.querySelectorAll('#legend :is(.bad, .problem), #stack .failing').length";
+        assert_eq!(browser.value(errors), 0, "{language}");
         assert!(browser.is_in_view("#newcomer") && browser.is_in_view(".board:nth-child(4)"));
         let fits = "document.documentElement.scrollHeight <= innerHeight";
         assert_eq!(browser.value(fits), true, "{language}");
     }
     assert!(browser.text("#stack").contains("Chloé"));
     assert_eq!(browser.barriers(), [""; 0]);
+
+    let class = format!("/api/v1/lessons/{code}");
+    tests::classroom::change(&demo.client(), "PATCH", &class, &serde_json::json!({"closed": true}));
+    browser.wait("the closed class to leave the list", "!document.querySelector('#legend > li')");
 
     dangerous_actions_come_last_and_fields_look_enabled(&visit);
     visit.no_complaints("the overview", &[]);

@@ -37,7 +37,7 @@ fn failure_and_recovery_are_shown(visit: &Visit) {
     assert_eq!(client.post("/function/flaky", "crash").status, 500);
     for page in ["/ui/", "/ui/functions", "/ui/functions/openfaas-fn/flaky"] {
         visit.open(page);
-        wait_for_text(visit, "main .status.bad", "failing");
+        wait_for_text(visit, "main .status.bad", "error");
         wait_for_text(visit, "main", "nmae");
     }
     visit.open("/ui/activity");
