@@ -3,10 +3,20 @@
 import { translate, translateFields } from "./messages.js";
 import { t } from "./texts.js";
 
-/** A failed request: `message` is in the page's language, and `id` identifies it if the API sent an id. */
+/** Turns a clause from the API into a sentence. A name at its start, which is one of the message's arguments, keeps its case. */
+function asSentence(clause, id) {
+  const capitalised = clause.replace(/^\p{Ll}+(?=[ ,]|$)/u, (word) => (JSON.stringify(id?.args ?? "").includes(`:"${word}"`) ? word : word[0].toUpperCase() + word.slice(1)));
+  return /[.!?…]$|\n/.test(clause) ? capitalised : `${capitalised}.`;
+}
+
+/**
+ * A failed request: `message` is a sentence in the page's language, `clause` is the same text as the API words it, and `id`
+ * identifies it if the API sent an id.
+ */
 export class Refusal extends Error {
   constructor(status, words, id) {
-    super(words);
+    super(asSentence(words, id));
+    this.clause = words;
     this.status = status;
     this.id = id;
   }

@@ -260,7 +260,7 @@ export function specForm(form, { button, locked = false, loading = locked, send 
       if (JSON.stringify(read()) === JSON.stringify(deployment)) delete form.dataset.typed;
       news.replaceChildren();
     } catch (error) {
-      const refused = understand(error.message, error.id);
+      const refused = understand(error.clause ?? error.message, error.id);
       if (refused.about === service && error.status === 409) refused.words = t("spec.name_taken", { name: deployment.service });
       else if (refused.about === service) refused.words = t("spec.name_hint");
       refuse(refused);

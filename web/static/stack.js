@@ -193,7 +193,7 @@ export function stackForm(form) {
         ticks.set(deployment.service, false);
         done += 1;
       } catch (error) {
-        results.set(deployment.service, { words: inWords(error.message, error.id) });
+        results.set(deployment.service, { words: inWords(error.clause ?? error.message, error.id) });
       }
     }
     set(deploy, "aria-busy", null);

@@ -132,7 +132,7 @@ export function settingsForm(form, { controls, content, save, update }) {
       await save(patchFor(edited));
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
-      const message = inWords(error.message, error.id);
+      const message = inWords(error.clause, error.id);
       const culprit = controls.find((control) => control.key === keyOf(error.id));
       if (culprit) blame(culprit, culprit.explain?.(error.id) || reword(culprit, message));
       else problem.replaceChildren(...sentence(message));

@@ -125,8 +125,16 @@ function showDetails(fn) {
   const why = fn.why ?? fn.sentences;
   $("why").replaceChildren(...why.map((sentence) => h("li", null, withCode(sentence))));
   if (fn.error_response) $("why").append(h("li", null, parts("function.error_response", { response: h("code", null, fn.error_response) })));
-  const codes = Object.entries(fn.invocations_by_code ?? {}).map(([code, times]) => `${count(times)} × ${code}`).join(", ");
-  say($("codes"), codes ? t("function.codes", { codes }) : t("function.not_called"));
+  const byCode = Object.entries(fn.invocations_by_code ?? {});
+  const calls = (from, to) => byCode.reduce((sum, [code, times]) => sum + (code >= from && code < to ? times : 0), 0);
+  const [succeeded, refused, failed] = [calls(0, 400), calls(400, 500), calls(500, 1000)];
+  const outcomes = [
+    succeeded && t("function.calls_succeeded", { count: succeeded }),
+    refused && t("function.calls_refused", { count: refused }),
+    failed && t("function.calls_failed", { count: failed }),
+  ];
+  say($("codes"), outcomes.filter(Boolean).join(" ") || t("function.not_called"));
+  set($("codes"), "title", byCode.length > 0 && t("function.codes", { codes: byCode.map(([code, times]) => `${count(times)} × ${code}`).join(", ") }));
   translateEvents(fn.events).then(showEvents);
   $("no-events").hidden = fn.events.length > 0;
   spec.follow(fn);

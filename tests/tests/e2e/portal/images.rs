@@ -26,7 +26,7 @@ fn an_uploaded_dockerfile_reaches_the_builder_and_its_errors_are_shown() {
     for (dockerfile, words) in [
         ("FROM bramble/sh\nCOPY --chmod=755 a /\n", "Dockerfile, line 2"),
         // It was read, then.
-        ("FROM bramble/sh\nENV fprocess=rev\n", "no Pi runs Docker"),
+        ("FROM bramble/sh\nENV fprocess=rev\n", "Pi runs Docker"),
     ] {
         browser.run(choose, vec![json!(dockerfile)]);
         browser.click("#build button");

@@ -75,7 +75,7 @@ fn a_node_is_renamed_excluded_and_cordoned_in_one_step(visit: &Visit) {
     save(browser, &old);
     assert_eq!(
         problem(browser, &old),
-        format!("another Pi is already named {leader}")
+        format!("Another Pi is already named {leader}.")
     );
     assert_eq!(browser.typed(&name(&old)), leader);
 

@@ -93,7 +93,7 @@ fn an_unknown_import_offers_a_package_that_an_admin_has_uploaded() {
 
     browser.fill("#index-urls", "mirror");
     browser.click("#package-index button");
-    browser.wait_for_text("#package-index .problem", "invalid index address");
+    browser.wait_for_text("#package-index .problem", "Invalid index address");
     browser.fill("#index-urls", "http://anna:secret@127.0.0.1:9/simple");
     browser.click("#package-index button");
     let is_masked = "document.querySelector('#index-urls').value === 'http://***@127.0.0.1:9/simple/'";
