@@ -4,9 +4,21 @@ import { h, say } from "./dom.js";
 import { get } from "./api.js";
 import { count, milliseconds, rate } from "./format.js";
 import { plot } from "./graphs/plot.js";
-import { t } from "./texts.js";
+import { LANGUAGE, t } from "./texts.js";
 
 const percent = (value) => `${count(Math.round(value))} %`;
+
+/** The history caps durations at this value. */
+const LONGEST_MS = 10_000;
+
+const inSeconds = new Intl.NumberFormat(LANGUAGE, { maximumSignificantDigits: 2 });
+
+/** Writes a duration in the unit that suits the graph's `peak`. */
+export function duration(ms, peak) {
+  if (peak < 1000) return milliseconds(ms);
+  const time = `${inSeconds.format(ms / 1000)} s`;
+  return Math.min(ms, peak) >= LONGEST_MS ? t("graphs.over", { time }) : time;
+}
 
 /** A graph spans the shortest of these periods that holds its samples. */
 const SPANS_SECONDS = [240, 600, 1800, 3600];
@@ -14,7 +26,7 @@ const SPANS_SECONDS = [240, 600, 1800, 3600];
 /** Each graph's title, its format for values, the smallest top of its y axis, and the name of each field that gets a line. */
 export const FUNCTION = [
   [t("graphs.calls"), rate, 1, { rate: t("graphs.all"), error_rate: t("graphs.failed") }],
-  [t("graphs.duration"), milliseconds, 20, { median_ms: t("graphs.median"), p95_ms: t("graphs.p95") }],
+  [t("graphs.duration"), duration, 20, { median_ms: t("graphs.median"), p95_ms: t("graphs.p95") }],
   [t("graphs.replicas"), count, 2, { ready: t("graphs.ready"), wanted: t("graphs.wanted") }],
 ];
 export const forNode = ({ cores }) => [
@@ -24,7 +36,9 @@ export const forNode = ({ cores }) => [
   [t("graphs.replicas"), count, 2, { replicas: t("graphs.on_this_pi") }],
 ];
 
-function graph([title, format, least, fields]) {
+function graph([title, write, least, fields]) {
+  let highest = 0;
+  const format = (value) => write(value, highest);
   const names = Object.values(fields);
   const keys = names.map(() => h("span", { class: "key" }));
   const peak = h("span", { class: "faint" });
@@ -35,11 +49,12 @@ function graph([title, format, least, fields]) {
     show(samples, every) {
       const all = Object.keys(fields).map((field) => samples.map((sample) => sample?.[field] ?? null));
       element.hidden = all.flat().every((value) => value === null);
+      highest = Math.max(...all.flat());
       keys.forEach((key, at) => {
         const last = all[at].at(-1);
         say(key, last === null ? names[at] : `${names[at]} ${format(last)}`);
       });
-      say(peak, t("graphs.peak", { value: format(Math.max(...all.flat())) }));
+      say(peak, t("graphs.peak", { value: format(highest) }));
       chart.show(all, every);
     },
   };
