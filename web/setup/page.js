@@ -86,8 +86,8 @@ function showSheet() {
   show($("admin-address"), "sheet_address", { address });
   show($("card-wifi"), network ? "sheet_wifi" : "", { ssid: network?.ssid });
   $("card-name").textContent = name;
-  $("card-address").textContent = address;
-  drawQr(address);
+  $("card-address").textContent = `${address}join`;
+  drawQr(`${address}join`);
 }
 
 /**

@@ -177,7 +177,7 @@ fn the_setup_page_creates_a_valid_file_offline_and_keeps_secrets_off_the_class_c
         !sheet.contains(&key) && !sheet.contains(password.trim()),
         "{sheet}"
     );
-    assert!(class_card.contains("http://class-4b.local/"), "{class_card}");
+    assert!(class_card.contains("http://class-4b.local/join"), "{class_card}");
     assert!(
         class_card.contains(ssid.trim()) && !class_card.contains(&code),
         "{class_card}"
