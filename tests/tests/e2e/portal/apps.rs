@@ -157,6 +157,8 @@ fn a_pasted_compose_file_becomes_an_app_that_is_moved_and_cannot_use_the_portals
     // The cookie stays useless after the app has been removed.
     assert_eq!(unbound.get("/api/v1/nodes").status, 401);
     the_cookie_alone_is_refused(&visit);
+    every_page_sends_the_session_key(&visit);
+    visit.open("/ui/apps");
 
     browser.click("#kept button");
     browser.click("dialog .bad");
@@ -273,6 +275,18 @@ fn the_cookie_alone_is_refused(visit: &Visit) {
     assert_eq!(cookie.get("/ui/apps").status, 401);
     assert!(!disguised.get("/ui/apps").text().contains("diary"));
     assert_eq!(with_key(visit, cookie).get("/api/v1/apps").status, 200);
+}
+
+fn every_page_sends_the_session_key(visit: &Visit) {
+    let browser = &visit.browser;
+    // Tabs of the same page load the same modules.
+    for page in tests::portal::PAGES.iter().filter(|page| !page.path.contains('#')) {
+        visit.open(page.path);
+        browser.settle();
+        visit.no_complaints(page.path, &["404 (", "503 ("]);
+    }
+    visit.open("/ui/show");
+    browser.wait("the projector's Pis", "document.querySelectorAll('.pi').length === 2");
 }
 
 fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {
