@@ -1,7 +1,9 @@
 //! A blocking WebDriver client for headless Chromium, with a temporary profile. The headless shell needs a third of the
-//! CPU time of the full browser.
+//! CPU time of the full browser. [`engines`] starts Firefox and WebKit instead.
 //!
 //! When a wait fails, the error includes the page's text and the console.
+
+pub mod engines;
 
 use std::{
     cell::Cell,
@@ -136,7 +138,8 @@ pub struct Browser {
     clicks: Cell<u32>,
     /// The time limit for any step of a page.
     pub patience: Duration,
-    _steady_network: TempPath,
+    /// The library that Chromium preloads. Other browsers have none.
+    steady_network: Option<TempPath>,
 }
 
 /// Chromium without windows, as Debian has it: not the script in `/usr/bin`, which the driver would end in its place.
@@ -201,6 +204,13 @@ impl Browser {
             "goog:chromeOptions": {"binary": PROGRAM, "args": args},
             "goog:loggingPrefs": {"browser": "ALL", "performance": "ALL"},
         });
+        let browser = Self::connect(driver, port, &wishes, Some(steady_network));
+        browser.cdp("Network.setCacheDisabled", json!({"cacheDisabled": false}));
+        browser
+    }
+
+    /// Has a running driver start its browser.
+    fn connect(mut driver: Child, port: u16, wishes: &Value, steady_network: Option<TempPath>) -> Self {
         let wishes = wishes.as_object().expect("written so").clone();
         let runtime = Builder::new_current_thread()
             .enable_all()
@@ -212,17 +222,18 @@ impl Browser {
                     .capabilities(wishes)
                     .connect(&format!("http://127.0.0.1:{port}")),
             )
-            .expect("chromium starts");
-        let browser = Self {
+            .unwrap_or_else(|error| {
+                _ = driver.kill();
+                panic!("the browser does not start: {error}")
+            });
+        Self {
             client,
             runtime,
             driver,
             clicks: Cell::new(0),
             patience: wait::LIMIT,
-            _steady_network: steady_network,
-        };
-        browser.cdp("Network.setCacheDisabled", json!({"cacheDisabled": false}));
-        browser
+            steady_network,
+        }
     }
 
     fn extension(&self, path: &'static str, body: Value) -> Value {
@@ -351,7 +362,8 @@ impl Browser {
             "at {}\n{}\nconsole: {:#?}",
             self.address(),
             shown.as_str().unwrap_or_default(),
-            self.console()
+            // Only Chromium's driver has a log.
+            self.steady_network.as_ref().map(|_| self.console()).unwrap_or_default()
         )
     }
 

@@ -8,5 +8,6 @@
 
 mod arm;
 mod blocked_switch;
+mod browsers;
 mod loops;
 mod versions;
