@@ -24,7 +24,7 @@ const REFILL: Duration = Duration::from_secs(15 * 60);
 pub(super) fn failing(function: &FunctionName, error: &Message) -> Message {
     message!(
         "status.started-failing",
-        "Calls to {function} are failing. Last error: {error}",
+        "The function {function} reported an error: {error}",
         function,
         error
     )
@@ -55,11 +55,14 @@ impl Announced {
     /// Reads what earlier leaders recorded. This matches the text, because stored events may have lost their id.
     pub(super) fn read(state: &State, name: &FunctionName, function: &Function) -> Self {
         let (failing, recovered) = (failing(name, &Message::default()), recovered(name));
+        // The wording of 0.7.
+        let earlier = format!("Calls to {name} are failing.");
+        let is_failure = |text: &str| text.starts_with(failing.as_str()) || text.starts_with(&earlier);
         let last = state
             .activity()
             .rev()
             .filter(|event| event.function.as_ref() == Some(name) && event.time >= function.created)
-            .find(|event| event.text.starts_with(failing.as_str()) || recovered == event.text);
+            .find(|event| is_failure(&event.text) || recovered == event.text);
         let recovery = last.filter(|event| recovered == event.text);
         Self {
             is_failing: last.is_some() && recovery.is_none(),

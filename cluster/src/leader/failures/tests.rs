@@ -83,7 +83,7 @@ impl Scene {
     }
 }
 
-const FAILING: &str = "Calls to env.openfaas-fn are failing. Last error: handler.py, line 3: oops";
+const FAILING: &str = "The function env.openfaas-fn reported an error: handler.py, line 3: oops";
 const RECOVERED: &str = "Calls to env.openfaas-fn are succeeding again.";
 
 #[test]

@@ -44,7 +44,7 @@ fn failure_and_recovery_are_shown(visit: &Visit) {
     wait_for_text(
         visit,
         "#events",
-        "Calls to flaky are failing. Last error: handler.py, line 3",
+        "The function flaky reported an error: handler.py, line 3",
     );
     assert_eq!(client.post("/function/flaky", "").status, 200);
     wait_for_text(visit, "#events", "Calls to flaky are succeeding again.");
