@@ -58,6 +58,9 @@ pub const METRICS_PATH: &str = "/v1/metrics";
 /// function's name follows. The status is 204 if it can run. Only the leader responds.
 pub const PROBLEM_PREFIX: &str = "/v1/problem/";
 
+/// The prefix of the path at which a controller checks an error key. The function's name, a slash and the key follow.
+pub const ERROR_KEY_PREFIX: &str = "/v1/error-key/";
+
 /// Longest time for which a sync request is held without news.
 pub const MAX_WAIT: Duration = Duration::from_secs(1);
 
@@ -515,4 +518,7 @@ pub struct FunctionRoute {
     /// Whether it is served at the port for public functions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub public: bool,
+    /// Whether its errors are hidden from callers other than its owners, and it is left out of the metrics.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub private: bool,
 }

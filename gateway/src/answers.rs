@@ -49,7 +49,7 @@ fn with_id(mut answer: Answer, message: &Message) -> Answer {
     answer
 }
 
-fn platform_error(status: StatusCode, message: &Message) -> Answer {
+pub(crate) fn platform_error(status: StatusCode, message: &Message) -> Answer {
     with_id(platform_response(status, format!("{message}\n")), message)
 }
 

@@ -145,6 +145,10 @@ pub struct OverHttps;
 #[derive(Clone, Copy, Debug)]
 pub struct FromOutside;
 
+/// The extension of a request that a function has made with `bramble.call`.
+#[derive(Clone, Debug)]
+pub struct FromFunction(pub api::FunctionName);
+
 /// The client at the other end of a connection.
 #[derive(Debug)]
 pub struct Caller {
@@ -155,6 +159,8 @@ pub struct Caller {
     is_https: bool,
     /// Outsiders get no timelines, which would name private functions.
     pub(crate) is_outside: bool,
+    /// The namespace of the calling function, if the client is known to be one.
+    pub(crate) namespace: Option<Box<str>>,
 }
 
 impl Caller {
@@ -165,6 +171,7 @@ impl Caller {
             address: address.to_string(),
             is_https,
             is_outside: false,
+            namespace: None,
         }
     }
 

@@ -15,12 +15,12 @@ use hyper::body::Incoming;
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    Body, Caller, FromOutside, Gateway, OverHttps,
+    Body, Caller, FromFunction, FromOutside, Gateway, OverHttps,
     answers::{self, Answer},
     choose::choose,
     counters::Call,
     gateway::Inner,
-    headers, last_error, path,
+    headers, last_error, path, private_errors,
     request::{AttemptError, Outgoing},
     request_body::Source,
     retry::{Attempt, Failure, Next, Retry, Verdict, Wait},
@@ -45,8 +45,11 @@ impl Gateway {
     /// Errors are returned as responses. Dropping the response body early cancels the call.
     pub async fn invoke(&self, request: Request<Incoming>, client: SocketAddr) -> Response<Body> {
         let extensions = request.extensions();
-        let caller = Caller::new(client, extensions.get::<OverHttps>().is_some())
+        let mut caller = Caller::new(client, extensions.get::<OverHttps>().is_some())
             .outside(extensions.get::<FromOutside>().is_some());
+        caller.namespace = extensions
+            .get::<FromFunction>()
+            .map(|from| from.0.namespace().into());
         let authority = request.uri().authority().cloned();
         let mut outgoing = Outgoing::from(request);
         if let Some(authority) = authority.filter(|_| !outgoing.headers.contains(HOST)) {
@@ -113,6 +116,7 @@ impl Inner {
         if outgoing.headers.contains(headers::TRACEPARENT) && !caller.is_outside {
             outgoing.trace = Trace::of_call(self, &mut outgoing.headers);
         }
+        let error_key = private_errors::take_key(&mut outgoing.headers);
         let mut answer = if service_worker {
             answers::no_service_worker()
         } else if cron_connector {
@@ -120,6 +124,9 @@ impl Inner {
         } else {
             self.dispatch(table, &mut outgoing, Duration::ZERO).await
         };
+        if private_errors::reveals_error(answer.status, &answer.headers) {
+            answer = Box::pin(self.hide_error(answer, outgoing.target.as_str(), caller, error_key)).await;
+        }
         // The type of a 304 would replace that of the cached response.
         if !matches!(
             answer.status,

@@ -20,6 +20,7 @@ use crate::{
     Caller, Gateway, answers,
     counters::Call,
     headers::{self, I18N, JOB, JOB_LIMIT, TASK, TIME_LEFT, VERSION},
+    private_errors::{replacement, reveals_error},
     request::{AttemptError, Outgoing},
     request_body::Source,
     table::ReplicaLocation,
@@ -70,6 +71,8 @@ pub struct JobCalls {
     pub deadline: Option<Instant>,
     /// Further request headers.
     pub headers: HeaderMap,
+    /// Whether the function's errors must be hidden from the client.
+    pub hides_errors: bool,
 }
 
 /// A function's response to an item.
@@ -163,6 +166,13 @@ impl Gateway {
                 }
             };
             match sent {
+                Ok(answer) if job.hides_errors && reveals_error(answer.status, &answer.headers) => {
+                    Ok(ItemResponse {
+                        content_type: "text/plain".to_owned(),
+                        body: replacement(&entry.function).to_string().into(),
+                        ..read(answer, content_type).await?
+                    })
+                }
                 Ok(answer) => read(answer, content_type).await,
                 Err(AttemptError::Refused | AttemptError::Busy) => Err(NoResponse::Refused),
                 Err(AttemptError::Broken) => Err(NoResponse::Lost),

@@ -19,10 +19,10 @@ use transport::BoxError;
 use crate::{Body, Gateway, answers::Answer, counters::FunctionCounts, headers::I18N};
 
 /// File and line of what failed in the source code of a function.
-const FUNCTION_ERROR: Name = Name::new("x-function-error");
+pub(crate) const FUNCTION_ERROR: Name = Name::new("x-function-error");
 
 /// The message id of a runtime's or watchdog's explanation.
-const FUNCTION_ERROR_I18N: Name = Name::new("x-function-error-i18n");
+pub(crate) const FUNCTION_ERROR_I18N: Name = Name::new("x-function-error-i18n");
 
 /// The maximum stored length of an error, in bytes.
 const MAX_TEXT_BYTES: usize = 300;

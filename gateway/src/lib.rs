@@ -41,6 +41,7 @@ mod metrics;
 mod ordinary;
 mod path;
 mod pool;
+mod private_errors;
 mod remote;
 mod request;
 mod request_body;
@@ -58,7 +59,9 @@ pub use body::Body;
 pub use counters::Demand;
 pub use drained_body::DrainedBody;
 pub use gateway::{Gateway, GatewayConfig};
-pub use headers::{Caller, FromOutside, OverHttps, is_cron_connector, remove_forwarded, remove_hop_by_hop};
+pub use headers::{
+    Caller, FromFunction, FromOutside, OverHttps, is_cron_connector, remove_forwarded, remove_hop_by_hop,
+};
 pub use holding::Hold;
 pub use jobs::{ItemResponse, JobCalls, NoResponse};
 pub use ordinary::{Admission, IDLE_PATIENCE};

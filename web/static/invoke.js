@@ -5,6 +5,7 @@
 import { $, h, list, say, set } from "./dom.js";
 import { collect, showAnswer } from "./answer.js";
 import { KEPT_BYTES, MOST_CALLS, callsOf, forgetCalls, keepCall, keepPrinted, unpack } from "./calls.js";
+import { errorKeyHeaders } from "./error-key.js";
 import { hasFailed } from "./failure.js";
 import { DEFAULT_NAMESPACE, bytes, milliseconds } from "./format.js";
 import { shelf } from "./kept.js";
@@ -187,7 +188,7 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
   async function call(request, options, added, signal) {
     // A call can start before the page knows whether the function has source code.
     const run = fn.hasSource !== false && newRunId();
-    const headers = [...options.headers, ...added, ...traceHeaders(options.headers), ...(run ? [["x-function-run", run]] : [])];
+    const headers = [...options.headers, ...added, ...(await errorKeyHeaders(fn.namespace)), ...traceHeaders(options.headers), ...(run ? [["x-function-run", run]] : [])];
     const began = performance.now();
     const answer = await fetch(base() + suffixOf(request), {
       ...options, headers, credentials: "omit", cache: "no-store", referrerPolicy: "no-referrer", signal,

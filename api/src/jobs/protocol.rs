@@ -70,6 +70,9 @@ pub struct Ticket {
     /// The version of the source code that all items use, if the function has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<u64>,
+    /// Whether the function's errors must be hidden from the starter.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hides_errors: bool,
 }
 
 /// A job's current state.

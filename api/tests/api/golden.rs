@@ -348,6 +348,7 @@ fn a_sync_answer_is_written_as_it_always_was() {
                     limits: BTreeMap::new(),
                     limit_s: None,
                     public: false,
+                    private: false,
                 },
             )]),
         }),

@@ -33,8 +33,16 @@ fn job_messages_match_their_golden_files() {
         watch,
         time_limit_s: 600,
         source: None,
+        hides_errors: false,
     };
     matches_golden("job-ticket", &ticket);
+    matches_golden(
+        "job-ticket-private",
+        &Ticket {
+            hides_errors: true,
+            ..ticket.clone()
+        },
+    );
     matches_golden(
         "job-ticket-source",
         &Ticket {

@@ -39,6 +39,7 @@ fn ticket(id: usize, function: &str) -> Ticket {
         watch: None,
         time_limit_s: 600,
         source: None,
+        hides_errors: false,
     }
 }
 

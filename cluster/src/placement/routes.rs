@@ -5,9 +5,11 @@ use std::collections::{BTreeSet, VecDeque};
 use api::{
     FunctionName, Generation, NodeId,
     sync::{FunctionRoute, RouteChanges, Routes},
+    tasks::is_task,
 };
 
 use crate::{
+    access::visibility::is_private_namespace,
     functions::Function,
     nodes::NodePhase,
     state::{State, apply::Change},
@@ -69,6 +71,7 @@ fn route(state: &State, name: &FunctionName, function: &Function) -> FunctionRou
     let mut route = FunctionRoute {
         created: Some(function.created),
         public: function.spec.is_public(),
+        private: is_private_namespace(state, name.namespace()),
         ..FunctionRoute::default()
     };
     for (id, replica) in state
@@ -76,11 +79,12 @@ fn route(state: &State, name: &FunctionName, function: &Function) -> FunctionRou
         .filter(|(_, replica)| state.is_serving(replica))
     {
         route.ready.insert(id, replica.node);
-        // Use the replica's own version, so that limits change only when the ready replicas do.
+        // Use the replica's own version, so that the route changes only when the ready replicas do.
         let spec = function.spec_of(replica.version);
         if let Some(limit) = spec.and_then(|spec| spec.max_inflight()) {
             route.limits.insert(id, limit);
         }
+        route.private |= spec.is_some_and(|spec| is_task(spec));
         let limit = spec.and_then(|spec| spec.exec_timeout());
         let limit = limit.map(|limit| u32::try_from(limit.as_secs()).unwrap_or(u32::MAX));
         route.limit_s = route.limit_s.max(limit);

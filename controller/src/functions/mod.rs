@@ -8,6 +8,7 @@
 
 pub(crate) mod builds;
 mod compression;
+mod error_keys;
 mod images;
 mod list;
 pub(crate) mod openfaas;
@@ -20,7 +21,7 @@ mod templates;
 
 use std::sync::Arc;
 
-use api::{secrets::SECRETS_PATH, source::SOURCE_PATH, store::Catalogue};
+use api::{secrets::SECRETS_PATH, source::SOURCE_PATH, store::Catalogue, sync::ERROR_KEY_PREFIX};
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
 use transport::Client;
@@ -99,6 +100,7 @@ impl Functions {
                 openfaas::logs::routes(),
                 openfaas::info::routes(),
                 list::routes(),
+                error_keys::routes(),
                 patch::routes(),
                 source::http::routes(),
                 images::http::routes(),
@@ -116,6 +118,11 @@ impl Functions {
         routes.extend([
             NodeRoute::exact(SECRETS_PATH, &(bramble.clone(), vault.clone()), secrets::serve),
             NodeRoute::exact(SOURCE_PATH, bramble, source::serve),
+            NodeRoute::prefix(
+                ERROR_KEY_PREFIX,
+                &(bramble.clone(), vault.clone()),
+                error_keys::check,
+            ),
         ]);
         routes
     }

@@ -10,7 +10,11 @@ use api::{
     versioned::{Versioned, decode, encode},
 };
 use axum::response::{IntoResponse, Response};
-use cluster::{helpers::callee, views::problem};
+use cluster::{
+    access::visibility::{is_private_function, may_view_function},
+    helpers::callee,
+    views::problem,
+};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 
 use crate::{
@@ -85,7 +89,14 @@ async fn admit(bramble: &Bramble, auth: &Auth, from: NodeId, start: Start) -> Re
     let source = state
         .function(&function)
         .and_then(|function| function.source.as_ref());
+    let hides_errors = match &starter {
+        Starter::User(user) => !may_view_function(&state, user, &function),
+        Starter::Function(caller) => {
+            caller.namespace() != function.namespace() && is_private_function(&state, &function)
+        }
+    };
     let ticket = Ticket {
+        hides_errors,
         source: source.map(|source| source.version),
         id: start.id,
         function,

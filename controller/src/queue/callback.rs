@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use api::{FunctionName, Message, ToMessage, message};
 use bytes::Bytes;
-use cluster::queue::QueuedCall;
-use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
+use cluster::{access::visibility::is_private_function, queue::QueuedCall};
+use gateway::Gateway;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header, response::Parts};
 use tokio::time::{sleep, timeout};
 
 use super::{CALLER, Queue, egress, requests::StoredRequest};
@@ -100,6 +101,24 @@ impl Context {
             content_type: content_type.unwrap_or(HeaderValue::from_static("text/plain")),
             started: call.get_all(&START_TIME).iter().next_back().cloned(),
         }
+    }
+}
+
+/// Returns the headers and body of a response as its callback may see them. Anyone can name a callback, so it never
+/// receives a private function's error.
+pub(super) fn visible(
+    queue: &Queue,
+    function: &FunctionName,
+    head: Parts,
+    body: Bytes,
+) -> (HeaderMap, Bytes) {
+    let hidden = Gateway::hidden_error(function, head.status, &head.headers);
+    match hidden.filter(|_| is_private_function(&queue.bramble.state(), function)) {
+        Some(text) => {
+            let content_type = (header::CONTENT_TYPE, HeaderValue::from_static("text/plain"));
+            (HeaderMap::from_iter([content_type]), format!("{text}\n").into())
+        }
+        None => (head.headers, body),
     }
 }
 

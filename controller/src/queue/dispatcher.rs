@@ -225,7 +225,8 @@ async fn make_call(queue: &Queue, number: u64) -> Ended {
                     Bytes::new(),
                 ),
             };
-            let headers = callback::headers(parts.headers, status, &name, context, began.elapsed());
+            let (headers, body) = callback::visible(queue, &call.function, parts, body);
+            let headers = callback::headers(headers, status, &name, context, began.elapsed());
             Ended::Call(
                 number,
                 answer,

@@ -1,6 +1,7 @@
 //! Writes metrics in Prometheus's text format 0.0.4.
 
 use std::{
+    collections::BTreeSet,
     fmt::{Display, Write as _},
     time::Duration,
 };
@@ -57,9 +58,28 @@ pub fn quantile(counts: &[u64], part: f64) -> Option<Duration> {
 
 /// Metrics in the text format.
 #[derive(Debug, Default)]
-pub struct Metrics(String);
+pub struct Metrics {
+    text: String,
+    /// A label, and the values for which samples are left out.
+    omitted: (&'static str, BTreeSet<String>),
+}
 
 impl Metrics {
+    /// Creates metrics that leave out every sample whose `label` has one of these `values`.
+    pub fn without(label: &'static str, values: impl IntoIterator<Item = String>) -> Self {
+        Self {
+            text: String::new(),
+            omitted: (label, values.into_iter().collect()),
+        }
+    }
+
+    fn omits(&self, labels: &[(&str, &str)]) -> bool {
+        let (label, values) = &self.omitted;
+        labels
+            .iter()
+            .any(|(name, value)| name == label && values.contains(*value))
+    }
+
     /// Begins a metric; its samples follow. `kind` is `counter`, `gauge` or `histogram`.
     pub fn begin(&mut self, name: &str, kind: &str, help: &str) {
         self.line(format_args!("# HELP {name} {help}"));
@@ -68,12 +88,18 @@ impl Metrics {
 
     /// Adds a sample of a metric.
     pub fn sample(&mut self, name: &str, labels: &[(&str, &str)], value: impl Display) {
+        if self.omits(labels) {
+            return;
+        }
         let labels = written(labels, None);
         self.line(format_args!("{name}{labels} {value}"));
     }
 
     /// Adds the samples of a histogram.
     pub fn durations(&mut self, name: &str, labels: &[(&str, &str)], durations: &Durations) {
+        if self.omits(labels) {
+            return;
+        }
         let mut up_to = 0;
         for (end, count) in BUCKETS.iter().zip(durations.buckets) {
             up_to += count;
@@ -88,12 +114,12 @@ impl Metrics {
     }
 
     fn line(&mut self, text: std::fmt::Arguments<'_>) {
-        writeln!(self.0, "{text}").expect("writing to a string cannot fail");
+        writeln!(self.text, "{text}").expect("writing to a string cannot fail");
     }
 
     /// The text.
     pub fn into_text(self) -> String {
-        self.0
+        self.text
     }
 }
 

@@ -9,7 +9,7 @@ use api::{FunctionName, Message, jobs::TIME_LEFT_HEADER, message, sync::Routes};
 use bytes::Bytes;
 use cluster::helpers::{DEPTH, callee, deadline::DEADLINE, next_depth, publish::MAX_BYTES};
 use controller::HELPERS_PREFIX;
-use gateway::{Body, DrainedBody, line_response};
+use gateway::{Body, DrainedBody, FromFunction, line_response};
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header::ALLOW, request::Parts};
 use http_body_util::BodyExt;
 
@@ -67,6 +67,7 @@ pub(crate) async fn address_call(
     }
     parts.headers.remove(DEADLINE);
     parts.headers.insert(DEPTH, u16::from(depth).into());
+    parts.extensions.insert(FromFunction(caller));
     Ok(())
 }
 

@@ -91,6 +91,7 @@ pub(crate) async fn start(
         id: ticket.id.clone(),
         source: ticket.source,
         deadline,
+        hides_errors: ticket.hides_errors,
         task: task.map(|task| task.as_bytes().to_vec()),
         headers: HeaderMap::from_iter([(HeaderName::from_static(DEPTH), u16::from(depth).into())]),
     };

@@ -69,7 +69,10 @@ fn answer(
 
 /// Returns a response with this node's metrics.
 pub(super) fn current(gateway: &Gateway, local_controller: &LocalController) -> Response<Body> {
-    let mut metrics = Metrics::default();
+    // Metrics need no password, and those of a private function would show a pupil's name and errors.
+    let routes = gateway.routes();
+    let private = routes.functions.iter().filter(|(_, route)| route.private);
+    let mut metrics = Metrics::without("function_name", private.map(|(name, _)| name.to_string()));
     gateway.write_metrics(&mut metrics);
     if let Some(controller) = local_controller.controller() {
         controller.write_metrics(&mut metrics);

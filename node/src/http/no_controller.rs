@@ -46,12 +46,13 @@ impl NoController<'_> {
         Message::join("\n", [status].into_iter().chain(trouble))
     }
 
-    /// Returns the data for the page, with all nodes and the functions that can still be called.
+    /// Returns the data for the page, with all nodes and the functions that can still be called. Anyone can
+    /// open it, so private functions are left out.
     pub(crate) fn page(&self) -> meanwhile::Alone {
         let is_there = |node: &NodeId| self.there.contains(node);
         let functions = self.routes.functions.iter();
         let functions: Vec<String> = functions
-            .filter(|(_, route)| route.ready.values().any(is_there))
+            .filter(|(_, route)| !route.private && route.ready.values().any(is_there))
             .map(|(name, _)| match name.namespace() {
                 DEFAULT_NAMESPACE => name.name().to_owned(),
                 _ => name.to_string(),

@@ -1,0 +1,138 @@
+//! Hides the errors of private functions from callers other than their owners.
+//!
+//! A function in the same namespace is an owner. The portal proves ownership with an error key, which it gets from the
+//! management API. Only a controller can check a key, so one is asked, but only after a call has failed.
+
+use std::time::Duration;
+
+use api::{FunctionName, Message, message, sync::ERROR_KEY_PREFIX};
+use http::{HeaderMap, StatusCode};
+use http_body_util::{BodyExt, Limited};
+use http1::{Headers, Name};
+use tokio::time::timeout;
+
+use crate::{
+    Caller, Gateway,
+    answers::{self, Answer},
+    gateway::Inner,
+    headers::{I18N, NODE},
+    last_error::{FUNCTION_ERROR, FUNCTION_ERROR_I18N},
+    path,
+    waiting::ANSWER_LIMIT,
+};
+
+/// The request header with an error key. Functions never receive it.
+const ERROR_KEY: Name = Name::new("x-bramble-error-key");
+
+/// The maximum length of an error key, in bytes.
+const MAX_KEY_BYTES: usize = 64;
+
+/// How much of a hidden response is read, and for how long, so that it is recorded as the function's last error.
+const READ_LIMIT: (usize, Duration) = (64 << 10, Duration::from_secs(1));
+
+/// Removes the error key from a request, and returns it if it is well formed.
+pub(crate) fn take_key(request: &mut Headers) -> Option<Box<str>> {
+    let is_base64 = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/".contains(byte);
+    let key = request.get(ERROR_KEY)?;
+    let is_valid = key.len() <= MAX_KEY_BYTES && key.iter().all(is_base64);
+    let key = str::from_utf8(key).ok().filter(|_| is_valid).map(Box::from);
+    request.remove(&[ERROR_KEY]);
+    key
+}
+
+/// Whether a response may quote a function's code or error. Those of gateways never do, and a status such as 404 is an
+/// ordinary result unless the runtime has explained it.
+pub(crate) fn reveals_error(status: StatusCode, headers: &Headers) -> bool {
+    let is_explained = || headers.contains(FUNCTION_ERROR) || headers.contains(FUNCTION_ERROR_I18N);
+    (status.is_server_error() || status.is_client_error() && is_explained()) && !headers.contains(I18N)
+}
+
+/// Returns the text that replaces an error of `function`.
+pub(crate) fn replacement(function: &FunctionName) -> Message {
+    message!(
+        "gateway.private-error",
+        "{function} ended with an error; only its owner and the teacher can see the details, in the portal",
+        function = function.name()
+    )
+}
+
+impl Gateway {
+    /// Returns the text that must replace this response of the private `function` for anyone but its owners.
+    pub fn hidden_error(function: &FunctionName, status: StatusCode, headers: &HeaderMap) -> Option<Message> {
+        reveals_error(status, &headers.into()).then(|| replacement(function))
+    }
+}
+
+impl Inner {
+    /// Replaces the failed response to a call of `target`, unless its function is not private or `caller` owns it.
+    pub(crate) async fn hide_error(
+        &self,
+        answer: Answer,
+        target: &str,
+        caller: &Caller,
+        key: Option<Box<str>>,
+    ) -> Answer {
+        let Some(function) = self.private_function(target) else {
+            return answer;
+        };
+        let is_own = caller.namespace.as_deref() == Some(function.namespace());
+        if is_own || self.accepts_key(&function, key.as_deref()).await {
+            return answer;
+        }
+        let mut hidden = answers::platform_error(answer.status, &replacement(&function));
+        if let Some(node) = answer.headers.get(NODE) {
+            hidden.headers.append(NODE, node);
+        }
+        let (bytes, time) = READ_LIMIT;
+        _ = timeout(time, Limited::new(answer.body, bytes).collect()).await;
+        hidden
+    }
+
+    fn private_function(&self, target: &str) -> Option<FunctionName> {
+        let table = self.table.load();
+        let function = &table.find(path::public(target)?.function)?.function;
+        let route = table.routes.functions.get(function)?;
+        route.private.then(|| function.clone())
+    }
+
+    /// Asks the leader whether `key` is valid for `function`. Without a leader, the error stays hidden.
+    async fn accepts_key(&self, function: &FunctionName, key: Option<&str>) -> bool {
+        let Some((key, leader)) = key.zip(self.table.load().routes.leader) else {
+            return false;
+        };
+        let path = format!("{ERROR_KEY_PREFIX}{function}/{key}");
+        let response = timeout(ANSWER_LIMIT, self.ask_node(leader, &path, 0)).await;
+        matches!(response, Ok(Some(_)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with(name: Name, value: &str) -> Headers {
+        let mut headers = Headers::default();
+        headers.append(name, value);
+        headers
+    }
+
+    #[test]
+    fn only_a_functions_own_errors_are_hidden() {
+        let (plain, explained) = (Headers::default(), with(FUNCTION_ERROR, "handler.py:3"));
+        assert!(reveals_error(StatusCode::INTERNAL_SERVER_ERROR, &plain));
+        assert!(reveals_error(StatusCode::BAD_REQUEST, &explained));
+        assert!(!reveals_error(StatusCode::NOT_FOUND, &plain));
+        assert!(!reveals_error(StatusCode::OK, &explained));
+        assert!(!reveals_error(StatusCode::SERVICE_UNAVAILABLE, &with(I18N, "{}")));
+    }
+
+    #[test]
+    fn every_key_is_removed_and_malformed_ones_are_ignored() {
+        let long = "a".repeat(MAX_KEY_BYTES + 1);
+        for (key, is_valid) in [("aB3+/x", true), ("a?b", false), ("../x", false), (&long, false)] {
+            let mut request = with(ERROR_KEY, key);
+            assert_eq!(take_key(&mut request).is_some(), is_valid, "{key}");
+            assert!(!request.contains(ERROR_KEY));
+        }
+    }
+}
