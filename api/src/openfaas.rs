@@ -205,7 +205,7 @@ impl FunctionResources {
 }
 
 /// A function's status for OpenFaaS clients (GET `/system/functions` and `/system/function/{name}`).
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FunctionStatus {
     /// The name within its namespace.

@@ -7,11 +7,24 @@
 //! These rules add to the role that a route requires, and do not check it again.
 
 use api::{
-    FunctionName,
+    FunctionName, Message, ToMessage, message,
     tasks::{self, CHECKS_FILE},
 };
 
-use crate::{functions::Function, roles::Permission, state::State};
+use crate::{access::permissions::allows, functions::Function, roles::Permission, state::State};
+
+/// The error for a user who may not see inside a namespace or function.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Private;
+
+impl ToMessage for Private {
+    fn message(&self) -> Message {
+        message!(
+            "access.denied-private",
+            "this work is private: only its owner and the teacher can open it"
+        )
+    }
+}
 
 /// Whether `namespace` belongs to a pupil in a private class.
 pub fn is_private_namespace(state: &State, namespace: &str) -> bool {
@@ -50,9 +63,39 @@ pub fn may_view_function(state: &State, user: &str, name: &FunctionName) -> bool
     looks_after(state, user, name.namespace()) || !is_private_function(state, name)
 }
 
-/// Whether lists show `user` the name of `namespace` and the names of its functions. In a private class, that name is
-/// a child's, so it is shown only to classmates and to users who may see inside.
-pub fn may_list_namespace(state: &State, user: &str, namespace: &str) -> bool {
-    let class = |name: &str| state.pupil(name).map(|pupil| &pupil.lesson);
-    may_view_namespace(state, user, namespace) || class(user) == class(namespace)
+/// Whether `user` may see inside the function that a list calls `name`. Other entries, such as apps, are not restricted.
+pub fn may_view_listed(state: &State, user: &str, name: &str) -> bool {
+    let function = name.parse().ok();
+    function.is_none_or(|function| may_view_function(state, user, &function))
 }
+
+/// The users for whom an entry of a list is meant. It records the rule as it was when the list was built.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Audience {
+    /// Everyone who may read the list.
+    Everyone,
+    /// The users who may change functions in this namespace.
+    Owners(String),
+    /// The pupils of the class with this code.
+    Class(String),
+    /// The users who may change functions in every namespace.
+    Staff,
+    /// The users who are not pupils.
+    NotPupils,
+}
+
+impl Audience {
+    /// Whether `user` belongs to it.
+    pub fn includes(&self, state: &State, user: &str) -> bool {
+        match self {
+            Self::Everyone => true,
+            Self::Owners(namespace) => looks_after(state, user, namespace),
+            Self::Class(code) => state.pupil(user).is_some_and(|pupil| pupil.lesson == *code),
+            Self::Staff => allows(state, user, Permission::ChangeFunctions, None).is_ok(),
+            Self::NotPupils => state.users().get(user).is_some_and(|who| !who.is_pupil()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

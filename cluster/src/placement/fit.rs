@@ -22,6 +22,7 @@ use api::{
 use crate::{
     Action, Command, FunctionAction, Refusal, State,
     access::permissions,
+    access::visibility::{Private, may_view_namespace},
     functions::{
         images::{Meaning, meaning},
         secrets::SecretName,
@@ -81,6 +82,9 @@ impl Trial<'_> {
         };
         if self.state.namespace(namespace).is_none() {
             return with_problem(fit, &Refusal::NoSuchNamespace(namespace.to_owned()));
+        }
+        if !may_view_namespace(self.before, self.user, namespace) {
+            return with_problem(fit, &Private);
         }
         let replaces = fit.name == NameIs::Taken && !self.question.new;
         if replaces && let Some(room) = self.as_deployed(written) {

@@ -1,6 +1,7 @@
 //! Builds API responses from the state and the leader's memory. Other controllers respond too, using an empty memory.
 
 mod about;
+pub mod restricted;
 mod source;
 mod summary;
 mod why;
@@ -16,7 +17,10 @@ use api::{
 };
 
 use crate::{
-    access::permissions::{Permission, allows},
+    access::{
+        permissions::{Permission, allows},
+        visibility::is_private_function,
+    },
     functions::{Function, images},
     leader::{memory::LeaderMemory, usage},
     nodes::{Node, NodePhase},
@@ -30,7 +34,7 @@ use crate::{
 
 pub use about::about;
 pub use source::{source, source_changes, source_version};
-pub use summary::function_summaries;
+pub use summary::{function_summaries, function_summaries_where};
 
 /// The maximum number of events in the response about a function.
 const EVENTS_SHOWN: usize = 50;
@@ -229,7 +233,7 @@ pub fn problem(
 ) -> Option<Message> {
     let function = state.function(name)?;
     if state.start_blocker(function).is_some() {
-        return Some(Message::join(" ", sentences(state, memory, name)));
+        return Some(status_for_callers(state, memory, name));
     }
     let is_up = |node: NodeId| state.node(node).is_some_and(|node| node.phase == NodePhase::Up);
     let mut running = state
@@ -256,7 +260,31 @@ pub fn problem(
             return None;
         }
     }
-    Some(Message::join(" ", sentences(state, memory, name)))
+    Some(status_for_callers(state, memory, name))
+}
+
+/// The sentences that say nothing about a function's code or output.
+const HARMLESS: [&str; 4] = [
+    "status.blocked",
+    "status.ready",
+    "status.unplaceable",
+    "status.no-nodes",
+];
+
+/// Describes a function's status for anyone who calls it.
+fn status_for_callers(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Message {
+    let mut sentences = sentences(state, memory, name);
+    let all = sentences.len();
+    if is_private_function(state, name) {
+        sentences.retain(|sentence| sentence.id().is_some_and(|id| HARMLESS.contains(&&*id.id)));
+    }
+    if sentences.len() < all {
+        sentences.push(message!(
+            "privacy.see-page",
+            "Its owner can see the details on its page."
+        ));
+    }
+    Message::join(" ", sentences)
 }
 
 /// The number of ignored settings that a function's status mentions.

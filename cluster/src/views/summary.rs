@@ -20,12 +20,22 @@ use crate::{
 
 /// All functions of all namespaces, by name.
 pub fn function_summaries(state: &State, memory: &LeaderMemory) -> Vec<v1::FunctionSummary> {
+    let all = function_summaries_where(state, memory, |_| true);
+    all.into_iter().map(|(_, summary)| summary).collect()
+}
+
+/// The functions that are `wanted`, with their names.
+pub fn function_summaries_where<'a>(
+    state: &'a State,
+    memory: &LeaderMemory,
+    wanted: impl Fn(&FunctionName) -> bool,
+) -> Vec<(&'a FunctionName, v1::FunctionSummary)> {
     let mut replicas: BTreeMap<&FunctionName, Vec<&Replica>> = BTreeMap::new();
     for replica in state.replicas().values() {
         replicas.entry(&replica.function).or_default().push(replica);
     }
     let used = usage::of_functions(state, memory);
-    let summary = |(name, function): (&FunctionName, &std::sync::Arc<Function>)| {
+    let summary = |name: &FunctionName, function: &Function| {
         let its = replicas.get(name).map(Vec::as_slice).unwrap_or_default();
         let ready = its.iter().filter(|replica| state.is_serving(replica)).count();
         let phase = phase(state, memory, name, function, its, count(ready));
@@ -59,9 +69,13 @@ pub fn function_summaries(state: &State, memory: &LeaderMemory) -> Vec<v1::Funct
             error,
             error_i18n,
             pupil: owner(state, name.namespace()),
+            private: false,
         }
     };
-    state.functions().iter().map(summary).collect()
+    let functions = state.functions().iter().filter(|(name, _)| wanted(name));
+    functions
+        .map(|(name, function)| (name, summary(name, function)))
+        .collect()
 }
 
 /// Rounds the usage, so that live pages are not updated for every small change.

@@ -5,7 +5,15 @@ use axum::{
     Extension, Json,
     extract::{Path, Query, State},
 };
-use cluster::{access::permissions::Permission::ViewFunctions, queue::triggers, views};
+use cluster::{
+    Refusal,
+    access::permissions::{
+        Permission::{Teach, ViewFunctions},
+        allows,
+    },
+    queue::triggers,
+    views::{self, restricted},
+};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -45,10 +53,32 @@ pub(super) fn routes() -> Vec<Route<Functions>> {
     ]
 }
 
-async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::FunctionSummary>> {
+/// The query of `/api/v1/functions`.
+#[derive(Debug, Deserialize, JsonSchema)]
+struct ListQuery {
+    /// The code of a class, to list only its pupils' functions. Only admins can use it.
+    lesson: Option<String>,
+}
+
+async fn list(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Query(ListQuery { lesson }): Query<ListQuery>,
+) -> Result<Json<Vec<v1::FunctionSummary>>, V1Error> {
     let state = bramble.seen_state();
-    let memory = bramble.memory();
-    Json(views::function_summaries(&state, &memory))
+    if let Some(code) = &lesson {
+        // Other users could guess codes here without a rate limit.
+        allows(&state, &user, Teach, None)?;
+        if !state.lessons().contains_key(code) {
+            return Err(Refusal::NoSuchLesson.into());
+        }
+    }
+    let is_wanted = |name: &FunctionName| {
+        let class = state.pupil(name.namespace()).map(|pupil| &pupil.lesson);
+        lesson.is_none() || class == lesson.as_ref()
+    };
+    let functions = restricted::functions(&state, &bramble.memory(), is_wanted);
+    Ok(Json(restricted::seen_by(&functions, &state, &user)))
 }
 
 async fn show(

@@ -1,13 +1,19 @@
 //! Authenticates requests and checks the route's permission before its handler runs.
+//!
+//! A route with the path parameters `{namespace}` and `{name}` is about one function, so the guard also checks that the
+//! user may see inside it. Other routes must apply `cluster::access::visibility` themselves.
 
-use api::ToMessage;
+use api::{FunctionName, ToMessage};
 use axum::{
     Json,
-    extract::{Request, State},
+    extract::{RawPathParams, Request, State, rejection::RawPathParamsRejection},
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use cluster::access::permissions::{Denied, Permission, Role};
+use cluster::access::{
+    permissions::{Denied, Permission, Role},
+    visibility::Private,
+};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
 
 use super::ApiError;
@@ -82,11 +88,15 @@ pub(crate) trait Authenticator: Clone + Send + Sync + 'static {
 
     /// Returns the user's role, or `None` if the user does not exist.
     fn role(&self, user: &str) -> Option<Role>;
+
+    /// Returns whether the user may see inside `function`.
+    fn may_view(&self, user: &str, function: &FunctionName) -> bool;
 }
 
 /// Passes a request on to the handler if `allow` permits its sender.
 pub(super) async fn guard<A: Authenticator>(
     State((auth, allow)): State<(A, Allow)>,
+    parameters: Result<RawPathParams, RawPathParamsRejection>,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -100,7 +110,10 @@ pub(super) async fn guard<A: Authenticator>(
         Ok(signed_in) => signed_in,
         Err(error) => return error.into_response(),
     };
+    let function = parameters.ok().as_ref().and_then(function_in);
+    let is_hidden = function.is_some_and(|function| !auth.may_view(&signed_in.user, &function));
     match check_role(&auth, allow, &signed_in.user) {
+        Ok(()) if is_hidden => ApiError::from(Private).into_response(),
         Ok(()) => {
             request.extensions_mut().insert(signed_in);
             next.run(request).await
@@ -108,6 +121,16 @@ pub(super) async fn guard<A: Authenticator>(
         Err(Denied::Role { .. }) if matches!(allow, Allow::OrEmpty(_)) => Json::<[(); 0]>([]).into_response(),
         Err(denied) => ApiError::from(denied).into_response(),
     }
+}
+
+/// Returns the function that a path names. Handlers reject the names that this cannot read.
+fn function_in(parameters: &RawPathParams) -> Option<FunctionName> {
+    let value = |wanted| {
+        parameters
+            .iter()
+            .find_map(|(name, value)| (name == wanted).then_some(value))
+    };
+    FunctionName::new(value("name")?, value("namespace")?).ok()
 }
 
 /// Checks only the user's role. Namespace restrictions are checked when a change is proposed.
@@ -125,5 +148,11 @@ fn check_role(auth: &impl Authenticator, allow: Allow, user: &str) -> Result<(),
 impl From<Denied> for ApiError {
     fn from(denied: Denied) -> Self {
         Self::forbidden(denied.message())
+    }
+}
+
+impl From<Private> for ApiError {
+    fn from(private: Private) -> Self {
+        Self::forbidden(private.message())
     }
 }

@@ -19,6 +19,7 @@ use cluster::{
         self,
         Permission::{ChangeFunctions, ChangeNodes, ViewFunctions},
     },
+    access::visibility::may_view_listed,
     packages::{self, Wheel},
 };
 use http::StatusCode;
@@ -46,8 +47,16 @@ pub(super) fn routes() -> Vec<Route<Packages>> {
     ]
 }
 
-async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Wheel>> {
-    Json(packages::list(&bramble.state()))
+async fn list(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+) -> Json<Vec<v1::Wheel>> {
+    let state = bramble.state();
+    let mut wheels = packages::list(&state);
+    for wheel in &mut wheels {
+        wheel.used_by.retain(|name| may_view_listed(&state, &user, name));
+    }
+    Json(wheels)
 }
 
 async fn upload(

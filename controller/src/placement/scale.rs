@@ -38,7 +38,7 @@ async fn scale(
     body: Bytes,
 ) -> Result<(StatusCode, PlainText), ApiError> {
     let request: ScaleServiceRequest = read_openfaas_json(&body)?;
-    let namespace = namespace(&bramble, &request.namespace, &query.namespace)?;
+    let namespace = namespace(&bramble, &who.user, &request.namespace, &query.namespace)?;
     let name = existing_name(&name, namespace)?;
     let replicas = u32::try_from(request.replicas)
         .ok()

@@ -81,7 +81,7 @@ fn select(
         .map(may_change)
         .transpose()?;
     let mut selected = Vec::new();
-    for found in filter.calls(queue, &state)? {
+    for found in filter.calls(queue, &state, user)? {
         let allowed = may_change(found.call.function.namespace());
         match &selection.numbers {
             Some(numbers) if numbers.contains(&found.number) => allowed?,

@@ -8,9 +8,12 @@ use axum::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use cluster::{
     QueueAction,
-    access::permissions::{
-        Permission::{ChangeFunctions, ViewFunctions},
-        allows,
+    access::{
+        permissions::{
+            Permission::{ChangeFunctions, ViewFunctions},
+            allows,
+        },
+        visibility::may_view_function,
     },
     queue::{CallBatch, QueuedCall},
 };
@@ -88,17 +91,19 @@ impl Filter {
         function.map_err(|error| ApiError::bad_request(error.message()))
     }
 
-    /// Returns the matching calls, the oldest first.
+    /// Returns the matching calls that `user` may see, the oldest first.
     pub(super) fn calls<'a>(
         &'a self,
         queue: &'a Queue,
         state: &'a cluster::State,
+        user: &'a str,
     ) -> Result<impl Iterator<Item = Found<'a>>, ApiError> {
         let function = self.function()?;
         let calls = state.queue().calls().filter(move |(_, call, _)| {
             let is_in = |namespace: &String| call.function.namespace() == namespace;
             function.as_ref().is_none_or(|name| call.function == *name)
                 && self.namespace.as_ref().is_none_or(is_in)
+                && may_view_function(state, user, &call.function)
         });
         let found = calls.map(|(number, call, batch)| Found::new(queue, number, call, batch));
         Ok(found.filter(|found| self.state.is_none_or(|state| found.state == state)))
@@ -154,18 +159,19 @@ async fn list(
 ) -> Result<Json<Vec<v1::QueuedCall>>, V1Error> {
     let state = queue.bramble.state();
     let limit = page.limit.map_or(SHOWN, |limit| limit.min(SHOWN));
-    let calls = filter.calls(&queue, &state)?.skip(page.offset).take(limit);
+    let calls = filter.calls(&queue, &state, &user)?.skip(page.offset).take(limit);
     let views = calls.map(|found| found.view(&queue, found.may_change(&state, &user)));
     Ok(Json(views.collect()))
 }
 
 async fn count(
     State(queue): State<Queue>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
     Query(filter): Query<Filter>,
 ) -> Result<Json<v1::CallCounts>, V1Error> {
     let state = queue.bramble.state();
     let mut counts = v1::CallCounts::default();
-    for found in filter.calls(&queue, &state)? {
+    for found in filter.calls(&queue, &state, &user)? {
         match found.state {
             v1::CallState::Waiting => counts.waiting += 1,
             v1::CallState::Running => counts.running += 1,
@@ -198,7 +204,9 @@ async fn show(
 ) -> Result<Json<v1::QueuedRequest>, V1Error> {
     let (call, file, place, may_change) = {
         let state = bramble.state();
-        let (call, batch, place) = state.queue().call(number).ok_or_else(|| no_such_call(number))?;
+        let found = state.queue().call(number);
+        let found = found.filter(|(call, ..)| may_view_function(&state, &user, &call.function));
+        let (call, batch, place) = found.ok_or_else(|| no_such_call(number))?;
         let found = Found::new(&queue, number, call, batch);
         let may_change = found.may_change(&state, &user);
         (

@@ -2,16 +2,16 @@
 
 use api::v1;
 use axum::{
-    Json,
+    Extension, Json,
     extract::{Query, State},
 };
-use cluster::{access::permissions::Permission::ViewNodes, views};
+use cluster::{access::permissions::Permission::ViewNodes, views::restricted};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::Views;
 use crate::{
-    http::{Route, Tag, get},
+    http::{Route, SignedIn, Tag, get},
     leader::Bramble,
 };
 
@@ -31,9 +31,11 @@ pub(super) fn routes() -> Vec<Route<Views>> {
 
 async fn activity(
     State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
     Query(query): Query<ActivityQuery>,
 ) -> Json<Vec<v1::Event>> {
-    let mut events = views::events(&bramble.state());
+    let state = bramble.state();
+    let mut events = restricted::seen_by(&restricted::events(&state), &state, &user);
     events.truncate(query.limit.unwrap_or(EVENTS_SHOWN));
     Json(events)
 }

@@ -2,7 +2,7 @@
 //!
 //! A page reconnects if it receives nothing, not even a ping, for several seconds.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{convert::Infallible, time::Duration};
 
 use api::{ToMessage, message};
 use axum::{
@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     access::{Visitor, auth::Auth},
-    http::{Allow, ApiError, Route, Tag, V1Error, get},
+    http::{Allow, ApiError, Route, SignedIn, Tag, V1Error, get},
     leader::{Bramble, Clock},
 };
 
@@ -62,9 +62,10 @@ async fn events(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
     State(live): State<Live>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
 ) -> Result<Response, V1Error> {
-    for_user(&bramble, &auth, &live, Page::Portal, headers)
+    for_user(&bramble, &auth, &live, Page::Portal, user, headers)
 }
 
 /// Streams what the projector shows.
@@ -72,9 +73,10 @@ async fn show(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
     State(live): State<Live>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
 ) -> Result<Response, V1Error> {
-    for_user(&bramble, &auth, &live, Page::Projector, headers)
+    for_user(&bramble, &auth, &live, Page::Projector, user, headers)
 }
 
 /// Streams the projector view to a visitor with the read-only link, until the link is revoked.
@@ -99,7 +101,7 @@ async fn show_to_guest(
         ApiError::with_status(status, message)
     })?;
     let watched = bramble.clone();
-    follow(&bramble, &live, Page::Guest, async move {
+    follow(&bramble, &live, Page::Guest, String::new(), async move {
         until_revoked(&watched, &code).await
     })
 }
@@ -110,10 +112,11 @@ fn for_user(
     auth: &Auth,
     live: &Live,
     page: Page,
+    user: String,
     headers: HeaderMap,
 ) -> Result<Response, V1Error> {
     let auth = auth.clone();
-    follow(bramble, live, page, async move {
+    follow(bramble, live, page, user, async move {
         auth.until_signed_out(&headers).await
     })
 }
@@ -123,9 +126,10 @@ fn follow(
     bramble: &Bramble,
     live: &Live,
     page: Page,
+    user: String,
     allowed: impl Future<Output = ()> + Send + 'static,
 ) -> Result<Response, V1Error> {
-    let listener = live.listen(page).ok_or_else(|| {
+    let listener = live.listen(page, user).ok_or_else(|| {
         let message = message!(
             "views.too-many-pages",
             "too many pages are open on this bramble: close some, or try again later"
@@ -167,13 +171,13 @@ async fn until_led_elsewhere(bramble: &Bramble) {
 
 /// Returns the next update for one open page, or `None` when this controller stops.
 async fn next(listener: &mut Listener, clock: Clock) -> Option<Event> {
-    let Listener {
-        kinds,
-        standstill,
-        closing,
-        ..
-    } = listener;
     loop {
+        let Listener {
+            kinds,
+            standstill,
+            closing,
+            ..
+        } = listener;
         let changes = kinds.iter_mut().map(|(_, shown)| Box::pin(shown.changed()));
         let place = tokio::select! {
             () = closing.cancelled() => return None,
@@ -191,10 +195,9 @@ async fn next(listener: &mut Listener, clock: Clock) -> Option<Event> {
         // Move it to the back of the queue, so that a slow page gets every kind in turn.
         kinds.rotate_left(place + 1);
         let (kind, shown) = kinds.last_mut()?;
-        // Nothing to send yet: it is being rendered.
-        let json: Option<Arc<str>> = shown.borrow_and_update().clone();
-        if let Some(json) = json {
-            return Some(Event::default().event(*kind).data(json));
+        let (kind, rendering) = (*kind, shown.borrow_and_update().clone());
+        if let Some(json) = rendering.and_then(|rendering| listener.update(kind, &rendering)) {
+            return Some(Event::default().event(kind).data(json));
         }
     }
 }

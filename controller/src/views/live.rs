@@ -1,10 +1,10 @@
 //! Renders live data once for all open pages: nodes, functions, activity, lessons, waiting nodes and the projector's scene.
 //!
 //! Each kind of data is always sent in full, never as a difference, so slow and new listeners see the same data. Nothing is
-//! rendered while there are no listeners.
+//! rendered while there are no listeners. Each user gets only their own part of the functions, activity and lessons.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -12,8 +12,8 @@ use std::{
     time::Duration,
 };
 
-use api::{NodeId, Revision};
-use cluster::views;
+use api::{FunctionName, NodeId, Revision};
+use cluster::views::{self, restricted};
 use serde::Serialize;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, watch},
@@ -21,7 +21,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::show::Scene;
+use super::{rendering::Rendering, show::Scene};
 use crate::{
     access::CodeRateLimiter,
     leader::{Bramble, Noticed},
@@ -46,11 +46,11 @@ const MAX_LISTENERS: usize = 128;
 /// How many of those may use the projector's read-only link, so that guests never lock users out.
 const MAX_GUESTS: usize = 64;
 
-/// An empty list, as JSON.
-const EMPTY_LIST: &str = "[]";
+/// The kinds that a page assumes to be empty until it hears otherwise.
+const EMPTY_AT_FIRST: [&str; 2] = ["lessons", "waiting"];
 
-/// Rendered JSON; `None` until it is rendered.
-type Shown = Option<Arc<str>>;
+/// `None` until it is rendered.
+type Shown = Option<Arc<Rendering>>;
 
 /// The renderings and their listeners. Clones share everything.
 #[derive(Clone, Debug)]
@@ -95,8 +95,22 @@ pub(crate) struct Listener {
     pub(crate) standstill: watch::Receiver<Option<Noticed>>,
     /// Cancelled when this controller stops.
     pub(crate) closing: CancellationToken,
+    /// The signed-in user; empty for a guest.
+    user: String,
+    /// The hash of the last update of each kind.
+    sent: BTreeMap<&'static str, Option<u64>>,
     _guest: Option<OwnedSemaphorePermit>,
     inner: Arc<Inner>,
+}
+
+impl Listener {
+    /// Returns this page's part of a rendering, unless it already has it.
+    pub(crate) fn update(&mut self, kind: &'static str, rendering: &Rendering) -> Option<String> {
+        let sent = self.sent.entry(kind).or_default();
+        let is_assumed = sent.is_none() && EMPTY_AT_FIRST.contains(&kind);
+        let json = rendering.update_for(&self.inner.bramble.state(), &self.user, sent)?;
+        (!is_assumed || json != "[]").then_some(json)
+    }
 }
 
 impl Drop for Listener {
@@ -113,8 +127,8 @@ impl Live {
                 nodes: watch::Sender::new(None),
                 functions: watch::Sender::new(None),
                 activity: watch::Sender::new(None),
-                lessons: watch::Sender::new(Some(EMPTY_LIST.into())),
-                waiting: watch::Sender::new(Some(EMPTY_LIST.into())),
+                lessons: watch::Sender::new(None),
+                waiting: watch::Sender::new(None),
                 scene: watch::Sender::new(None),
                 waiting_nodes,
                 guests: Arc::new(Semaphore::new(MAX_GUESTS)),
@@ -126,7 +140,7 @@ impl Live {
     }
 
     /// Adds a listener; `None` if there are too many.
-    pub(crate) fn listen(&self, page: Page) -> Option<Listener> {
+    pub(crate) fn listen(&self, page: Page, user: String) -> Option<Listener> {
         let inner = Arc::clone(&self.inner);
         let guest = (page == Page::Guest).then(|| Arc::clone(&inner.guests).try_acquire_owned());
         let guest = guest.transpose().ok()?;
@@ -135,32 +149,27 @@ impl Live {
             return None;
         }
         // A new listener needs the current content.
-        let always = |kind, shown: &watch::Sender<Shown>| {
+        let follow = |kind, shown: &watch::Sender<Shown>| {
             let mut shown = shown.subscribe();
             shown.mark_changed();
             (kind, shown)
         };
-        let if_any = |kind, shown: &watch::Sender<Shown>| {
-            let mut shown = shown.subscribe();
-            if shown.borrow().as_deref() != Some(EMPTY_LIST) {
-                shown.mark_changed();
-            }
-            (kind, shown)
-        };
         let kinds = match page {
             Page::Portal => vec![
-                always("nodes", &inner.nodes),
-                always("functions", &inner.functions),
-                always("activity", &inner.activity),
-                if_any("lessons", &inner.lessons),
-                if_any("waiting", &inner.waiting),
+                follow("nodes", &inner.nodes),
+                follow("functions", &inner.functions),
+                follow("activity", &inner.activity),
+                follow("lessons", &inner.lessons),
+                follow("waiting", &inner.waiting),
             ],
-            Page::Projector | Page::Guest => vec![always("scene", &inner.scene)],
+            Page::Projector | Page::Guest => vec![follow("scene", &inner.scene)],
         };
         let mut listener = Listener {
             kinds,
             standstill: inner.bramble.standstill.watch(),
             closing: inner.bramble.closing.clone(),
+            user,
+            sent: BTreeMap::new(),
             _guest: guest,
             inner,
         };
@@ -186,11 +195,15 @@ async fn render_while_watched(inner: Arc<Inner>) {
     loop {
         if inner.listeners.load(Ordering::Acquire) == 0 || inner.bramble.closing.is_cancelled() {
             // The next listener must not see stale data.
-            for shown in [&inner.nodes, &inner.functions, &inner.activity, &inner.scene] {
+            for shown in [
+                &inner.nodes,
+                &inner.functions,
+                &inner.activity,
+                &inner.lessons,
+                &inner.waiting,
+                &inner.scene,
+            ] {
                 shown.send_replace(None);
-            }
-            for shown in [&inner.lessons, &inner.waiting] {
-                shown.send_replace(Some(EMPTY_LIST.into()));
             }
             inner.rendering.store(false, Ordering::Release);
             // A listener may have arrived between the check and the store.
@@ -219,25 +232,29 @@ async fn render_while_watched(inner: Arc<Inner>) {
                 show(&inner.nodes, &views::nodes(&seen, &memory));
                 vitals_shown = Some(Instant::now());
             }
-            let functions = views::function_summaries(&seen, &memory);
-            show(&inner.functions, &functions);
+            // Closed classes can hold thousands of functions, none of which runs.
+            let is_open = |name: &FunctionName| !seen.is_in_closed_class(name.namespace());
+            let functions = restricted::functions(&seen, &memory, is_open);
+            publish(&inner.functions, Rendering::list(functions, usize::MAX));
             if inner.scene.is_closed() {
                 inner.scene.send_replace(None);
             } else {
                 let nodes = views::nodes(&seen, &memory);
+                let functions = views::function_summaries(&seen, &memory);
                 let now = inner.bramble.clock.now();
                 show(&inner.scene, &Scene::of(&seen, &memory, &nodes, &functions, now));
             }
         }
         show(&inner.waiting, &inner.waiting_nodes.list(&seen));
         if changed {
-            let mut events = views::events(&seen);
-            events.truncate(EVENTS_SHOWN);
-            show(&inner.activity, &events);
-            let mut lessons = cluster::lessons::view::all(&seen);
-            // Being able to see the pupils must not allow a user to join as one.
-            lessons.iter_mut().for_each(|lesson| lesson.code.clear());
-            show(&inner.lessons, &lessons);
+            publish(
+                &inner.activity,
+                Rendering::list(restricted::events(&seen), EVENTS_SHOWN),
+            );
+            publish(
+                &inner.lessons,
+                Rendering::list(restricted::classes(&seen), usize::MAX),
+            );
         }
         // Release the state: an `Arc` held while a command is applied costs a copy of it.
         drop(seen);
@@ -252,16 +269,18 @@ async fn render_while_watched(inner: Arc<Inner>) {
     }
 }
 
-/// Publishes a rendering if it has changed.
+/// Publishes data that is the same for every listener.
 fn show(shown: &watch::Sender<Shown>, what: &impl Serialize) {
-    let Ok(json) = serde_json::to_string(what) else {
-        return;
-    };
+    publish(shown, Rendering::whole(what));
+}
+
+/// Publishes a rendering if it has changed.
+fn publish(shown: &watch::Sender<Shown>, rendering: Rendering) {
     shown.send_if_modified(|last| {
-        let news = last.as_deref() != Some(json.as_str());
-        if news {
-            *last = Some(json.into());
+        let is_new = last.as_deref() != Some(&rendering);
+        if is_new {
+            *last = Some(Arc::new(rendering));
         }
-        news
+        is_new
     });
 }

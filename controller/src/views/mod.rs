@@ -5,6 +5,7 @@ mod events;
 mod history;
 mod live;
 pub(crate) mod metrics;
+mod rendering;
 pub(crate) mod show;
 
 use api::{history::HISTORY_PREFIX, sync::PROBLEM_PREFIX};

@@ -27,11 +27,14 @@ pub struct Invocation {
     pub body: String,
 }
 
+/// The error in a replica's code.
+const ERROR: &str = "handler.py, line 3: there is nothing called `marker-error`.";
+
 /// The invocations so far.
 pub type Received = Arc<Mutex<Vec<Invocation>>>;
 
 /// Answers every request with `hello`, as a replica would: invocations after the given delay, probes immediately. It is too
-/// busy for the first request for `/busy`.
+/// busy for the first request for `/busy`, and reports an error as a runtime would if the body contains `raise`.
 pub async fn answer_as_replica(listener: TcpListener, takes: Arc<AtomicU64>, received: Received) {
     let hello = move |request: Request<Incoming>| {
         let is_probe = matches!(request.uri().path(), "/_/health" | "/_/ready");
@@ -47,10 +50,17 @@ pub async fn answer_as_replica(listener: TcpListener, takes: Arc<AtomicU64>, rec
                 if path == "/busy" && received.iter().all(|earlier| earlier.path != path) {
                     *answer.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
                 }
+                let body = String::from_utf8_lossy(&body.unwrap_or_default()).into_owned();
+                if body.contains("raise") {
+                    let failed = Response::builder()
+                        .status(500)
+                        .header("x-function-error", "handler.py:3");
+                    answer = failed.body(ERROR.into()).unwrap();
+                }
                 received.push(Invocation {
                     path,
                     headers: parts.headers,
-                    body: String::from_utf8_lossy(&body.unwrap_or_default()).into_owned(),
+                    body,
                 });
             }
             sleep(Duration::from_millis(takes)).await;

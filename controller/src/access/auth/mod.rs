@@ -13,12 +13,13 @@ mod sessions;
 
 use std::{sync::Arc, time::Duration};
 
-use api::{Message, SessionId, ToMessage, message, v1};
+use api::{FunctionName, Message, SessionId, ToMessage, message, v1};
 use cluster::{
     AccessAction, Action, Refusal,
     access::{
         permissions::Role,
         tokens::{self, Token, Unusable},
+        visibility::may_view_function,
     },
 };
 use http::{HeaderMap, Method, StatusCode};
@@ -125,6 +126,10 @@ impl Authenticator for Auth {
 
     fn role(&self, user: &str) -> Option<Role> {
         self.bramble.state().users().get(user).map(|user| user.role)
+    }
+
+    fn may_view(&self, user: &str, function: &FunctionName) -> bool {
+        may_view_function(&self.bramble.state(), user, function)
     }
 }
 

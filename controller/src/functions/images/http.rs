@@ -19,6 +19,7 @@ use cluster::{
         self,
         Permission::{ChangeFunctions, ViewFunctions},
     },
+    access::visibility::may_view_listed,
     functions::images,
 };
 use futures_util::TryStreamExt as _;
@@ -50,10 +51,15 @@ pub(crate) fn may_change_images(bramble: &Bramble, user: &str) -> Result<(), Api
     Ok(())
 }
 
-async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Image>> {
+async fn list(State(bramble): State<Bramble>, Extension(who): Extension<SignedIn>) -> Json<Vec<v1::Image>> {
     let state = bramble.state();
-    let memory = bramble.memory();
-    Json(images::list(&state, &memory.reports))
+    let mut images = images::list(&state, &bramble.memory().reports);
+    for image in &mut images {
+        image
+            .used_by
+            .retain(|name| may_view_listed(&state, &who.user, name));
+    }
+    Json(images)
 }
 
 /// Streams an archive created by `docker save` to a node.

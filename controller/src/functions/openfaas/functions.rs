@@ -14,7 +14,10 @@ use axum::{
 };
 use cluster::{
     Action, FunctionAction,
-    access::permissions::Permission::{ChangeFunctions, ViewFunctions},
+    access::{
+        permissions::Permission::{ChangeFunctions, ViewFunctions},
+        visibility::{Private, may_view_function, may_view_listed},
+    },
     functions::{secrets::SecretName, source},
     state::command::Expect,
     views,
@@ -63,12 +66,14 @@ fn labelled(mut status: FunctionStatus) -> FunctionStatus {
 
 async fn list(
     State(bramble): State<Bramble>,
+    Extension(who): Extension<SignedIn>,
     Query(query): Asked,
 ) -> Result<Json<Vec<FunctionStatus>>, ApiError> {
-    let namespace = namespace(&bramble, "", &query.namespace)?;
+    let namespace = namespace(&bramble, &who.user, "", &query.namespace)?;
     let state = bramble.seen_state();
     let memory = bramble.memory();
-    let statuses = views::function_statuses(&state, &memory, namespace);
+    let mut statuses = views::function_statuses(&state, &memory, namespace);
+    statuses.retain(|status| may_view_listed(&state, &who.user, &format!("{}.{namespace}", status.name)));
     Ok(Json(statuses.into_iter().map(labelled).collect()))
 }
 
@@ -82,13 +87,17 @@ struct UsageQuery {
 
 async fn status(
     State(bramble): State<Bramble>,
+    Extension(who): Extension<SignedIn>,
     Path(name): Path<String>,
     Query(query): Asked,
     Query(UsageQuery { usage }): Query<UsageQuery>,
 ) -> Result<Json<FunctionStatus>, ApiError> {
-    let namespace = namespace(&bramble, "", &query.namespace)?;
+    let namespace = namespace(&bramble, &who.user, "", &query.namespace)?;
     let full = existing_name(&name, namespace)?;
     let state = bramble.seen_state();
+    if !may_view_function(&state, &who.user, &full) {
+        return Err(Private.into());
+    }
     let memory = bramble.memory();
     let mut status =
         views::function_status(&state, &memory, &full).ok_or_else(|| no_such_function(&name, namespace))?;
@@ -129,7 +138,7 @@ async fn save(
         labels.remove(FUNCTION);
     }
     let bramble = &functions.bramble;
-    let namespace = namespace(bramble, &deployment.namespace, &query.namespace)?;
+    let namespace = namespace(bramble, &who.user, &deployment.namespace, &query.namespace)?;
     let spec = Arc::new(validate(functions, &deployment, namespace).await?);
     let action = Action::Function(match deployment.source.take().map(Arc::new) {
         Some(source) => FunctionAction::DeploySource { spec, source, expect },
@@ -183,7 +192,7 @@ async fn remove(
     body: Bytes,
 ) -> Result<StatusCode, ApiError> {
     let request: DeleteFunctionRequest = read_openfaas_json(&body)?;
-    let namespace = namespace(&bramble, &request.namespace, &query.namespace)?;
+    let namespace = namespace(&bramble, &who.user, &request.namespace, &query.namespace)?;
     if request.function_name.is_empty() {
         return Err(ApiError::bad_request(message!(
             "functions.name-required",

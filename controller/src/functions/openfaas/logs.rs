@@ -18,7 +18,13 @@ use axum::{
     extract::{RawQuery, State},
     response::{IntoResponse, Response},
 };
-use cluster::{access::permissions::Permission::ViewFunctions, nodes::NodePhase};
+use cluster::{
+    access::{
+        permissions::Permission::ViewFunctions,
+        visibility::{Private, may_view_function},
+    },
+    nodes::NodePhase,
+};
 use futures_util::{
     Stream, StreamExt, TryStreamExt,
     stream::{self, BoxStream, SelectAll},
@@ -139,6 +145,9 @@ async fn logs(
 ) -> Result<Response, ApiError> {
     let wanted = read(&query.unwrap_or_default())?;
     let state = bramble.state();
+    if !may_view_function(&state, &user, &wanted.function) {
+        return Err(Private.into());
+    }
     if state.function(&wanted.function).is_none() {
         return Err(ApiError::not_found(message!(
             "functions.not-found",
@@ -157,11 +166,13 @@ async fn logs(
         ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, message)
     })?;
     let closing = bramble.closing.clone();
+    let (mut states, function) = (bramble.raft.watch(), wanted.function.clone());
     let ended = async move {
         let _permit = permit;
         tokio::select! {
             () = closing.cancelled() => {}
             () = auth.until_signed_out(&headers) => {}
+            _ = states.wait_for(|state| !may_view_function(state, &user, &function)) => {}
         }
     };
     let collector = LogCollector::new(bramble, bulk, wanted);

@@ -7,6 +7,7 @@ pub(crate) mod logs;
 pub(crate) mod secrets;
 
 use api::{FunctionName, ids::DEFAULT_NAMESPACE, message};
+use cluster::access::visibility::{Private, may_view_namespace};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -20,9 +21,11 @@ pub(crate) struct NamespaceQuery {
     pub(crate) namespace: String,
 }
 
-/// The requested namespace, which has to exist: clients may send it in the body, in the query, in both or in neither.
+/// The requested namespace, which must exist and be visible to `user`. Clients may send it in the body, in the query,
+/// in both or in neither.
 pub(crate) fn namespace<'a>(
     bramble: &Bramble,
+    user: &str,
     in_body: &'a str,
     in_query: &'a str,
 ) -> Result<&'a str, ApiError> {
@@ -46,6 +49,9 @@ pub(crate) fn namespace<'a>(
             "there is no namespace {namespace}: an admin can create it",
             namespace
         )));
+    }
+    if !may_view_namespace(&bramble.state(), user, namespace) {
+        return Err(Private.into());
     }
     Ok(namespace)
 }

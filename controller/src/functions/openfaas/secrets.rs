@@ -21,6 +21,7 @@ use cluster::{
         self,
         Permission::{ChangeFunctions, ViewFunctions},
     },
+    access::visibility::{may_view_function, may_view_namespace},
     functions::secrets::SecretName,
     queue::topics,
     state::command::Expect,
@@ -68,9 +69,10 @@ pub(crate) fn routes() -> Vec<Route<Functions>> {
 /// Lists the names. Values are never returned.
 async fn list(
     State(bramble): State<Bramble>,
+    Extension(who): Extension<SignedIn>,
     Query(query): Query<NamespaceQuery>,
 ) -> Result<Json<Vec<SecretListing>>, ApiError> {
-    let namespace = namespace(&bramble, "", &query.namespace)?;
+    let namespace = namespace(&bramble, &who.user, "", &query.namespace)?;
     let state = bramble.state();
     let its = state
         .secrets()
@@ -91,6 +93,10 @@ async fn in_use(
     let mut users = users(&state);
     for name in state.secrets().keys() {
         users.entry(name.clone()).or_default();
+    }
+    users.retain(|name, _| may_view_namespace(&state, &who.user, name.namespace()));
+    for functions in users.values_mut() {
+        functions.retain(|function| may_view_function(&state, &who.user, function));
     }
     let listed = users.into_iter().map(|(name, functions)| SecretInUse {
         name: name.name().to_owned(),
@@ -137,7 +143,7 @@ async fn save(
     expect: Expect,
 ) -> Result<StatusCode, ApiError> {
     let mut secret: Secret = read_openfaas_json(body)?;
-    let namespace = namespace(bramble, &secret.namespace, &query.namespace)?;
+    let namespace = namespace(bramble, &who.user, &secret.namespace, &query.namespace)?;
     let name = SecretName::new(namespace, &secret.name);
     if secret.name.is_empty() {
         return Err(ApiError::bad_request(message!(
@@ -186,7 +192,7 @@ async fn remove(
     body: Bytes,
 ) -> Result<(StatusCode, PlainText), ApiError> {
     let secret: Secret = read_openfaas_json(&body)?;
-    let namespace = namespace(&bramble, &secret.namespace, &query.namespace)?;
+    let namespace = namespace(&bramble, &who.user, &secret.namespace, &query.namespace)?;
     if secret.name.is_empty() {
         return Err(ApiError::bad_request(message!(
             "secrets.name-missing",

@@ -1,0 +1,106 @@
+use std::sync::Arc;
+
+use api::source::{Runtime, Source};
+
+use super::*;
+use crate::{
+    FunctionAction, LeaderMemory,
+    placement::routes::routes,
+    roles::Role,
+    state::command::Expect,
+    testing::*,
+    views::restricted::{self, seen_by},
+};
+
+const USERS: [&str; 8] = [
+    "ada", "ben", "cleo", "teacher", "deployer", "helper", "viewer", "invoker",
+];
+
+/// Ada and Ben share a class, and Cleo is in another. Ada has a function, which `helper` may change too.
+fn school(is_private: bool) -> World {
+    let mut world = bramble()
+        .lesson(&["ada", "ben", "cleo"])
+        .user("teacher", Role::Admin, None)
+        .user("deployer", Role::Deployer, None)
+        .user("helper", Role::Deployer, Some("ada"))
+        .user("viewer", Role::Viewer, None)
+        .user("invoker", Role::Invoker, None)
+        .deployed(r#"hello.ada,"envVars":{"colour":"teal"}"#);
+    let state = &mut world.state;
+    let class = state.lessons.get_mut("class").unwrap();
+    Arc::make_mut(class).is_private = is_private;
+    let other = Arc::clone(class);
+    state.lessons.insert("other".to_owned(), other);
+    let cleo = Arc::make_mut(state.namespaces.get_mut("cleo").unwrap());
+    "other".clone_into(&mut cleo.pupil.as_mut().unwrap().lesson);
+    world
+}
+
+fn viewers(world: &World, function: &str) -> Vec<&'static str> {
+    let may_view = |user: &&str| may_view_function(&world.state, user, &name(function));
+    USERS.into_iter().filter(may_view).collect()
+}
+
+fn with_source(world: World, rest: &str, file: &str) -> World {
+    let files = ["handler.py", file].map(|file| (file.to_owned(), String::new()));
+    world.does(FunctionAction::DeploySource {
+        spec: spec(&format!(r#"greet,"image":"bramble/python"{rest}"#)),
+        source: Arc::new(Source {
+            runtime: Runtime::Python,
+            files: files.into(),
+        }),
+        expect: Expect::Any,
+    })
+}
+
+#[test]
+fn work_in_a_private_class_is_visible_to_those_who_may_change_it_even_during_a_pause() {
+    assert_eq!(viewers(&school(false), "hello.ada"), USERS);
+    let mut world = school(true);
+    for is_paused in [false, true] {
+        Arc::make_mut(world.state.lessons.get_mut("class").unwrap()).is_paused = is_paused;
+        assert_eq!(
+            viewers(&world, "hello.ada"),
+            ["ada", "teacher", "deployer", "helper"]
+        );
+    }
+}
+
+#[test]
+fn a_task_stays_hidden_while_any_version_holds_its_answer() {
+    let world = with_source(school(false), "", "README.md");
+    assert_eq!(viewers(&world, "greet"), USERS);
+    let task = r#","annotations":{"bramble.task":"true"}"#;
+    let world = with_source(world, task, "teacher/answer.py");
+    assert_eq!(viewers(&world, "greet"), ["teacher", "deployer"]);
+    let world = with_source(world, "", "README.md");
+    assert_eq!(viewers(&world, "greet"), ["teacher", "deployer"]);
+}
+
+#[test]
+fn classmates_get_an_outline_of_a_function_and_others_get_nothing() {
+    let state = school(true).state;
+    let list = restricted::functions(&state, &LeaderMemory::new(&state, moment(0)), |_| true);
+    let json = |user| serde_json::to_string(&seen_by(&list, &state, user)).unwrap();
+    assert!(json("ada").contains("teal") && !json("ada").contains("private"));
+    assert!(json("ben").contains("hello") && !json("ben").contains("teal"));
+    assert_eq!([json("cleo"), json("viewer")], ["[]", "[]"]);
+}
+
+#[test]
+fn only_staff_and_the_class_itself_learn_the_names_in_a_private_class() {
+    for is_private in [false, true] {
+        let state = school(is_private).state;
+        let (classes, events) = (restricted::classes(&state), restricted::events(&state));
+        let names_ada = |json: serde_json::Value| json.to_string().contains("ada");
+        let in_classes = |user| names_ada(serde_json::json!(seen_by(&classes, &state, user)));
+        let in_events = |user| names_ada(serde_json::json!(seen_by(&events, &state, user)));
+        assert!(in_classes("teacher") && in_classes("ben") && !in_classes("cleo"));
+        assert!(in_events("teacher") && in_events("ada"));
+        assert_eq!(
+            [in_classes("viewer"), in_events("viewer"), in_events("ben")],
+            [!is_private; 3]
+        );
+        assert_eq!(routes(&state).functions[&name("hello.ada")].private, is_private);
+    }
+}

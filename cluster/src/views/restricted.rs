@@ -1,0 +1,139 @@
+//! The lists of functions, events and classes, with the audience of each entry. A list is built once and then filtered
+//! for each user.
+
+use std::collections::BTreeMap;
+
+use api::{FunctionName, message, openfaas::FunctionStatus, v1};
+
+use super::{event, function_summaries_where};
+use crate::{
+    access::visibility::{Audience, is_private_function, is_private_namespace},
+    leader::memory::LeaderMemory,
+    lessons,
+    state::{State, activity::Event},
+};
+
+/// The features whose events never name a pupil.
+const IMPERSONAL: [&str; 7] = [
+    "apps", "backup", "clocks", "images", "nodes", "settings", "updates",
+];
+
+/// An entry of a list, in a version for each audience. Users get the first version that is meant for them, if any.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Restricted<T>(Vec<(Audience, T)>);
+
+impl<T> Restricted<T> {
+    fn only(audience: Audience, value: T) -> Self {
+        Self(vec![(audience, value)])
+    }
+
+    /// Returns the version that `user` may see.
+    pub fn seen_by(&self, state: &State, user: &str) -> Option<&T> {
+        let mut versions = self.0.iter();
+        versions.find_map(|(audience, value)| audience.includes(state, user).then_some(value))
+    }
+
+    /// Converts each version.
+    pub fn map<U>(self, convert: impl Fn(T) -> U) -> Restricted<U> {
+        let versions = self.0.into_iter();
+        Restricted(
+            versions
+                .map(|(audience, value)| (audience, convert(value)))
+                .collect(),
+        )
+    }
+}
+
+/// Returns the entries of `list` that `user` may see.
+pub fn seen_by<T: Clone>(list: &[Restricted<T>], state: &State, user: &str) -> Vec<T> {
+    let visible = list.iter().filter_map(|entry| entry.seen_by(state, user));
+    visible.cloned().collect()
+}
+
+/// Lists the functions that are `wanted`. In a private class, classmates get only an outline.
+pub fn functions(
+    state: &State,
+    memory: &LeaderMemory,
+    wanted: impl Fn(&FunctionName) -> bool,
+) -> Vec<Restricted<v1::FunctionSummary>> {
+    let restrict = |(name, summary): (&FunctionName, v1::FunctionSummary)| {
+        if !is_private_function(state, name) {
+            return Restricted::only(Audience::Everyone, summary);
+        }
+        let pupil = state.pupil(name.namespace());
+        let outline = pupil.map(|pupil| (Audience::Class(pupil.lesson.clone()), outline(&summary)));
+        let whole = (Audience::Owners(name.namespace().to_owned()), summary);
+        Restricted([whole].into_iter().chain(outline).collect())
+    };
+    let summaries = function_summaries_where(state, memory, wanted);
+    summaries.into_iter().map(restrict).collect()
+}
+
+/// Returns just enough to call a function. Nothing in it depends on the code or on how it behaves.
+fn outline(summary: &v1::FunctionSummary) -> v1::FunctionSummary {
+    let sentence = message!(
+        "privacy.outline",
+        "This function is private. You can call it, but only its owner and the teacher can open it."
+    );
+    let (sentence, sentence_i18n) = sentence.into_parts();
+    v1::FunctionSummary {
+        function: FunctionStatus {
+            name: summary.function.name.clone(),
+            namespace: summary.function.namespace.clone(),
+            created_at: summary.function.created_at.clone(),
+            ..FunctionStatus::default()
+        },
+        status: v1::FunctionPhase::ScaledToZero,
+        sentence,
+        sentence_i18n,
+        ready: 0,
+        nodes: Vec::new(),
+        placements: Vec::new(),
+        rate: 0.0,
+        error: None,
+        error_i18n: None,
+        pupil: summary.pupil.clone(),
+        private: true,
+    }
+}
+
+/// Lists the events, newest first.
+pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
+    let has_private_class = state.lessons().values().any(|lesson| lesson.is_private);
+    let restrict = |stored: &Event| {
+        let shown = event(state, stored);
+        let audience = match &stored.function {
+            Some(name) if is_private_function(state, name) => Audience::Owners(name.namespace().to_owned()),
+            // For example, a change to their own secrets.
+            None if is_private_namespace(state, &shown.actor) => Audience::Owners(shown.actor.clone()),
+            None if has_private_class && may_name_pupil(stored) => Audience::Staff,
+            _ => Audience::Everyone,
+        };
+        Restricted::only(audience, shown)
+    };
+    state.activity().rev().map(restrict).collect()
+}
+
+/// Events do not record which user or namespace they mention, so any that could is treated as if it did.
+fn may_name_pupil(event: &Event) -> bool {
+    let feature = event.text_i18n.as_ref().and_then(|id| id.id.split('.').next());
+    event.node.is_none() && !feature.is_some_and(|feature| IMPERSONAL.contains(&feature))
+}
+
+/// Lists the classes without their codes, because seeing the pupils must not allow a user to join as one. Pupils get
+/// only their own class.
+pub fn classes(state: &State) -> Vec<Restricted<v1::Lesson>> {
+    let restrict = |mut class: v1::Lesson| {
+        let code = std::mem::take(&mut class.code);
+        let mut for_others = class.clone();
+        if state.lessons().get(&code).is_some_and(|lesson| lesson.is_private) {
+            for_others.pupils = BTreeMap::new();
+        }
+        Restricted(vec![
+            (Audience::Class(code), class.clone()),
+            (Audience::Staff, class),
+            (Audience::NotPupils, for_others),
+        ])
+    };
+    lessons::view::all(state).into_iter().map(restrict).collect()
+}

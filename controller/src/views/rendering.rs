@@ -1,0 +1,74 @@
+//! Live data as JSON. Each entry of a list is serialised once, however many users get a part of that list.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use cluster::{State, views::restricted::Restricted};
+use serde::Serialize;
+
+/// JSON with its hash, which shows cheaply whether a listener already has it.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Piece {
+    hash: u64,
+    json: String,
+}
+
+impl Piece {
+    fn of(what: &impl Serialize) -> Self {
+        let json = serde_json::to_string(what).unwrap_or_else(|_| "null".to_owned());
+        Self {
+            hash: hash_of([&json]),
+            json,
+        }
+    }
+}
+
+fn hash_of(parts: impl IntoIterator<Item = impl Hash>) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    parts.into_iter().for_each(|part| part.hash(&mut hasher));
+    hasher.finish()
+}
+
+/// One kind of live data.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Rendering {
+    /// The same for every listener.
+    Whole(Piece),
+    /// A list of which each user gets up to `limit` of the entries that are meant for them.
+    List {
+        entries: Vec<Restricted<Piece>>,
+        limit: usize,
+    },
+}
+
+impl Rendering {
+    pub(crate) fn whole(what: &impl Serialize) -> Self {
+        Self::Whole(Piece::of(what))
+    }
+
+    pub(crate) fn list(entries: Vec<Restricted<impl Serialize>>, limit: usize) -> Self {
+        let entries = entries
+            .into_iter()
+            .map(|entry| entry.map(|value| Piece::of(&value)));
+        Self::List {
+            entries: entries.collect(),
+            limit,
+        }
+    }
+
+    /// Returns the JSON for `user`, unless it is what they were last `sent`. Even the timing of updates therefore
+    /// reveals nothing about entries that they cannot see.
+    pub(crate) fn update_for(&self, state: &State, user: &str, sent: &mut Option<u64>) -> Option<String> {
+        let mut is_new = |hash| sent.replace(hash) != Some(hash);
+        match self {
+            Self::Whole(piece) => is_new(piece.hash).then(|| piece.json.clone()),
+            Self::List { entries, limit } => {
+                let visible = entries.iter().filter_map(|entry| entry.seen_by(state, user));
+                let (hashes, parts): (Vec<_>, Vec<_>) = visible
+                    .take(*limit)
+                    .map(|piece| (piece.hash, piece.json.as_str()))
+                    .unzip();
+                is_new(hash_of(hashes)).then(|| format!("[{}]", parts.join(",")))
+            }
+        }
+    }
+}
