@@ -23,6 +23,7 @@ fn a_pupil_waits_for_an_election_without_seeing_an_error() {
         .post_json("/api/v1/lessons", &json!({"title": "7b"}))
         .json();
     visit.open(&format!("/join?code={}", lesson["code"].as_str().unwrap()));
+    browser.wait_for_text("h1", "7b");
     browser.run(ELECTION, Vec::new());
     browser.type_into("[name=name]", "Ada\n");
     let shown = browser
