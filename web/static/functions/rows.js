@@ -8,7 +8,8 @@ import { t } from "../texts.js";
 /**
  * A function's summary, with `owner`: its pupil's name, or else its namespace.
  * @typedef {{ name: string, namespace: string, owner: string, image: string, status: string, sentence: string, error?: string,
- *   pupil?: { name: string, colour: number }, ready: number, replicas?: number, invocationCount?: number, rate: number }} Listed
+ *   pupil?: { name: string, colour: number }, ready: number, replicas?: number, invocationCount?: number, rate: number,
+ *   private?: boolean }} Listed
  */
 
 /** @param {Listed} fn */
@@ -42,8 +43,21 @@ function updater(badge, figures, fillRest) {
   };
 }
 
+/**
+ * A classmate's function in a private class shows only its name and owner, which is enough to call it.
+ * @param {HTMLElement} element
+ * @param {HTMLElement} owner The part of `element` that names the owner.
+ */
+const outline = (element, owner) => ({ element, update: (/** @type {Listed} */ now) => say(owner, now.owner) });
+
+const privateBadge = () => h("span", { class: "status rest" }, t("functions.private"));
+
 /** @param {Listed} fn */
 export function card(fn) {
+  if (fn.private) {
+    const owner = h("span", { class: "faint" });
+    return outline(h("li", { class: "row" }, h("span", { class: "who" }, h("span", { class: "name" }, h("b", null, fn.name), owner, privateBadge()))), owner);
+  }
   const [badge, place, sentence, image] = [h("span"), h("span", { class: "faint" }), h("span"), h("code")];
   const titles = [t("functions.replicas"), t("functions.calls"), t("functions.rate")];
   const figures = titles.map(() => h("b"));
@@ -65,6 +79,7 @@ export function card(fn) {
 export function tableRow(fn) {
   const [badge, owner, note] = [h("span"), h("td"), h("span")];
   const figures = [0, 1, 2].map(() => h("td", { class: "number" }));
+  if (fn.private) return outline(h("tr", null, h("th", { scope: "row" }, fn.name), owner, h("td", null, privateBadge()), figures), owner);
   return {
     element: h("tr", null,
       h("th", { scope: "row" }, h("a", { href: pageOf(fn), title: fn.name }, fn.name)), owner, h("td", null, badge, " ", note), figures),

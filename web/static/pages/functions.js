@@ -6,6 +6,8 @@ import { on } from "../live.js";
 import { HOME } from "../api.js";
 import { count, status } from "../format.js";
 import { card, tableRow } from "../functions/rows.js";
+import { allClasses, classOf } from "../lessons/classes.js";
+import { closedFunctions } from "../lessons/closed.js";
 import { pupilName } from "../lessons/pupils.js";
 import { classScope } from "../lessons/scope.js";
 import { choice } from "../lists/choice.js";
@@ -21,7 +23,7 @@ const WORST_FIRST = ["failing", "waiting", "partly_ready", "starting", "ready", 
 const isMine = (fn) => fn.namespace === HOME;
 const FILTERS = { "": () => true, mine: isMine, failing: (fn) => fn.status === "failing" };
 
-const keyOf = (fn) => `${fn.namespace}/${fn.name}`;
+const keyOf = (fn) => `${fn.namespace}/${fn.name}${fn.private ? " private" : ""}`;
 const ascending = (valueOf) => (a, b) => (valueOf(a) ?? 0) - (valueOf(b) ?? 0);
 
 let functions = null;
@@ -45,7 +47,9 @@ let defaultView;
 
 function show() {
   if (!functions) return;
-  const all = functions.filter((fn) => inScope(fn.namespace, fn.pupil))
+  const closed = (allClasses() ?? []).filter(({ pupils }) => Object.keys(pupils).some((namespace) => inScope(namespace)))
+    .flatMap((lesson) => closedFunctions(lesson, show) ?? []);
+  const all = [...functions.filter((fn) => inScope(fn.namespace, fn.pupil) && !classOf(fn.namespace)?.closed), ...closed]
     .map((fn) => ({ ...fn, owner: pupilName(fn.namespace) ?? fn.pupil?.name ?? fn.namespace }));
   const chosen = filter.get() ?? "";
   const found = all.filter(FILTERS[chosen])
@@ -56,9 +60,10 @@ function show() {
   for (const { name, showRows, order } of views) showRows(order.arrange(name === shown ? sorted(found) : []));
   $("table").hidden = shown !== "table" || !found.length;
   $("list").hidden = shown !== "cards" || !found.length;
-  $("unmatched").hidden = found.length > 0 || !functions.length;
-  $("newcomer").hidden = functions.length > 0;
-  $("arrange").hidden = !functions.length;
+  const isEmpty = !functions.length && !all.length && (allClasses()?.length ?? 0) < 2;
+  $("unmatched").hidden = found.length > 0 || isEmpty;
+  $("newcomer").hidden = !isEmpty;
+  $("arrange").hidden = isEmpty;
 
   for (const button of $("views").children) set(button, "aria-pressed", String(button.value === shown));
   for (const button of $("filters").children) {
