@@ -55,6 +55,7 @@ pub(crate) fn guide_for(module: &str) -> &'static str {
         "secrets" => "/ui/help/getting-started/portal#store-a-secret",
         "activity" => "/ui/help/operating/troubleshooting",
         "lessons" | "plan" => "/ui/help/teaching/lessons",
+        "report" => "/ui/help/teaching/lessons#print-and-download-work",
         "people" => "/ui/help/operating/users",
         "settings" => "/ui/help/getting-started/portal#change-settings",
         "docs" => "/ui/help/reference/api",

@@ -294,8 +294,12 @@ page!(
 );
 
 page!(
-    /// Lessons, with their join codes and the pupils' progress.
+    /// Classes, with their join codes and the pupils' progress.
     lessons, LessonsPage, "lessons.html", "lessons"
+);
+page!(
+    /// A class's code and results, for printing.
+    report, ReportPage, "report.html", "lessons"
 );
 
 #[derive(Template)]

@@ -1,97 +1,41 @@
-// The class at a glance: one tile per pupil, and a dialog with all of a pupil's functions.
+// The class at a glance: one tile per pupil.
 
-import { $, h, list, say, set } from "../dom.js";
-import { pageOf, paint, status } from "../format.js";
+import { h, list, say, set } from "../dom.js";
+import { paint } from "../format.js";
 import { compare } from "../lists/sort.js";
 import { steady } from "../lists/steady.js";
 import { t } from "../texts.js";
-import { STAGES, problemOf, progress, stageOf } from "./progress.js";
+import { part } from "./parts.js";
+import { STAGES, checksOf, hasPassed, latest, outcomeOf, workOf } from "./progress.js";
+import { addressOf, followPupil, openPupil } from "./pupil-dialog.js";
 
 /** @typedef {import("./progress.js").Work} Work */
-/** @typedef {import("./classes.js").Pupil & { namespace: string } & ReturnType<typeof progress>} Seat */
-
-/** Images of functions with source code. */
-export const RUNTIMES = ["bramble/python", "bramble/javascript", "bramble/shell"];
-
-/** The number of functions that a tile names. */
-const MOST_NAMED = 3;
-
-const part = (/** @type {string} */ id) => /** @type {HTMLElement} */ ($(id));
-const dialog = /** @type {HTMLDialogElement} */ ($("pupil"));
+/** @typedef {import("./classes.js").Pupil & { namespace: string, work: Work[], last?: Work, stage: Work["stage"], task: string }} Seat */
 
 /** @type {Seat[]} */
 let seats = [];
-/** The namespace of the pupil in the dialog. */
-let opened = "";
 
-/** @param {Work} fn */
-const link = (fn) => h("a", { href: RUNTIMES.includes(fn.image) ? `${pageOf(fn)}/code` : pageOf(fn) }, fn.name);
-
-/**
- * @param {HTMLElement} badge
- * @param {Work} fn
- */
-function showStatus(badge, fn) {
-  const [text, kind] = status(stageOf(fn) === "failing" ? "failing" : fn.status);
-  set(say(badge, text), "class", `status ${kind}`);
-}
-
-const showWork = list(part("pupil-work"), (/** @type {Work} */ fn) => `${fn.namespace}/${fn.name}`, (/** @type {Work} */ fn) => {
-  const [badge, problem] = [h("span"), h("p", { class: "problem" })];
-  return {
-    element: h("li", null, link(fn), " ", badge, problem),
-    update(/** @type {Work} */ now) {
-      showStatus(badge, now);
-      say(problem, problemOf(now));
-    },
-  };
-});
-
-function showDialog() {
-  const seat = seats.find(({ namespace }) => namespace === opened);
-  if (!seat) return dialog.close();
-  say(part("pupil-name"), seat.name);
-  part("pupil-nothing").hidden = seat.work.length > 0;
-  showWork([...seat.work].sort((a, b) => compare(a.name, b.name)));
-}
-
-/**
- * Returns the text that follows the functions on a tile.
- * @param {Seat} seat
- * @param {number} more The number of functions that the tile does not name.
- */
-function noteOn({ stage, work }, more) {
-  if (stage === "not_started") return work.length ? t("lessons.not_run") : t("lessons.nothing");
-  if (stage === "working") return more ? `+${more}` : "";
-  const others = work.slice(1).map((fn) => fn.name).join(", ");
-  return `${problemOf(work[0])} ${others && t("lessons.also", { names: others })}`;
-}
-
-/** @param {Seat} seat */
-function tile(seat) {
-  const [badge, links, note] = [h("span"), h("span"), h("span")];
-  const showLinks = list(links, (/** @type {Work} */ fn) => fn.name, (/** @type {Work} */ fn) => ({ element: link(fn) }));
-  function open() {
-    opened = seat.namespace;
-    showDialog();
-    dialog.showModal();
-  }
-  const name = h("button", { type: "button", "aria-haspopup": "dialog", title: seat.name, onclick: open }, h("bdi", null, seat.name));
-  const element = paint(h("li", null, h("h3", null, name), badge, h("p", null, links, note)), { name: seat.name, pupil: seat });
+/** @param {Seat} first */
+function tile(first) {
+  let seat = first;
+  const [name, checks, link, note] = [h("bdi"), h("span"), h("a"), h("span")];
+  const button = h("button", { type: "button", "aria-haspopup": "dialog", onclick: () => openPupil(seat) }, name);
+  const element = h("li", { "data-namespace": seat.namespace }, h("h3", null, button), checks, h("p", null, link, " ", note));
   return {
     element,
     update(/** @type {Seat} */ now) {
-      const { stage, work } = now;
-      set(element, "data-stage", stage);
-      // Longer states, such as "scaled to zero", need no attention and would crowd out the name.
-      const telling = stage === "working" ? work.find((fn) => fn.status === "ready") : stage !== "not_started" && work[0];
-      if (telling) showStatus(badge, telling);
-      else say(badge, "");
-      const problem = work.length ? problemOf(work[0]) : "";
-      const named = work.slice(0, problem ? 1 : MOST_NAMED);
-      showLinks(named);
-      say(note, noteOn(now, work.length - named.length));
-      set(name, "title", problem ? `${seat.name}: ${problem}` : seat.name);
+      seat = now;
+      const { last, task, work } = now;
+      set(paint(element, { name: now.name, pupil: now }), "data-stage", now.stage);
+      say(name, now.name);
+
+      const copy = work.find((fn) => fn.name === task);
+      say(checks, copy ? checksOf(copy) || t("lessons.not_checked") : "").hidden = !copy;
+      set(checks, "class", hasPassed(copy) ? "checks passed" : copy?.checks ? "checks" : "checks faint");
+
+      set(say(link, last?.name), "href", last && addressOf(last));
+      say(note, last ? outcomeOf(last) : t("lessons.nothing"));
+      set(button, "title", `${now.name}: ${last?.name ?? ""} ${note.textContent}`);
     },
   };
 }
@@ -101,19 +45,23 @@ const showTiles = list(part("pupils"), keyOf, tile);
 const order = steady(part("pupils"), keyOf, () => showTiles(order.arrange(seats)));
 
 /**
- * Shows the pupils of a lesson, with those who need help first.
- * @param {import("./classes.js").Lesson["pupils"]} pupils
- * @param {Work[]} functions
+ * Shows the pupils of a class, starting with those whose programs need attention.
+ * @param {import("./classes.js").Lesson} lesson
+ * @param {import("./progress.js").Summary[]} functions
+ * @param {import("./progress.js").Results} results
+ * @param {string} task The short name of the task whose checks are shown.
  */
-export function showClass(pupils, functions) {
-  seats = Object.entries(pupils)
-    .map(([namespace, pupil]) => ({ namespace, ...pupil, ...progress(functions.filter((fn) => fn.namespace === namespace)) }))
-    .sort((a, b) => STAGES.indexOf(a.stage) - STAGES.indexOf(b.stage) || compare(a.name, b.name));
+export function showClass(lesson, functions, results, task) {
+  seats = Object.entries(lesson.pupils).map(([namespace, pupil]) => {
+    const work = workOf(lesson, namespace, functions, results);
+    const last = latest(work);
+    return { ...pupil, namespace, work, last, task, stage: last?.stage ?? "not_started" };
+  }).sort((a, b) => STAGES.indexOf(a.stage) - STAGES.indexOf(b.stage) || compare(a.name, b.name));
   showTiles(order.arrange(seats));
-  if (dialog.open) showDialog();
+  followPupil(seats);
 
-  const inTrouble = seats.filter(({ stage }) => stage === "failing" || stage === "stuck").length;
+  const problems = seats.filter(({ stage }) => stage === "failing" || stage === "stuck").length;
   say(part("joined"), t("lessons.joined", { count: seats.length }));
-  say(part("need-help"), inTrouble ? t("lessons.need_help", { count: inTrouble }) : "");
+  say(part("need-help"), problems ? t("lessons.need_help", { count: problems }) : "");
   part("nobody").hidden = seats.length > 0;
 }

@@ -4,97 +4,116 @@ import "../shell.js";
 import { $, h, list, notify, say, set } from "../dom.js";
 import { on } from "../live.js";
 import { Refusal, get, json, may, send } from "../api.js";
-import { download } from "../download.js";
+import { sends } from "../form.js";
 import { DEFAULT_NAMESPACE } from "../format.js";
-import { RUNTIMES, showClass } from "../lessons/tiles.js";
-import { followHost, hostForNeighbours } from "../neighbours.js";
+import { allClasses, classOf, onClasses, refreshClasses, shownClass } from "../lessons/classes.js";
+import { closedFunctions } from "../lessons/closed.js";
+import { setCurrentClass } from "../lessons/current.js";
+import { showInvitation } from "../lessons/invitation.js";
+import { RUNTIMES, changeClass, classPath, offerDownload } from "../lessons/parts.js";
+import { showRequests } from "../lessons/requests.js";
+import { showSettings } from "../lessons/settings.js";
+import { offerTasks } from "../lessons/task-choice.js";
+import { showClass } from "../lessons/tiles.js";
+import { compare } from "../lists/sort.js";
+import { followHost } from "../neighbours.js";
 import { LANGUAGES } from "../start.js";
-import { sure } from "../sure.js";
-import { LANGUAGE, parts, t } from "../texts.js";
+import { t } from "../texts.js";
 
-/** Where pupils join. In quotes of its own, because a proxy may serve the bramble below a path. */
-const JOIN = "/join";
+/** The interval at which results and join requests are fetched. */
+const POLL_MS = 2000;
 
-let lessons = null;
 let functions = [];
 let examples = [];
+let results = {};
+let isCreating = false;
+/** The class that was shown last. */
+let shownCode;
+/** The task that the teacher has chosen; otherwise the tiles show the latest. */
+let chosenTask;
 
-/** The lesson that is shown: the one in the page's address, else the latest. */
-const current = () => lessons?.find(({ code }) => `#${code}` === location.hash) ?? lessons?.[0];
-
-/** Does it, and says what stands in the way. */
-async function attempt(what) {
+/** Does what somebody has pressed, and says what stands in the way. */
+async function act(what) {
+  say($("problem"), "");
   try {
-    await what((method, path, body) => send(method, `/api/v1/lessons${path}`, body));
+    await what();
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
     say($("problem"), error.message);
   }
 }
 
-/** The same for what somebody has pressed: earlier problems are settled by it. */
-function act(what) {
-  say($("problem"), "");
-  return attempt(what);
-}
+// The class that is shown.
 
-let looks = 0;
-const look = () => attempt(async () => {
-  if (!may("teach")) throw new Refusal(0, t("lessons.admins_only"));
-  const own = (looks += 1);
-  const found = await get("/api/v1/lessons");
-  // A later answer may have come first.
-  if (own !== looks) return;
-  lessons = found;
+const groups = [[$("open-classes"), false], [$("closed-classes"), true]].map(([group, isClosed]) => {
+  const showOptions = list(group, ({ code }) => code, ({ code }) => {
+    const element = h("option", { value: code });
+    return { element, update: ({ title }) => say(element, title) };
+  });
+  return (classes) => {
+    showOptions(classes.filter(({ closed }) => Boolean(closed) === isClosed).sort((a, b) => compare(a.title, b.title)));
+    group.hidden = !group.children.length;
+  };
+});
+$("lessons").addEventListener("change", () => setCurrentClass($("lessons").value));
+$("shown-task").addEventListener("change", () => {
+  chosenTask = $("shown-task").value;
   show();
 });
 
-// How to join.
-
-/** Where pupils reach this bramble. Not every tablet knows names that end in .local: the picture leads to an address. */
-const hosts = () => [...new Set([location.host, hostForNeighbours()])];
-
-const addresses = h("b");
-$("address").append(...parts("lessons.open", { addresses }));
-
-function invite({ code }) {
-  const all = hosts();
-  say(addresses, new Intl.ListFormat(LANGUAGE, { type: "disjunction" }).format(all.map((host) => `${host}${JOIN}`)));
-  say($("code"), code);
-  $("here").hidden = !/^(localhost|127\.)/.test(location.hostname);
-  const link = `${location.protocol}//${all.at(-1)}${JOIN}?code=${code}`;
-  set($("picture"), "src", `/ui/qr.svg?text=${encodeURIComponent(link)}`);
-}
-
-$("large").addEventListener("click", () => $("invitation").requestFullscreen?.());
-
-// The lesson that is shown.
-
-const showLessons = list($("lessons"), ({ code }) => code, ({ code, title }) => ({ element: h("option", { value: code }, title) }));
-$("lessons").addEventListener("change", () => choose($("lessons").value));
-
 function show() {
-  if (!lessons) return;
-  const lesson = current();
-  $("newcomer").hidden = lessons.length > 0;
-  for (const id of ["tally", "classroom", "ending"]) $(id).hidden = !lesson;
-  $("start-button").classList.toggle("primary", !lesson);
-  $("lessons").hidden = lessons.length < 2;
-  showLessons(lessons);
-  if (!lesson) return;
+  const classes = allClasses();
+  if (!classes) return;
+  const lesson = shownClass();
+  $("newcomer").hidden = Boolean(lesson) && !isCreating;
+  set($("new-class"), "aria-expanded", String(isCreating));
+  for (const id of ["lessons", "new-class", "tally", "lesson"]) $(id).hidden = !lesson;
+  $("task-field").hidden = !lesson?.tasks?.length;
+  for (const showGroup of groups) showGroup(classes);
+  if (!lesson) {
+    document.body.classList.remove("presenting");
+    return;
+  }
+  if (lesson.code !== shownCode) {
+    [shownCode, results, chosenTask] = [lesson.code, {}, undefined];
+    say($("problem"), "");
+    showRequests([]);
+    poll();
+  }
   if ($("lessons").value !== lesson.code) $("lessons").value = lesson.code;
-  invite(lesson);
-  say($("title"), lesson.title);
-  say($("pause"), lesson.paused ? t("lessons.resume") : t("lessons.pause"));
-  set(set($("export"), "href", `/api/v1/lessons/${lesson.code}/export`), "download", `${lesson.code}.tar`);
-  showClass(lesson.pupils, functions);
+  set($("lesson"), "data-state", lesson.closed ? "closed" : "open");
+  say($("pause"), lesson.paused ? t("lessons.resume") : t("lessons.pause")).classList.toggle("paused", lesson.paused);
+  set($("report"), "href", `/ui/lessons/report?class=${lesson.code}`);
+  const tasks = offerTasks($("shown-task"), lesson, show);
+  const task = tasks.includes(chosenTask) ? chosenTask : tasks.at(-1) ?? "";
+  if ($("shown-task").value !== task) $("shown-task").value = task;
+  const stored = closedFunctions(lesson, show);
+  const own = lesson.closed && stored ? stored : functions.filter((fn) => classOf(fn.namespace) === lesson);
+  showInvitation(lesson);
+  offerDownload(lesson);
+  showClass(lesson, own, results, task);
+  showSettings(lesson, own.length);
   offer();
 }
 
-function choose(code) {
-  history.replaceState(null, "", `#${code}`);
-  show();
+let polls = 0;
+let nextPoll;
+async function poll() {
+  clearTimeout(nextPoll);
+  const own = (polls += 1);
+  const lesson = shownClass();
+  if (lesson && !document.hidden) {
+    // The banner reports a lost connection, and the next round tries again.
+    const fetched = (rest) => get(classPath(rest)).catch(() => null);
+    const [progress, requests] = await Promise.all([fetched("/progress"), lesson.private && !lesson.closed ? fetched("/requests") : []]);
+    if (own !== polls) return;
+    results = progress ?? results;
+    if (requests) showRequests(requests);
+    show();
+  }
+  if (own === polls) nextPoll = setTimeout(poll, POLL_MS);
 }
+document.addEventListener("visibilitychange", poll);
 
 // What is done for all at once.
 
@@ -102,12 +121,12 @@ function choose(code) {
 let picked;
 $("function").addEventListener("change", () => { picked = $("function").value; });
 
-/** Lists what can be copied: functions that belong to no pupil, then examples under other names. */
+/** Lists what can be copied: functions that are neither a pupil's nor a task, then examples under other names. */
 function offer() {
-  const own = functions.filter((fn) => !fn.pupil && RUNTIMES.includes(fn.image));
+  const own = functions.filter((fn) => !fn.pupil && RUNTIMES.includes(fn.image) && fn.annotations?.["bramble.task"] !== "true");
   const others = examples.filter(({ name }) => !functions.some((fn) => !fn.pupil && fn.name === name));
   const options = [
-    ...own.map((fn) => [`${fn.name}.${fn.namespace}`, fn.name]),
+    ...own.map((fn) => [`${fn.name}.${fn.namespace}`, fn.namespace === DEFAULT_NAMESPACE ? fn.name : `${fn.name}.${fn.namespace}`]),
     ...others.map(({ name, title, source }) => [`${source.runtime}/${name}`, `${title} (${LANGUAGES[source.runtime]})`]),
   ];
   const text = JSON.stringify(options);
@@ -129,9 +148,10 @@ async function chosen() {
 
 $("copy").addEventListener("submit", (event) => {
   event.preventDefault();
-  act(async (ask) => {
+  act(async () => {
+    const path = classPath("/copy");
     const name = await chosen();
-    const { copied, kept, refused = {} } = await json(await ask("POST", `/${current().code}/copy`, { function: name }));
+    const { copied, kept, refused = {} } = await json(await send("POST", path, { function: name }));
     const own = kept.length ? t("lessons.kept", { count: kept.length, names: kept.join(", ") }) : "";
     notify(`${t("lessons.copied", { count: copied, name: name.split(".")[0] })} ${own}`.trim());
     const reasons = Object.entries(refused).map(([pupil, why]) => `${pupil}: ${why}.`);
@@ -139,42 +159,52 @@ $("copy").addEventListener("submit", (event) => {
   });
 });
 
-$("pause").addEventListener("click", () => act(async (ask) => {
-  const { code, paused } = current();
-  await ask("PUT", `/${code}/pause`, { paused: !paused });
-  await look();
-}));
+$("pause").addEventListener("click", () => act(() => changeClass("PUT", "/pause", { paused: !shownClass().paused })));
 
-/** A title that no other lesson has; that of the bramble would be English. */
-function numbered(number) {
-  const title = t("lessons.numbered", { number });
-  return lessons?.some((lesson) => lesson.title === title) ? numbered(number + 1) : title;
-}
-
-$("start").addEventListener("submit", (event) => {
-  event.preventDefault();
-  act(async (ask) => {
-    const title = $("new-title").value.trim() || numbered(1);
-    const { code } = await (await ask("POST", "", { title })).json();
-    $("start").reset();
-    history.replaceState(null, "", `#${code}`);
-    await look();
-  });
-});
-
-for (const [button, question] of [["keep", t("lessons.end_keep_sure")], ["remove", t("lessons.end_remove_sure")]]) {
-  sure($(button), question, () => act(async (ask) => {
-    await ask("DELETE", `/${current().code}?work=${button}`);
-    $("ending").open = false;
-    await look();
+for (const [pressed, next, closed] of [["close", "reopen", true], ["reopen", "large", false]]) {
+  $(pressed).addEventListener("click", () => act(async () => {
+    await changeClass("PATCH", "", { closed });
+    $(next).focus();
   }));
 }
 
-addEventListener("hashchange", show);
-on("lessons", look);
-on("functions", (data) => { functions = data; show(); });
-followHost(show);
-look();
-examples = await get("/ui/examples.json");
-show();
-$("export").addEventListener("click", download);
+// A new class.
+
+/** A title that no other class has; that of the bramble would be English. */
+function numbered(number) {
+  const title = t("lessons.numbered", { number });
+  return allClasses().some((lesson) => lesson.title === title) ? numbered(number + 1) : title;
+}
+
+$("new-class").addEventListener("click", () => {
+  isCreating = !isCreating;
+  show();
+  if (isCreating) $("new-title").focus();
+});
+
+sends($("start"), async ({ title, private: privacy }) => {
+  // A second press would create a second class.
+  $("start-button").disabled = true;
+  try {
+    const { code } = await (await send("POST", "/api/v1/lessons", { title: title.value.trim() || numbered(1), private: privacy.checked })).json();
+    await refreshClasses();
+    $("start").reset();
+    isCreating = false;
+    setCurrentClass(code);
+    show();
+    $("large").focus();
+  } finally {
+    $("start-button").disabled = false;
+  }
+});
+
+if (may("teach")) {
+  onClasses(show);
+  on("functions", (data) => { functions = data; show(); });
+  followHost(show);
+  refreshClasses();
+  examples = await get("/ui/examples.json");
+  show();
+} else {
+  say($("problem"), t("lessons.admins_only"));
+}

@@ -43,6 +43,7 @@ mod setup;
 mod show;
 mod spec;
 mod standstill;
+mod term;
 mod timeline;
 mod trouble;
 mod updates;

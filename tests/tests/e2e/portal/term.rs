@@ -1,0 +1,114 @@
+//! A class over a term, as the teacher and a pupil see it: created, rejoined, tidied up, closed, printed and deleted.
+
+use serde_json::json;
+use tests::{
+    browser::Browser,
+    classroom::{change, python},
+    demo::{Client, Demo},
+};
+
+use super::visit::Visit;
+
+/// Joins a class on another device, saves a program, and returns the pupil's namespace.
+fn join_elsewhere(demo: &Demo, code: &str, name: &str, program: &str) -> String {
+    let joined = Client::new(&demo.portal)
+        .post_json("/api/v1/join", &json!({"code": code, "name": name}))
+        .json();
+    let namespace = joined["namespace"].as_str().unwrap().to_owned();
+    let function = python("hello", &namespace, program);
+    change(&demo.client(), "POST", "/system/functions", &function);
+    namespace
+}
+
+fn wait_for_count(browser: &Browser, selector: &str, count: usize) {
+    let script = format!("document.querySelectorAll({selector:?}).length === {count}");
+    browser.wait(&format!("{count} of {selector}"), &script);
+}
+
+/// Presses a button that asks for confirmation.
+fn confirm(browser: &Browser, button: &str) {
+    browser.click(button);
+    browser.wait_for_text(button, "?");
+    browser.click(button);
+}
+
+#[test]
+fn a_class_lasts_from_the_first_lesson_until_it_is_deleted() {
+    let visit = Visit::of(Demo::builder().nodes(1).engine("process").start());
+    let (teacher, demo) = (&visit.browser, &visit.demo);
+    visit.open("/ui/lessons");
+    visit.sign_in();
+    teacher.click("#new-title");
+    teacher.type_into("#new-title", "Class 7b\n");
+    teacher.wait_for_text("#code", "-");
+    let code = teacher.text("#code");
+    let zoe = join_elsewhere(demo, &code, "Zoë", "print('first')");
+    join_elsewhere(demo, &code, "Z", "print('second')");
+    let rude = join_elsewhere(demo, &code, "Rude", "print('third')");
+    let newer = demo
+        .client()
+        .post_json("/api/v1/lessons", &json!({"title": "Class 8a"}))
+        .json();
+    join_elsewhere(demo, newer["code"].as_str().unwrap(), "Zoë", "print('8a')");
+
+    // Other pages keep to the class, although there is a newer one.
+    visit.open("/ui/functions?view=table");
+    teacher.wait_for_text("#class", "Class 7b");
+    wait_for_count(teacher, "#rows > tr", 3);
+    wait_for_count(teacher, &format!("nav a[href$='/ui/show?class={code}']"), 1);
+    teacher.click("#all-classes");
+    teacher.wait_for_text("#rows", "Zoë, Class 8a");
+
+    // Zoë returns on a new device, while the code is on the wall.
+    teacher.click("#class");
+    teacher.wait_for_text("#pupils", "Rude");
+    teacher.click("#large");
+    let shown = teacher.text("body");
+    assert!(shown.contains("Class 7b") && !shown.contains("Rude"), "{shown}");
+    let pupil = Browser::start();
+    pupil.open(&format!("{}/join", visit.origin));
+    pupil.type_into("[name=code]", &format!("{code}\n"));
+    pupil.wait_for_text("h1", "Class 7b");
+    pupil.type_into("[name=name]", "Zoe\n");
+    pupil.wait_for_text("#yes", "Zoë");
+    pupil.click("#yes");
+    teacher.wait_for_text("#request-list", "Zoë");
+    teacher.click("#approve-all");
+    pupil.wait_for_text(".cm-content", "first");
+    pupil.wait_for_text("#class", "Class 7b");
+    teacher.click("#small");
+
+    let tile = |namespace: &str| format!("#pupils [data-namespace={namespace}] h3 button");
+    teacher.click(&tile(&rude));
+    teacher.click("#pupil-remove summary");
+    confirm(teacher, "#remove-pupil");
+    wait_for_count(teacher, "#pupils > li", 2);
+    teacher.click(&tile(&zoe));
+    teacher.click("#pupil-merge summary");
+    teacher.choose("#pupil-merge select", "Z");
+    assert_eq!(teacher.barriers(), [""; 0]);
+    confirm(teacher, "#merge");
+    wait_for_count(teacher, "#pupils > li", 1);
+    teacher.click(&tile(&zoe));
+    teacher.click("#pupil-rename summary");
+    teacher.fill("#pupil-rename input", "Zoë B.\u{e007}");
+    teacher.wait_for_text("#pupils", "Zoë B.");
+
+    teacher.click("#close");
+    pupil.wait_for_text("#news", "Class 7b is closed");
+    teacher.wait_for_text("#pupils", "hello");
+    teacher.click("#report");
+    for program in ["print('first')", "print('second')"] {
+        teacher.wait_for_text("#work", program);
+    }
+    wait_for_count(teacher, "#work > section", 1);
+
+    visit.open("/ui/lessons");
+    teacher.click("#reopen");
+    teacher.click("#ending summary");
+    teacher.wait_for_text("#what-goes", "Class 7b (1 pupil, 2 functions)");
+    confirm(teacher, "#remove");
+    teacher.wait_for_text("#class", "Class 8a");
+    // A poll for results may cross with the deletion.
+    visit.no_complaints("a term", &["404 (Not Found)"]);
+}
