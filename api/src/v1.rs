@@ -3,6 +3,7 @@
 mod app_updates;
 mod apps;
 mod backup;
+mod classes;
 mod clocks;
 mod events;
 mod functions;
@@ -31,6 +32,10 @@ pub use apps::{
 pub use backup::{
     BackupDownload, BackupSettings, BackupVolume, ChangeBackups, EXCLUDED_VOLUMES_HEADER, LastBackup,
     NewBackup, PASSPHRASE_HEADER, Restored, SKIPPED_APPS_HEADER,
+};
+pub use classes::{
+    ChangeLesson, ClassToJoin, FindClass, JoinRequest, JoinRequestIds, Leftover, MergePupil, Merged,
+    RenamePupil, SimilarNames, WaitingToJoin,
 };
 pub use clocks::{ClockResult, NodeClock, SetClocks};
 pub use events::Event;

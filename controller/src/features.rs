@@ -85,7 +85,7 @@ impl Features {
             functions: Functions::new(&bramble, auth, &vault, bulk, &queue, &packages, &config.catalogue),
             kv: KeyValueStore::new(&bramble),
             leader: Leader::new(&bramble, &vault, bulk),
-            lessons: Lessons::new(&bramble, auth, &access.limiter, &packages),
+            lessons: Lessons::new(&bramble, auth, &access.limiter, &vault, &packages),
             names: Names::new(&bramble),
             runs: Runs::new(&bramble, auth, bulk, gateway),
             settings: Settings::new(&bramble, &vault),

@@ -22,6 +22,18 @@ pub struct Lesson {
     pub by: String,
     /// Whether the lesson is paused. While it is, pupils cannot change anything and their functions do not run.
     pub paused: bool,
+    /// Whether the class is closed. While it is, pupils cannot join and their functions do not run.
+    #[serde(default)]
+    pub closed: bool,
+    /// Whether pupils' work is hidden from their classmates, and returning on a new device needs approval.
+    #[serde(default)]
+    pub private: bool,
+    /// Whether new names are refused.
+    #[serde(default)]
+    pub joining_closed: bool,
+    /// The tasks that were handed out, as `name.namespace`, oldest first.
+    #[serde(default)]
+    pub tasks: Vec<FunctionName>,
     /// The pupils, keyed by namespace.
     pub pupils: BTreeMap<String, Pupil>,
 }
@@ -45,6 +57,9 @@ pub struct NewLesson {
     /// The quota for each pupil. Omit it to use the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<Quota>,
+    /// Whether to hide pupils' work from their classmates, and to require approval for returning on a new device.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub private: bool,
 }
 
 /// Body of PUT `/api/v1/lessons/{code}/pause`.
@@ -90,6 +105,9 @@ pub struct Join {
     /// Whether the pupil has joined under this name before and is returning.
     #[serde(default)]
     pub again: bool,
+    /// Whether to refuse a new name that resembles those of pupils in the class, and to list them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub suggest: bool,
 }
 
 /// Response to POST `/api/v1/join`, which also starts a session.
@@ -97,6 +115,9 @@ pub struct Join {
 pub struct Joined {
     /// The pupil's namespace.
     pub namespace: String,
+    /// The title of the class.
+    #[serde(default)]
+    pub title: String,
     /// The pupil's most recently edited source code function, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub function: Option<String>,

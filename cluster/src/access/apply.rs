@@ -204,6 +204,12 @@ impl Change<'_> {
         if !self.state.users.contains_key(&user) {
             return Err(Refusal::NoSuchUser(user));
         }
+        if let Some(class) = self.state.lesson_of(&user)
+            && class.is_closed
+            && self.state.signs_in_with_code(&user)
+        {
+            return Err(Refusal::ClassClosed(class.title.clone()));
+        }
         let sessions = &mut self.state.sessions;
         while sessions.len() >= MAX_SESSIONS
             && let Some(first) = sessions.iter().min_by_key(|(_, session)| session.opened)

@@ -6,9 +6,10 @@ use api::{FunctionSpec, Message, ToMessage, message};
 
 pub use crate::roles::{Permission, Role};
 use crate::{
+    AccessAction,
     access::users::User,
     roles::Requirement,
-    state::{State, action::Action},
+    state::{State, action::Action, outcome::Refusal},
 };
 
 /// The reason why a user cannot make a change. The message names what is missing and who can help.
@@ -30,10 +31,12 @@ pub enum Denied {
         /// The namespace that they tried to change, or `None` if the change affects the whole bramble.
         namespace: Option<String>,
     },
-    /// Their lesson is paused.
+    /// Their class is paused or closed.
     Paused {
         /// Its title.
         lesson: String,
+        /// Whether it is closed.
+        is_closed: bool,
     },
     /// A pupil tried to make a function public.
     PublicFunction,
@@ -41,6 +44,8 @@ pub enum Denied {
     Devices,
     /// A pupil tried to subscribe a function to MQTT topics.
     Topics,
+    /// A pupil in a private class tried to create a token, which would work on any device without approval.
+    Token,
 }
 
 impl ToMessage for Denied {
@@ -58,7 +63,15 @@ impl ToMessage for Denied {
                 role
             ),
             Self::Elsewhere { own, namespace } => elsewhere(own, namespace.as_deref()),
-            Self::Paused { lesson } => message!(
+            Self::Paused {
+                lesson,
+                is_closed: true,
+            } => Refusal::ClassClosed(lesson.clone()).message(),
+            Self::Token => message!(
+                "lessons.denied-token",
+                "pupils in a private class cannot create tokens: ask your teacher for a password"
+            ),
+            Self::Paused { lesson, .. } => message!(
                 "lessons.denied-paused",
                 "the lesson {lesson} is paused: wait for your teacher to resume it",
                 lesson
@@ -128,6 +141,9 @@ fn elsewhere(own: &BTreeSet<String>, namespace: Option<&str>) -> Message {
 /// [`Denied`] if not.
 pub fn check(state: &State, user: &str, action: &Action) -> Result<(), Denied> {
     let who = known(state, user)?;
+    if matches!(action, Action::Access(AccessAction::PutToken { .. })) && !may_use_tokens(state, user) {
+        return Err(Denied::Token);
+    }
     if matches!(action, Action::Access(action) if action.is_own(state, user, who)) {
         return Ok(());
     }
@@ -191,12 +207,25 @@ pub fn allows(
             namespace: namespace.map(str::to_owned),
         });
     }
-    match state.paused_lesson(user) {
-        Some(lesson) => Err(Denied::Paused {
+    check_class(state, user)
+}
+
+/// Refuses a pupil whose class is paused or closed.
+pub(crate) fn check_class(state: &State, user: &str) -> Result<(), Denied> {
+    match state.lesson_of(user) {
+        Some(lesson) if lesson.is_paused || lesson.is_closed => Err(Denied::Paused {
             lesson: lesson.title.clone(),
+            is_closed: lesson.is_closed,
         }),
-        None => Ok(()),
+        _ => Ok(()),
     }
+}
+
+/// Whether the tokens of `user` are accepted. Those of a pupil without a password must not get round a closed class, or
+/// the approval of devices in a private one.
+pub fn may_use_tokens(state: &State, user: &str) -> bool {
+    let class = state.lesson_of(user).filter(|_| state.signs_in_with_code(user));
+    class.is_none_or(|class| !class.is_closed && !class.is_private)
 }
 
 fn known<'a>(state: &'a State, user: &str) -> Result<&'a User, Denied> {

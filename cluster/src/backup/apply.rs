@@ -44,10 +44,10 @@ impl Change<'_> {
         }
         match item {
             Item::Setting(setting) => setting.restore(self),
-            Item::Namespace { name, namespace } => {
+            Item::Namespace { name, namespace } | Item::PupilNamespace { name, namespace } => {
                 self.store_namespace(name, Arc::unwrap_or_clone(namespace))?;
             }
-            Item::Lesson { code, lesson } => {
+            Item::Lesson { code, lesson } | Item::Class { code, lesson } => {
                 if self.state.lessons.len() >= MAX_LESSONS {
                     return Err(too_many(limit::LESSONS, MAX_LESSONS));
                 }

@@ -82,6 +82,20 @@ pub enum Item {
     Function(Box<KeptFunction>),
     /// A function that has or had data files. Earlier releases refuse this name instead of losing the files.
     FunctionWithData(Box<KeptFunction>),
+    /// A lesson that is closed or private, or has tasks. Earlier releases refuse this name instead of opening it to everyone.
+    Class {
+        /// Its code.
+        code: String,
+        /// The class.
+        lesson: Arc<Lesson>,
+    },
+    /// The namespace of a pupil who has devices, drafts or results. Earlier releases refuse this name instead of losing them.
+    PupilNamespace {
+        /// Its name.
+        name: String,
+        /// The namespace.
+        namespace: Arc<Namespace>,
+    },
 }
 
 /// A function and its data.
@@ -106,8 +120,10 @@ impl ToMessage for Item {
     fn message(&self) -> Message {
         match self {
             Self::Setting(setting) => setting.message(),
-            Self::Namespace { name, .. } => message!("backup.item-namespace", "namespace {name}", name),
-            Self::Lesson { lesson, .. } => {
+            Self::Namespace { name, .. } | Self::PupilNamespace { name, .. } => {
+                message!("backup.item-namespace", "namespace {name}", name)
+            }
+            Self::Lesson { lesson, .. } | Self::Class { lesson, .. } => {
                 message!("backup.item-lesson", "lesson {title}", title = lesson.title)
             }
             Self::User { name, .. } => message!("backup.item-user", "user {name}", name),
@@ -152,7 +168,7 @@ impl Item {
         match self {
             Self::Setting(setting) => setting.first_release(),
             Self::PackageIndex(_) | Self::Wheel { .. } | Self::Lock { .. } => Release::V0_7,
-            Self::FunctionWithData(_) => Release::V0_8,
+            Self::FunctionWithData(_) | Self::Class { .. } | Self::PupilNamespace { .. } => Release::V0_8,
             _ => Release::V0_6,
         }
     }

@@ -20,7 +20,7 @@ pub use action::BackupAction;
 pub use exclusions::Exclusions;
 pub use item::{Item, KeptFunction};
 
-use crate::{settings::SavedSetting, state::State};
+use crate::{lessons::Pupil, settings::SavedSetting, state::State};
 
 /// Describes a number of items, for each kind of item.
 const KINDS: [fn(usize) -> Message; 8] = [
@@ -59,8 +59,8 @@ impl Item {
             Self::Function(_) | Self::FunctionWithData(_) => 0,
             Self::Secret { .. } => 1,
             Self::User { .. } => 2,
-            Self::Namespace { .. } => 3,
-            Self::Lesson { .. } => 4,
+            Self::Namespace { .. } | Self::PupilNamespace { .. } => 3,
+            Self::Lesson { .. } | Self::Class { .. } => 4,
             Self::Setting(_) | Self::PackageIndex(_) => 5,
             Self::Wheel { .. } => 6,
             Self::Lock { .. } => 7,
@@ -71,13 +71,21 @@ impl Item {
 /// Everything in `state` that belongs in a backup, in the order in which it is restored.
 pub fn items(state: &State) -> Vec<Item> {
     let settings = SavedSetting::all(state).map(Item::Setting);
-    let namespaces = state.namespaces.iter().map(|(name, namespace)| Item::Namespace {
-        name: name.clone(),
-        namespace: Arc::clone(namespace),
+    let namespaces = state.namespaces.iter().map(|(name, namespace)| {
+        let (name, namespace) = (name.clone(), Arc::clone(namespace));
+        if namespace.pupil.as_ref().is_some_and(Pupil::needs_0_8) {
+            Item::PupilNamespace { name, namespace }
+        } else {
+            Item::Namespace { name, namespace }
+        }
     });
-    let lessons = state.lessons.iter().map(|(code, lesson)| Item::Lesson {
-        code: code.clone(),
-        lesson: Arc::clone(lesson),
+    let lessons = state.lessons.iter().map(|(code, lesson)| {
+        let (code, lesson) = (code.clone(), Arc::clone(lesson));
+        if lesson.needs_0_8() {
+            Item::Class { code, lesson }
+        } else {
+            Item::Lesson { code, lesson }
+        }
     });
     let users = state.users.iter().map(|(name, user)| Item::User {
         name: name.clone(),
@@ -153,8 +161,10 @@ pub fn images(state: &State) -> BTreeSet<String> {
 pub fn is_there(state: &State, item: &Item) -> bool {
     match item {
         Item::Setting(setting) => setting.is_set_in(state),
-        Item::Namespace { name, .. } => state.namespaces.contains_key(name),
-        Item::Lesson { code, .. } => state.lessons.contains_key(code),
+        Item::Namespace { name, .. } | Item::PupilNamespace { name, .. } => {
+            state.namespaces.contains_key(name)
+        }
+        Item::Lesson { code, .. } | Item::Class { code, .. } => state.lessons.contains_key(code),
         Item::User { name, .. } => state.users.contains_key(name),
         Item::Secret { name, .. } => state.secrets.contains_key(name),
         Item::PackageIndex(_) => state.packages.index.is_some(),

@@ -1,6 +1,6 @@
 //! A suspended function has no replicas. Its queued calls wait, and neither schedules nor MQTT messages trigger it.
 //!
-//! A teacher can exempt one function, which then has replicas for direct calls and jobs only.
+//! During a pause, a teacher can exempt one function, which then has replicas for direct calls and jobs only.
 
 use api::{FunctionName, Message, ToMessage, message};
 
@@ -15,6 +15,8 @@ use crate::{
 pub(crate) enum Suspension<'a> {
     /// The function belongs to a pupil whose lesson is paused.
     PausedLesson(&'a Lesson),
+    /// The function belongs to a pupil whose class is closed.
+    ClosedClass(&'a Lesson),
 }
 
 impl ToMessage for Suspension<'_> {
@@ -25,6 +27,11 @@ impl ToMessage for Suspension<'_> {
                 "the lesson {title} is paused",
                 title = lesson.title
             ),
+            Self::ClosedClass(lesson) => message!(
+                "lessons.is-closed",
+                "the class {title} is closed",
+                title = lesson.title
+            ),
         }
     }
 }
@@ -32,7 +39,12 @@ impl ToMessage for Suspension<'_> {
 impl State {
     /// Returns the reason why the function `name` is suspended, if it is.
     pub(crate) fn suspension(&self, name: &FunctionName) -> Option<Suspension<'_>> {
-        self.paused_lesson(name.namespace()).map(Suspension::PausedLesson)
+        let lesson = self.lesson_of(name.namespace())?;
+        if lesson.is_closed {
+            Some(Suspension::ClosedClass(lesson))
+        } else {
+            lesson.is_paused.then_some(Suspension::PausedLesson(lesson))
+        }
     }
 
     /// Like [`Self::suspension`], but `None` for the exempt function.
@@ -43,11 +55,17 @@ impl State {
 
     /// Returns the action that lets `user` run a job on a suspended function, if they are a teacher.
     pub fn exemption_for(&self, user: &str, name: &FunctionName) -> Option<LessonAction> {
-        self.function(name).and(self.full_suspension(name))?;
+        let suspension = self.function(name).and(self.full_suspension(name));
+        suspension.filter(|_| self.is_paused(name))?;
         allows(self, user, Permission::Teach, None).ok()?;
         Some(LessonAction::ExemptFromPause {
             function: name.clone(),
         })
+    }
+
+    /// Whether only a pause suspends the function `name`, so that it can be exempt.
+    pub(crate) fn is_paused(&self, name: &FunctionName) -> bool {
+        matches!(self.suspension(name), Some(Suspension::PausedLesson(_)))
     }
 
     pub(crate) fn is_suspended(&self, name: &FunctionName) -> bool {

@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::fmt::Write as _;
+use std::{collections::BTreeSet, fmt::Write as _};
 
 use api::{FunctionName, Message, ids::DEFAULT_NAMESPACE, message};
 
@@ -104,20 +104,32 @@ pub fn find(state: &State, written: &str, own: &str) -> Result<Callee, Message> 
     let lesson_of = |namespace: &str| Some(&state.namespaces.get(namespace)?.pupil.as_ref()?.lesson);
     let lesson = lesson_of(own);
     let readings = readings(written, own);
+    let namespaces = state.namespaces.iter();
+    let owners = namespaces.map(|(namespace, stored)| (namespace, stored.pupil.as_ref()));
+    // A pupil means someone in the same lesson, even if another lesson has a pupil of the same name.
+    let owners =
+        owners.filter(|(_, pupil)| lesson.zip(*pupil).is_none_or(|(own, pupil)| pupil.lesson == *own));
+    let names: BTreeSet<_> = owners
+        .clone()
+        .filter_map(|(_, pupil)| Some(simplified(&pupil?.name)))
+        .collect();
     let mut found = Vec::new();
-    for (namespace, stored) in &state.namespaces {
-        let pupil = stored.pupil.as_ref();
-        // A pupil means someone in the same lesson, even if another lesson has a pupil of the same name.
-        if lesson.is_some() && pupil.is_some_and(|pupil| Some(&pupil.lesson) != lesson) {
-            continue;
-        }
+    for (namespace, pupil) in owners {
         let is_meant = |reading: &&Reading| {
-            let is_named = |name: &str| simplified(name) == simplified(reading.owner);
-            is_named(namespace) || pupil.is_some_and(|pupil| is_named(&pupil.name))
+            let owner = simplified(reading.owner);
+            match pupil {
+                // A renamed pupil's namespace may spell the name of a classmate.
+                Some(pupil) if names.contains(&owner) => simplified(&pupil.name) == owner,
+                _ => simplified(namespace) == owner,
+            }
         };
         let callees = readings.iter().filter(is_meant);
         let mut callees = callees.filter_map(|reading| reading.in_namespace(namespace));
         found.extend(callees.find(|callee| exists(&callee.function)));
+    }
+    let is_open = |callee: &Callee| !state.is_in_closed_class(callee.function.namespace());
+    if found.iter().any(is_open) {
+        found.retain(is_open);
     }
     let name = split_before(written.trim(), &['/', '?']).0;
     let is_bare = readings.len() > 1 && readings[0].name == name;

@@ -108,6 +108,18 @@ impl Jobs {
         }
     }
 
+    /// Forgets the finished jobs whose namespace or user was removed, because those may be named after a pupil.
+    pub(crate) fn forget_removed(&mut self, state: &State) {
+        let exists = |function: &FunctionName| state.namespace(function.namespace()).is_some();
+        self.entries.retain(|job| {
+            let has_starter = match &job.ticket.starter {
+                Starter::User(user) => state.users().contains_key(user),
+                Starter::Function(name) => exists(name),
+            };
+            job.is_running() || (has_starter && exists(&job.ticket.function))
+        });
+    }
+
     fn running(&self) -> impl Iterator<Item = &Entry> {
         self.entries.iter().filter(|job| job.is_running())
     }

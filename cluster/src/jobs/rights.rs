@@ -11,7 +11,7 @@ use api::{
 };
 
 use crate::{
-    access::permissions::{Denied, Permission, allows},
+    access::permissions::{Denied, Permission, allows, check_class},
     functions::Function,
     state::State,
 };
@@ -60,10 +60,7 @@ pub(super) fn obstacle(state: &State, ticket: &Ticket) -> Option<JobFailure> {
         Starter::User(user) if !state.users().contains_key(user) => {
             Some(Denied::Removed(user.clone()).message())
         }
-        Starter::User(user) => state.paused_lesson(user).map(|lesson| {
-            let lesson = lesson.title.clone();
-            Denied::Paused { lesson }.message()
-        }),
+        Starter::User(user) => check_class(state, user).err().map(|denied| denied.message()),
         Starter::Function(name) => state.full_suspension(name).map(|suspension| suspension.message()),
     };
     let blocked = || Some(JobFailure::new(503, state.start_blocker(function)?));

@@ -377,6 +377,7 @@ impl LeaderMemory {
         self.rates.forget_removed(state);
         self.failures.forget_removed(state);
         self.usage.forget_removed(state);
+        self.jobs.forget_removed(state);
         self.totals.forget_removed(state);
     }
 

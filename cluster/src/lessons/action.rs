@@ -6,7 +6,7 @@ use api::{FunctionName, SessionId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    lessons::{Lesson, Pupil},
+    lessons::{ClassChange, Lesson, Pupil, merge::Merge},
     roles::{Permission, Requirement},
     state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
 };
@@ -57,12 +57,79 @@ pub enum LessonAction {
         /// Whether to keep the pupils' namespaces and their contents.
         keep: bool,
     },
+    /// Like [`Self::StartLesson`], for a private class. Earlier releases refuse this name instead of ignoring the setting.
+    StartClass {
+        /// The code that pupils use to join it.
+        code: String,
+        /// The class.
+        lesson: Lesson,
+    },
+    /// Change a class's settings. Closing it signs its pupils out.
+    ChangeClass {
+        /// The code of the class.
+        code: String,
+        /// The new settings.
+        change: ClassChange,
+    },
+    /// Delete a class, with its pupils' work and every mention of their names.
+    DeleteClass {
+        /// The code of the class.
+        code: String,
+    },
+    /// Change a pupil's name. The namespace keeps its name.
+    RenamePupil {
+        /// The code of the class.
+        code: String,
+        /// The pupil's namespace.
+        namespace: String,
+        /// The new name.
+        name: String,
+    },
+    /// Remove a pupil, with their work and every mention of their name.
+    RemovePupil {
+        /// The code of the class.
+        code: String,
+        /// The pupil's namespace.
+        namespace: String,
+    },
+    /// Give a pupil the contents of another namespace, and remove that one.
+    MergePupil {
+        /// The code of the class.
+        code: String,
+        /// What moves where.
+        merge: Merge,
+    },
+    /// Let pupils return on these devices without approval.
+    ApproveDevices {
+        /// The code of the class.
+        code: String,
+        /// Each pupil's namespace, with the hash of a device's key.
+        devices: Vec<(String, SessionId)>,
+    },
+}
+
+impl LessonAction {
+    /// Returns the action that starts `lesson`, in the oldest form that can hold its settings.
+    pub fn start(code: String, lesson: Lesson) -> Self {
+        if lesson.needs_0_8() {
+            Self::StartClass { code, lesson }
+        } else {
+            Self::StartLesson { code, lesson }
+        }
+    }
+
+    /// Whether the action deletes personal data, so that earlier log entries and snapshots must not stay on the cards.
+    pub fn erases(&self) -> bool {
+        matches!(self, Self::DeleteClass { .. } | Self::RemovePupil { .. })
+    }
 }
 
 impl FeatureAction for LessonAction {
     fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
         match self {
-            Self::StartLesson { code, lesson } => change.start_lesson(code, lesson),
+            Self::StartLesson { code, lesson } | Self::StartClass { code, lesson } => {
+                change.start_lesson(code, lesson)
+            }
             Self::JoinLesson {
                 code,
                 namespace,
@@ -79,6 +146,16 @@ impl FeatureAction for LessonAction {
                 Ok(())
             }
             Self::EndLesson { code, keep } => change.end_lesson(&code, keep),
+            Self::ChangeClass { code, change: new } => change.change_class(&code, new),
+            Self::DeleteClass { code } => change.delete_class(&code),
+            Self::RenamePupil {
+                code,
+                namespace,
+                name,
+            } => change.rename_pupil(&code, &namespace, name),
+            Self::RemovePupil { code, namespace } => change.remove_pupil(&code, &namespace),
+            Self::MergePupil { code, merge } => change.merge_pupil(&code, merge),
+            Self::ApproveDevices { code, devices } => change.approve_devices(&code, devices),
         }
     }
 
@@ -88,26 +165,41 @@ impl FeatureAction for LessonAction {
 
     fn first_release(&self) -> Release {
         match self {
-            Self::ExemptFromPause { .. } => Release::V0_8,
-            _ => Release::V0_6,
+            Self::JoinLesson { pupil, .. } if pupil.needs_0_8() => Release::V0_8,
+            Self::StartLesson { .. }
+            | Self::JoinLesson { .. }
+            | Self::PauseLesson { .. }
+            | Self::EndLesson { .. } => Release::V0_6,
+            _ => Release::V0_8,
         }
     }
 
     fn takes_space(&self) -> bool {
-        matches!(self, Self::StartLesson { .. } | Self::JoinLesson { .. })
+        matches!(
+            self,
+            Self::StartLesson { .. } | Self::StartClass { .. } | Self::JoinLesson { .. }
+        )
     }
 }
 
 impl fmt::Display for LessonAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::StartLesson { lesson, .. } => write!(f, "start the lesson {}", lesson.title),
-            Self::JoinLesson { pupil, .. } => write!(f, "add {} to a lesson", pupil.name),
+            Self::StartLesson { lesson, .. } | Self::StartClass { lesson, .. } => {
+                write!(f, "start the lesson {}", lesson.title)
+            }
+            Self::JoinLesson { .. } => f.write_str("add a pupil to a lesson"),
             Self::PauseLesson { paused: true, .. } => f.write_str("pause a lesson"),
             Self::PauseLesson { paused: false, .. } => f.write_str("resume a lesson"),
             Self::ExemptFromPause { function } => write!(f, "let {function} run during a pause"),
             Self::EndLesson { keep: true, .. } => f.write_str("end a lesson and keep its work"),
             Self::EndLesson { keep: false, .. } => f.write_str("end a lesson and remove its work"),
+            Self::ChangeClass { .. } => f.write_str("change the settings of a class"),
+            Self::DeleteClass { .. } => f.write_str("delete a class"),
+            Self::RenamePupil { .. } => f.write_str("rename a pupil"),
+            Self::RemovePupil { .. } => f.write_str("remove a pupil"),
+            Self::MergePupil { .. } => f.write_str("merge work into a pupil's namespace"),
+            Self::ApproveDevices { devices, .. } => write!(f, "approve {} devices", devices.len()),
         }
     }
 }

@@ -51,6 +51,12 @@ impl Change<'_> {
             }
             same => same.is_some(),
         };
+        if lesson.is_closed {
+            return Err(Refusal::ClassClosed(lesson.title.clone()));
+        }
+        if lesson.is_joining_closed && !returns {
+            return Err(Refusal::JoiningClosed(lesson.title.clone()));
+        }
         if self.state.users.contains_key(&namespace) {
             return Err(Refusal::UserExists(namespace));
         }
@@ -103,9 +109,9 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Sets the exemption, or clears it if the function's lesson is no longer paused.
+    /// Sets the exemption, or clears it if the function's class is closed or no longer paused.
     pub(crate) fn exempt_from_pause(&mut self, function: Option<FunctionName>) {
-        self.state.exempt_from_pause = function.filter(|function| self.state.is_suspended(function));
+        self.state.exempt_from_pause = function.filter(|function| self.state.is_paused(function));
     }
 
     pub(crate) fn end_lesson(&mut self, code: &str, keep: bool) -> Result<(), Refusal> {
@@ -113,6 +119,9 @@ impl Change<'_> {
         let pupils: Vec<String> = pupils.collect();
         let lesson = self.state.lessons.remove(code).ok_or(Refusal::NoSuchLesson)?;
         self.exempt_from_pause(self.state.exempt_from_pause.clone());
+        if lesson.is_private {
+            self.routes_changed();
+        }
         for name in pupils {
             if !keep {
                 self.delete_namespace(&name);

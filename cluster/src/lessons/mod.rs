@@ -1,9 +1,15 @@
-//! Lessons: a class joins with a code, and each pupil gets a namespace.
+//! Classes: pupils join with a code, and each gets a namespace. Stored names and API paths call a class a lesson.
 
 mod action;
 pub(crate) mod apply;
 pub mod drafts;
+mod erase;
+pub mod leftovers;
+pub mod merge;
 pub mod progress;
+mod pupils;
+pub mod requests;
+mod settings;
 #[cfg(test)]
 mod tests;
 pub mod view;
@@ -14,8 +20,9 @@ use api::{FunctionName, Quota, SessionId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 pub use action::LessonAction;
+pub use settings::ClassChange;
 
-use crate::state::State;
+use crate::{access::users::User, state::State};
 use drafts::Draft;
 use progress::Progress;
 
@@ -24,6 +31,9 @@ pub const MAX_LESSONS: usize = 32;
 
 /// The maximum number of pupils per lesson. Anyone with the code can join, so a limit is needed.
 pub const MAX_PUPILS: usize = 100;
+
+/// The number of devices that are remembered per pupil. A further one displaces the oldest.
+pub const MAX_DEVICES: usize = 6;
 
 /// A lesson. Anyone with its code can join and gets a namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,6 +121,11 @@ impl State {
     /// Returns the pupil who owns the namespace `name`.
     pub fn pupil(&self, name: &str) -> Option<&Pupil> {
         self.namespaces.get(name)?.pupil.as_ref()
+    }
+
+    /// Whether the user `name` has no password, and so signs in by joining a class.
+    pub fn signs_in_with_code(&self, name: &str) -> bool {
+        self.users.get(name).is_some_and(User::is_pupil)
     }
 
     /// Returns the lesson that the namespace `name` belongs to.

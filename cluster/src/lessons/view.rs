@@ -19,6 +19,10 @@ pub fn all(state: &State) -> Vec<v1::Lesson> {
         began: lesson.began.to_rfc3339(),
         by: lesson.by.clone(),
         paused: lesson.is_paused,
+        closed: lesson.is_closed,
+        private: lesson.is_private,
+        joining_closed: lesson.is_joining_closed,
+        tasks: lesson.tasks.clone(),
         pupils: state
             .pupils(code)
             .map(|(namespace, its)| (namespace.to_owned(), pupil(its)))

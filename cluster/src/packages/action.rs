@@ -249,6 +249,27 @@ impl Change<'_> {
         found.map(|(sha256, _)| sha256.clone()).collect()
     }
 
+    /// Removes the locks that were created for `namespace`, and their wheels. Those that are still needed pass to a
+    /// namespace that needs them.
+    pub(crate) fn release_packages(&mut self, namespace: &str) {
+        self.drop_unused_locks(|_, lock| lock.namespace == namespace);
+        let users = self.state.locks_in_use();
+        let users: BTreeMap<_, _> = users.map(|(name, key, _)| (key.clone(), name.clone())).collect();
+        let packages = &mut self.state.packages;
+        for (key, lock) in &mut packages.locks {
+            if let Some(user) = users.get(key).filter(|_| lock.namespace == namespace) {
+                user.namespace().clone_into(&mut Arc::make_mut(lock).namespace);
+            }
+        }
+        for (sha256, wheel) in &mut packages.wheels {
+            if wheel.downloaded_for.as_deref() == Some(namespace) {
+                let mut locks = packages.locks.values();
+                let lock = locks.find(|lock| lock.wheels().any(|listed| listed == sha256));
+                Arc::make_mut(wheel).downloaded_for = lock.map(|lock| lock.namespace.clone());
+            }
+        }
+    }
+
     /// Removes the unused locks that match `which`, and the downloaded wheels that no remaining lock lists.
     fn drop_unused_locks(&mut self, which: impl Fn(&str, &Lock) -> bool) {
         let unused = self.state.unused_locks();

@@ -15,13 +15,14 @@ const SIZES: [u8; 4] = [3, 1, 1, 1];
 /// The sizes while a lesson is open. With four nodes, thirty pupils can each start a function at once.
 const LESSON_SIZES: [u8; 4] = [8, 2, 1, 1];
 
-/// Returns the pools for the source code functions and lessons in `state`.
+/// Returns the pools for the source code functions and classes in `state`. Closed classes need none.
 ///
 /// Kinds are ranked by how many pupils use them, and then by namespaces, so that one user cannot displace the others.
 pub fn pools(state: &State) -> Vec<Pool> {
     let mut uses: BTreeMap<SandboxKind, (BTreeSet<&str>, usize)> = BTreeMap::new();
     let mut active = BTreeSet::new();
-    for (name, function) in state.functions() {
+    let functions = state.functions().iter();
+    for (name, function) in functions.filter(|(name, _)| !state.is_in_closed_class(name.namespace())) {
         if let Some(kind) = SandboxKind::of(&function.spec, state.egress(&function.spec)) {
             let (namespaces, functions) = uses.entry(kind).or_default();
             namespaces.insert(name.namespace());
@@ -29,7 +30,9 @@ pub fn pools(state: &State) -> Vec<Pool> {
             active.insert(name.namespace());
         }
     }
-    for code in state.lessons().keys() {
+    let open = || state.lessons().iter().filter(|(_, lesson)| !lesson.is_closed);
+    let has_class = open().next().is_some();
+    for (code, _) in open() {
         // Pupils who have not written anything yet will probably start with Python.
         let pupils = state.pupils(code).map(|(namespace, _)| namespace);
         let (namespaces, _) = uses.entry(SandboxKind::for_lessons()).or_default();
@@ -38,14 +41,10 @@ pub fn pools(state: &State) -> Vec<Pool> {
     let mut ranked: Vec<_> = uses.into_iter().collect();
     ranked.sort_by_cached_key(|(kind, (namespaces, functions))| {
         let pupils = namespaces.iter().filter(|name| state.is_in_lesson(name)).count();
-        let is_expected = !state.lessons().is_empty() && *kind == SandboxKind::for_lessons();
+        let is_expected = has_class && *kind == SandboxKind::for_lessons();
         Reverse((pupils, is_expected, namespaces.len(), *functions))
     });
-    let sizes = if state.lessons().is_empty() {
-        SIZES
-    } else {
-        LESSON_SIZES
-    };
+    let sizes = if has_class { LESSON_SIZES } else { SIZES };
     ranked
         .into_iter()
         .zip(sizes)

@@ -118,6 +118,14 @@ pub enum Refusal {
     NoSuchLesson,
     /// A pupil with this name has already joined the lesson.
     AlreadyJoined(String),
+    /// The class with this title is closed.
+    ClassClosed(String),
+    /// The class with this title accepts no new pupils.
+    JoiningClosed(String),
+    /// No pupil of the class has this namespace.
+    NoSuchPupil(String),
+    /// The work that was to be merged has changed since the merge was planned.
+    MergeOutdated,
     /// The maximum number of some kind of object has been reached.
     TooMany {
         /// The kind of object, such as `users`. It identifies the limit between versions, so it is never reworded.
@@ -301,6 +309,25 @@ impl ToMessage for Refusal {
                 "lessons.already-joined",
                 "{name} has already joined this lesson",
                 name
+            ),
+            Self::ClassClosed(title) => message!(
+                "lessons.closed",
+                "the class {title} is closed: your work is safe, and you can carry on when your teacher opens it again",
+                title
+            ),
+            Self::JoiningClosed(title) => message!(
+                "lessons.joining-closed",
+                "the class {title} is not taking new pupils: type the name that you used last time, or ask your teacher",
+                title
+            ),
+            Self::NoSuchPupil(namespace) => message!(
+                "lessons.pupil-not-found",
+                "no pupil in this class has the namespace {namespace}; they may have been removed",
+                namespace
+            ),
+            Self::MergeOutdated => message!(
+                "lessons.merge-outdated",
+                "the work changed while it was being merged, so nothing was moved: try again"
             ),
             Self::TooMany { what, most } => limit::reached(what, *most),
             Self::AnotherKey => message!(

@@ -44,12 +44,16 @@ pub(super) fn routes() -> Vec<Route<Access>> {
     ]
 }
 
-/// The namespace `name`.
+/// The settings of the namespace `name`. They omit its pupil, whose drafts would otherwise be copied into the log with
+/// every change.
 ///
 /// # Errors
 /// 404 if there is none.
 pub(crate) fn existing(state: &cluster::State, name: &str) -> Result<Namespace, ApiError> {
-    let found = state.namespace(name).map(|found| (*found).clone());
+    let found = state.namespace(name).map(|found| Namespace {
+        pupil: None,
+        ..(*found).clone()
+    });
     found.ok_or_else(|| {
         ApiError::not_found(message!(
             "access.unknown-namespace",

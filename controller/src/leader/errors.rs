@@ -18,8 +18,12 @@ impl From<Refusal> for ApiError {
             | Refusal::NoSuchNamespace(_)
             | Refusal::NoSuchApp(_)
             | Refusal::NoSuchLesson
+            | Refusal::NoSuchPupil(_)
             | Refusal::NoSource(_) => StatusCode::NOT_FOUND,
-            Refusal::Quota(_) | Refusal::Egress { .. } => StatusCode::FORBIDDEN,
+            Refusal::Quota(_)
+            | Refusal::Egress { .. }
+            | Refusal::ClassClosed(_)
+            | Refusal::JoiningClosed(_) => StatusCode::FORBIDDEN,
             Refusal::NoRoomForSource => StatusCode::INSUFFICIENT_STORAGE,
             Refusal::AlreadyExists(_)
             | Refusal::NameTaken(_)
@@ -34,6 +38,7 @@ impl From<Refusal> for ApiError {
             | Refusal::NamespaceExists(_)
             | Refusal::App(_)
             | Refusal::LessonExists
+            | Refusal::MergeOutdated
             | Refusal::AlreadyJoined(_)
             | Refusal::LastAdmin(_)
             | Refusal::NeedsPassword(_)

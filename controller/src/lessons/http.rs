@@ -10,8 +10,11 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use cluster::{
-    FunctionAction, LessonAction, access::permissions::Permission::Teach, functions::data::FileChanges,
-    lessons::Lesson,
+    FunctionAction, LessonAction,
+    access::permissions::Permission::Teach,
+    functions::data::FileChanges,
+    lessons::{ClassChange, Lesson},
+    state::versions::{Release, controllers_before},
 };
 use futures_util::{StreamExt as _, future::join_all, stream};
 use http::{StatusCode, header};
@@ -25,7 +28,7 @@ use super::{
     export,
 };
 use crate::{
-    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post, put, read_json},
+    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, patch, post, put, read_json},
     leader::Bramble,
     packages::Packages,
 };
@@ -49,6 +52,12 @@ pub(super) fn routes() -> Vec<Route<Lessons>> {
             .doc(Tag::Lessons, "Start a lesson")
             .describe(|op| op.json_body::<v1::NewLesson>().status(StatusCode::CREATED)),
         get("/api/v1/lessons/{code}", Teach, show).doc(Tag::Lessons, "Get a lesson and its pupils"),
+        patch("/api/v1/lessons/{code}", Teach, change)
+            .doc(
+                Tag::Lessons,
+                "Close, reopen or rename a class, or change who can join it",
+            )
+            .describe(|op| op.json_body::<v1::ChangeLesson>()),
         delete("/api/v1/lessons/{code}", Teach, end)
             .doc(Tag::Lessons, "End a lesson, and keep or remove the pupils' work"),
         put("/api/v1/lessons/{code}/pause", Teach, pause)
@@ -63,7 +72,7 @@ pub(super) fn routes() -> Vec<Route<Lessons>> {
     ]
 }
 
-fn no_such_lesson() -> ApiError {
+pub(super) fn no_such_lesson() -> ApiError {
     ApiError::not_found(message!("lessons.unknown", "lesson not found; it may have ended"))
 }
 
@@ -88,38 +97,42 @@ async fn start(
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Result<(StatusCode, Json<v1::Lesson>), V1Error> {
-    let v1::NewLesson { title, quota } = read_json(&body)?;
-    if title.chars().count() > MAX_TITLE {
-        return Err(ApiError::bad_request(message!(
-            "lessons.title-too-long",
-            "the title is longer than {max} characters",
-            max = MAX_TITLE
-        ))
-        .into());
-    }
+    let v1::NewLesson {
+        title,
+        quota,
+        private,
+    } = read_json(&body)?;
+    let title = read_title(&title)?;
     let state = bramble.state();
     let mut codes = iter::repeat_with(codes::draw);
     let code = codes.find(|code| !state.lessons().contains_key(code));
     let code = code.expect("there are more codes than lessons");
-    let words: Vec<&str> = title.split_whitespace().collect();
-    let title = match words.is_empty() {
-        true => numbered(&state),
-        false => words.join(" "),
-    };
+    let title = if title.is_empty() { numbered(&state) } else { title };
     drop(state);
     let lesson = Lesson {
         title,
         began: bramble.clock.wall(),
         by: user.clone(),
         quota: quota.map_or(USUAL_QUOTA, read_quota),
+        is_private: private,
         ..Lesson::default()
     };
-    let action = LessonAction::StartLesson {
-        code: code.clone(),
-        lesson,
-    };
-    bramble.change(&user, action).await?;
+    bramble
+        .change(&user, LessonAction::start(code.clone(), lesson))
+        .await?;
     Ok((StatusCode::CREATED, Json(self::lesson(&bramble, &code)?)))
+}
+
+/// Returns a title without its extra spaces.
+fn read_title(typed: &str) -> Result<String, ApiError> {
+    if typed.chars().count() > MAX_TITLE {
+        return Err(ApiError::bad_request(message!(
+            "lessons.title-too-long",
+            "the title is longer than {max} characters",
+            max = MAX_TITLE
+        )));
+    }
+    Ok(typed.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
 /// A title that no other lesson has.
@@ -139,6 +152,31 @@ fn read_quota(written: v1::Quota) -> Quota {
     }
 }
 
+async fn change(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(code): Path<String>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let mut request: v1::ChangeLesson = read_json(&body)?;
+    request.title = request.title.as_deref().map(read_title).transpose()?;
+    if request.title.as_deref() == Some("") {
+        let reason = message!(
+            "lessons.title-missing",
+            "the title is empty; type one, such as Class 7b"
+        );
+        return Err(ApiError::bad_request(reason).into());
+    }
+    if request.closed == Some(true) {
+        bramble.flush_last_keystrokes().await;
+    }
+    let change = ClassChange::plan(&bramble.state(), &code, request);
+    bramble
+        .change(&user, LessonAction::ChangeClass { code, change })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
 async fn pause(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -146,6 +184,7 @@ async fn pause(
     body: Bytes,
 ) -> Result<StatusCode, V1Error> {
     let v1::PauseLesson { paused } = read_json(&body)?;
+    bramble.flush_drafts().await;
     let action = LessonAction::PauseLesson { code, paused };
     bramble.change(&user, action).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -158,7 +197,7 @@ enum Work {
     /// Keep the pupils' functions.
     #[default]
     Keep,
-    /// Remove all of the pupils' work.
+    /// Remove the pupils' work, and every mention of their names.
     Remove,
 }
 
@@ -176,9 +215,20 @@ async fn end(
     Query(Ending { work }): Query<Ending>,
 ) -> Result<StatusCode, V1Error> {
     let keep = matches!(work, Work::Keep);
-    bramble
-        .change(&user, LessonAction::EndLesson { code, keep })
-        .await?;
+    if keep && lesson(&bramble, &code).is_ok_and(|lesson| lesson.private) {
+        return Err(ApiError::conflict(message!(
+            "lessons.keep-private",
+            "ending a private class would let every user read its work; close the class instead, or delete it with work=remove"
+        ))
+        .into());
+    }
+    // With older controllers, the work is removed but the activity list and the log still mention the names.
+    let action = if !keep && controllers_before(&bramble.state(), Release::V0_8).is_empty() {
+        LessonAction::DeleteClass { code }
+    } else {
+        LessonAction::EndLesson { code, keep }
+    };
+    bramble.change(&user, action).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

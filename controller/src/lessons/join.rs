@@ -1,28 +1,39 @@
-//! Lets a pupil join with the lesson code and a first name. One command creates the namespace, the user and the session, so that
+//! Lets a pupil join with the class's code and a first name. One command creates the namespace, the user and the session, so that
 //! a class can join within a minute on slow cards.
 
-use api::{ToMessage, message, v1};
+use std::sync::Arc;
+
+use api::{SessionId, ToMessage, message, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
     extract::{RawQuery, State},
-    response::{IntoResponse, Redirect, Response},
+    response::{AppendHeaders, IntoResponse, Redirect, Response},
 };
-use cluster::{AccessAction, Action, LessonAction, Refusal, access::users::User};
+use cluster::{
+    AccessAction, Action, LessonAction, Refusal,
+    access::users::User,
+    lessons::{
+        Lesson, Pupil,
+        drafts::last_edited,
+        requests::{Reply, Request},
+    },
+};
 use http::{HeaderMap, StatusCode, header};
 use tokio::time::Instant;
 
 use super::{
     Lessons, codes,
-    seats::{Joins, Seat, read_name},
+    devices::DeviceKey,
+    names::{read_name, similar},
+    seats::Seat,
 };
 use crate::{
     access::{
-        CodeRateLimiter, Visitor,
-        auth::{Auth, AuthError, is_same_origin},
+        Visitor,
+        auth::{AuthError, client_name, is_same_origin},
     },
     http::{Allow, ApiError, Route, Tag, V1Error, get, post, read_json},
-    leader::Bramble,
 };
 
 pub(super) fn routes() -> Vec<Route<Lessons>> {
@@ -30,6 +41,12 @@ pub(super) fn routes() -> Vec<Route<Lessons>> {
         post("/api/v1/join", Allow::Public, join)
             .doc(Tag::Lessons, "Join a lesson with its code and a first name")
             .describe(|op| op.json_body::<v1::Join>().returns::<v1::Joined>()),
+        post("/api/v1/join/class", Allow::Public, find_class)
+            .doc(
+                Tag::Lessons,
+                "Get the title of the class with a code, and whether it is open",
+            )
+            .describe(|op| op.json_body::<v1::FindClass>()),
         get("/join", Allow::Public, page),
     ]
 }
@@ -42,100 +59,249 @@ async fn page(RawQuery(query): RawQuery) -> Redirect {
     Redirect::temporary(&format!("/ui/join?{query}"))
 }
 
+async fn find_class(
+    State(lessons): State<Lessons>,
+    visitor: Option<Extension<Visitor>>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Json<v1::ClassToJoin>, V1Error> {
+    check_origin(&headers)?;
+    let v1::FindClass { code } = read_json(&body)?;
+    let (_, class) = lessons.class_with(&code, visitor)?;
+    Ok(Json(v1::ClassToJoin {
+        title: class.title.clone(),
+        closed: class.is_closed,
+        joining_closed: class.is_joining_closed,
+    }))
+}
+
 /// Opens a session for a new or returning pupil. Responds with 409 if the name is taken and the request does not claim to be that
-/// pupil.
+/// pupil, and with 202 while the teacher has yet to approve the device.
 async fn join(
-    State(bramble): State<Bramble>,
-    State(auth): State<Auth>,
-    State(limiter): State<CodeRateLimiter>,
-    State(joins): State<Joins>,
+    State(lessons): State<Lessons>,
     visitor: Option<Extension<Visitor>>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, V1Error> {
-    // Browsers send this header with every POST, but programs do not.
-    if headers.contains_key(header::ORIGIN) && !is_same_origin(&headers) {
-        return Err(AuthError::CrossOrigin.for_request(&headers).into());
+    check_origin(&headers)?;
+    let request: v1::Join = read_json(&body)?;
+    let (code, class) = lessons.class_with(&request.code, visitor)?;
+    if class.is_closed {
+        return Err(Refusal::ClassClosed(class.title.clone()).into());
     }
-    let v1::Join { code, name, again } = read_json(&body)?;
-    let state = bramble.state();
-    let typed = codes::plain(&code);
-    let mut known = state.lessons().keys();
-    let code = known.find(|code| codes::plain(code) == typed).cloned();
-    let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
-    if !limiter.lets_enter(from, Instant::now(), code.is_some()) {
-        return Err(ApiError::with_status(
-            StatusCode::TOO_MANY_REQUESTS,
-            message!(
-                "lessons.too-many-codes",
-                "too many wrong codes from your address; wait a minute and try again"
-            ),
-        )
-        .into());
-    }
-    let code = code.ok_or_else(|| {
-        ApiError::not_found(message!(
-            "lessons.wrong-code",
-            "no lesson has this code; type the two words that your teacher is showing"
-        ))
-    })?;
-    let name = read_name(&name).map_err(ApiError::bad_request)?;
-    // Kept until this controller has applied the command.
-    let (seat, _kept) = joins.seat(&state, &code, &name);
-    let (namespace, pupil) = match seat {
-        Seat::Taken { pupil, .. } if !again => {
-            let reason = message!(
-                "lessons.name-in-use",
-                "{name} has already joined; if that is not you, choose another name",
-                name = pupil.name
-            );
-            return Err(ApiError::conflict(reason).into());
-        }
-        Seat::Taken { namespace, pupil } | Seat::Free { namespace, pupil } => (namespace, pupil),
+    let name = read_name(&request.name).map_err(ApiError::bad_request)?;
+    let key = class.is_private.then(|| DeviceKey::of(&headers));
+    let request = v1::Join {
+        code,
+        name,
+        ..request
     };
-    let is_user = state.users().contains_key(&namespace);
-    drop(state);
-    // If the pupil is given a password at this moment, that either ends the session or prevents it from opening.
-    let _no_change = match is_user {
-        true => Some(auth.changing.lock().await),
-        false => None,
-    };
-    let has_password = |user: &User| !user.is_pupil();
-    if bramble.state().users().get(&namespace).is_some_and(has_password) {
-        return Err(ApiError::forbidden(message!(
-            "lessons.pupil-has-password",
-            "{name} now has a password; sign in as {user}, or choose another name",
-            name = pupil.name,
-            user = namespace
-        ))
-        .into());
-    }
-    let user = namespace.clone();
-    let opened = auth.open_session_by(&headers, |id, client| match is_user {
-        true => Action::Access(AccessAction::OpenSession { id, user, client }),
-        false => Action::Lesson(LessonAction::JoinLesson {
-            code,
-            namespace: user,
-            pupil,
-            session: Some(id),
-            client,
-        }),
-    });
-    let token = opened.await?.map_err(|refusal| match refusal {
-        // Other refusals mean that the name is taken.
-        Refusal::TooMany { .. } => ApiError::forbidden(refusal.message()),
-        refusal => refusal.into(),
-    })?;
-    let function = last_written(&bramble.state(), &namespace);
-    let joined = v1::Joined { namespace, function };
-    Ok(([(header::SET_COOKIE, token.cookie())], Json(joined)).into_response())
+    let device = key.as_ref().map(DeviceKey::hash);
+    let response = lessons.admit(request, &class, device, &headers).await;
+    // Errors set the cookie too, because a join that is reported as unconfirmed may have registered the device.
+    let cookie = AppendHeaders(key.map(|key| (header::SET_COOKIE, key.cookie())));
+    Ok((cookie, response).into_response())
 }
 
-/// The function of `namespace` whose source code was changed last.
-fn last_written(state: &cluster::State, namespace: &str) -> Option<String> {
-    let functions = state.functions().iter();
-    let written = functions.filter(|(name, _)| name.namespace() == namespace);
-    let written = written.filter_map(|(name, function)| Some((function.source.as_ref()?.version, name)));
-    let (_, last) = written.max()?;
-    Some(last.name().to_owned())
+fn check_origin(headers: &HeaderMap) -> Result<(), ApiError> {
+    // Browsers send this header with every POST, but programs do not.
+    if headers.contains_key(header::ORIGIN) && !is_same_origin(headers) {
+        return Err(AuthError::CrossOrigin.for_request(headers));
+    }
+    Ok(())
+}
+
+impl Lessons {
+    /// Returns the class with the code that a visitor has `typed`, and that code as it is stored.
+    fn class_with(
+        &self,
+        typed: &str,
+        visitor: Option<Extension<Visitor>>,
+    ) -> Result<(String, Arc<Lesson>), ApiError> {
+        // Without a leader, this controller may not know yet that the class exists or has reopened.
+        if self.bramble.raft.leadership().borrow().leader.is_none() {
+            return Err(ApiError::unavailable(AuthError::NoLeader.message()));
+        }
+        let (state, typed) = (self.bramble.state(), codes::plain(typed));
+        let found = state
+            .lessons()
+            .iter()
+            .find(|(code, _)| codes::plain(code) == typed);
+        let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
+        if !self.limiter.lets_enter(from, Instant::now(), found.is_some()) {
+            return Err(ApiError::with_status(
+                StatusCode::TOO_MANY_REQUESTS,
+                message!(
+                    "lessons.too-many-codes",
+                    "too many wrong codes from your address; wait a minute and try again"
+                ),
+            ));
+        }
+        let (code, class) = found.ok_or_else(|| {
+            ApiError::not_found(message!(
+                "lessons.wrong-code",
+                "no class has this code; type the two words that your teacher is showing"
+            ))
+        })?;
+        Ok((code.clone(), Arc::clone(class)))
+    }
+
+    /// Finds the pupil's seat, and signs them in if nothing stands in the way. Only a private class has a `device`.
+    async fn admit(
+        &self,
+        v1::Join {
+            code,
+            name,
+            again,
+            suggest,
+        }: v1::Join,
+        class: &Lesson,
+        device: Option<SessionId>,
+        headers: &HeaderMap,
+    ) -> Result<Response, V1Error> {
+        let state = self.bramble.state();
+        // Kept until this controller has applied the command.
+        let (seat, _kept) = self.joins.seat(&state, &code, &name);
+        let (namespace, pupil) = match seat {
+            Seat::Taken { pupil, .. } if !again => {
+                let reason = message!(
+                    "lessons.name-in-use",
+                    "{name} has already joined; if that is not you, choose another name",
+                    name = pupil.name
+                );
+                return Err(ApiError::conflict(reason).into());
+            }
+            Seat::Taken { namespace, pupil } => {
+                check_no_password(&state, &namespace, &pupil)?;
+                if let Some(device) = device.filter(|device| !pupil.devices.contains(device)) {
+                    return self.ask_teacher(&state, namespace, &pupil, device, headers);
+                }
+                // The namespace keeps everything else, which need not go through the log again.
+                let Pupil {
+                    lesson, name, colour, ..
+                } = pupil;
+                (
+                    namespace,
+                    Pupil {
+                        lesson,
+                        name,
+                        colour,
+                        ..Pupil::default()
+                    },
+                )
+            }
+            Seat::Free { namespace, pupil } => {
+                let names = state.pupils(&code).map(|(_, pupil)| pupil.name.as_str());
+                let similar = similar(&name, names.filter(|_| suggest));
+                if !similar.is_empty() {
+                    return Ok(suggestions(similar));
+                }
+                if class.is_joining_closed {
+                    return Err(Refusal::JoiningClosed(class.title.clone()).into());
+                }
+                let devices = Vec::from_iter(device);
+                (namespace, Pupil { devices, ..pupil })
+            }
+        };
+        let is_user = state.users().contains_key(&namespace);
+        drop(state);
+        let cookie = self.sign_in(&namespace, pupil, is_user, headers).await?;
+        let joined = v1::Joined {
+            function: last_edited(&self.bramble.state(), &namespace),
+            title: class.title.clone(),
+            namespace,
+        };
+        Ok(([(header::SET_COOKIE, cookie)], Json(joined)).into_response())
+    }
+
+    /// Puts an unknown device on the teacher's list, or reports that the teacher has refused it.
+    fn ask_teacher(
+        &self,
+        state: &cluster::State,
+        namespace: String,
+        pupil: &Pupil,
+        device: SessionId,
+        headers: &HeaderMap,
+    ) -> Result<Response, V1Error> {
+        let request = Request {
+            code: pupil.lesson.clone(),
+            namespace,
+            device,
+            client: client_name(headers),
+            since: self.bramble.clock.wall(),
+        };
+        match self
+            .waiting
+            .requests()
+            .ask(state, request, self.bramble.clock.now())
+        {
+            Reply::Wait => {
+                Ok((StatusCode::ACCEPTED, Json(v1::WaitingToJoin { waiting: true })).into_response())
+            }
+            Reply::Refused => Err(ApiError::forbidden(message!(
+                "lessons.device-refused",
+                "your teacher did not approve this device for {name}; check the name, or ask your teacher",
+                name = pupil.name
+            ))
+            .into()),
+        }
+    }
+
+    /// Opens a session, and creates the pupil's user unless it exists. Returns the session's cookie.
+    async fn sign_in(
+        &self,
+        namespace: &str,
+        pupil: Pupil,
+        is_user: bool,
+        headers: &HeaderMap,
+    ) -> Result<String, ApiError> {
+        // If the pupil is given a password at this moment, that either ends the session or prevents it from opening.
+        let _no_change = if is_user {
+            Some(self.auth.changing.lock().await)
+        } else {
+            None
+        };
+        check_no_password(&self.bramble.state(), namespace, &pupil)?;
+        let user = namespace.to_owned();
+        let opened = self.auth.open_session_by(headers, |id, client| {
+            if is_user {
+                return Action::Access(AccessAction::OpenSession { id, user, client });
+            }
+            Action::Lesson(LessonAction::JoinLesson {
+                code: pupil.lesson.clone(),
+                namespace: user,
+                pupil,
+                session: Some(id),
+                client,
+            })
+        });
+        let token = opened.await?.map_err(|refusal| match refusal {
+            // 409 would mean that the name is taken.
+            Refusal::TooMany { .. } => ApiError::forbidden(refusal.message()),
+            refusal => refusal.into(),
+        })?;
+        Ok(token.cookie())
+    }
+}
+
+fn check_no_password(state: &cluster::State, namespace: &str, pupil: &Pupil) -> Result<(), ApiError> {
+    if state.users().get(namespace).is_none_or(User::is_pupil) {
+        return Ok(());
+    }
+    Err(ApiError::forbidden(message!(
+        "lessons.pupil-has-password",
+        "{name} now has a password; sign in as {user}, or choose another name",
+        name = pupil.name,
+        user = namespace
+    )))
+}
+
+fn suggestions(similar: Vec<String>) -> Response {
+    let reason = message!(
+        "lessons.similar-names",
+        "this class already has a similar name; did you mean {names}?",
+        names = similar.join(", ")
+    );
+    let error = reason.into();
+    (StatusCode::CONFLICT, Json(v1::SimilarNames { error, similar })).into_response()
 }

@@ -7,14 +7,9 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use api::{Message, message};
 use cluster::{State, lessons::Pupil};
 
-/// Longest first name, in characters.
-const MAX_NAME: usize = 30;
-
-/// The maximum length of a name in an address, leaving room for a number after it.
-const MAX_ADDRESS: usize = 40;
+use super::names::{in_address, is_same};
 
 /// The number of colours.
 const COLOURS: u8 = 12;
@@ -80,8 +75,11 @@ fn seat(state: &State, under_way: &BTreeMap<String, Pupil>, code: &str, name: &s
     let joining = joining.map(|(namespace, pupil)| (namespace.as_str(), pupil));
     // A pupil may briefly be in both.
     let pupils: BTreeMap<&str, &Pupil> = joining.chain(state.pupils(code)).collect();
-    let is_it = |pupil: &Pupil| pupil.name.to_lowercase() == name.to_lowercase();
-    if let Some((namespace, pupil)) = pupils.iter().find(|(_, pupil)| is_it(pupil)) {
+    let same = pupils.iter().filter(|(_, pupil)| is_same(&pupil.name, name));
+    // Earlier releases accepted names that differ only in their encoding.
+    if let Some((namespace, pupil)) =
+        same.min_by_key(|(_, pupil)| pupil.name.to_lowercase() != name.to_lowercase())
+    {
         return Seat::Taken {
             namespace: (*namespace).to_owned(),
             pupil: (*pupil).clone(),
@@ -107,84 +105,6 @@ fn seat(state: &State, under_way: &BTreeMap<String, Pupil>, code: &str, name: &s
             ..Pupil::default()
         },
     }
-}
-
-/// Normalises a first name by removing invisible characters and extra spaces.
-///
-/// # Errors
-/// A sentence for the pupil.
-pub(super) fn read_name(typed: &str) -> Result<String, Message> {
-    let seen: String = typed.chars().filter(|letter| !is_invisible(*letter)).collect();
-    let words: Vec<&str> = seen.split_whitespace().collect();
-    let name = words.join(" ");
-    // These characters only modify or join others.
-    if name
-        .chars()
-        .all(|letter| matches!(letter, '\u{200d}' | '\u{fe0e}' | '\u{fe0f}'))
-    {
-        return Err(message!("lessons.name-missing", "type your first name"));
-    }
-    match name.chars().count() {
-        0..=MAX_NAME => Ok(name),
-        _ => Err(message!(
-            "lessons.name-too-long",
-            "the name is longer than {max} characters; use a shorter one",
-            max = MAX_NAME
-        )),
-    }
-}
-
-/// Returns whether a character is invisible or changes the text direction, which would affect the text around a name.
-fn is_invisible(letter: char) -> bool {
-    (letter.is_control() && !letter.is_whitespace())
-        || matches!(letter, '\u{ad}' | '\u{200b}'..='\u{200c}' | '\u{200e}'..='\u{200f}' | '\u{2028}'..='\u{202e}'
-            | '\u{2060}'..='\u{206f}' | '\u{3164}' | '\u{feff}')
-}
-
-/// Converts a name for use in addresses, so `Zoë B.` becomes `zoe-b`. A name with no usable letters becomes `pupil`.
-fn in_address(name: &str) -> String {
-    let mut address = String::new();
-    for letter in name.to_lowercase().chars() {
-        match plain(letter) {
-            Some(letters) => address.push_str(letters),
-            None if letter.is_ascii_alphanumeric() => address.push(letter),
-            // Combining diacritical marks.
-            None if matches!(letter, '\u{300}'..='\u{36f}' | '\'' | '\u{2019}') => {}
-            None if address.is_empty() || address.ends_with('-') => {}
-            None => address.push('-'),
-        }
-    }
-    address.truncate(MAX_ADDRESS);
-    match address.trim_end_matches('-') {
-        "" => "pupil".to_owned(),
-        address => address.to_owned(),
-    }
-}
-
-/// Returns a Latin letter without its diacritics.
-fn plain(letter: char) -> Option<&'static str> {
-    Some(match letter {
-        'à'..='å' | 'ā' | 'ă' | 'ą' => "a",
-        'æ' => "ae",
-        'ç' | 'ć' | 'č' => "c",
-        'ď' | 'đ' | 'ð' => "d",
-        'è'..='ë' | 'ē' | 'ė' | 'ę' | 'ě' => "e",
-        'ğ' => "g",
-        'ì'..='ï' | 'ī' | 'ı' => "i",
-        'ł' => "l",
-        'ñ' | 'ń' | 'ň' => "n",
-        'ò'..='ö' | 'ø' | 'ō' | 'ő' => "o",
-        'œ' => "oe",
-        'ř' => "r",
-        'ß' => "ss",
-        'ś' | 'š' | 'ş' | 'ș' => "s",
-        'ť' | 'ţ' | 'ț' => "t",
-        'þ' => "th",
-        'ù'..='ü' | 'ū' | 'ů' | 'ű' => "u",
-        'ý' | 'ÿ' => "y",
-        'ź' | 'ż' | 'ž' => "z",
-        _ => return None,
-    })
 }
 
 #[cfg(test)]
@@ -282,27 +202,5 @@ mod tests {
         // The first pupil's join failed.
         drop(kept);
         assert!(matches!(joins.seat(&state, CODE, "ada").0, Seat::Free { .. }));
-    }
-
-    #[test]
-    fn names_keep_only_visible_characters() {
-        for (typed, name) in [
-            ("  Ada \n Lovelace ", "Ada Lovelace"),
-            ("\u{202e}Ada\u{200b}", "Ada"),
-            ("👩\u{200d}🚀", "👩\u{200d}🚀"),
-        ] {
-            assert_eq!(read_name(typed).as_deref(), Ok(name));
-        }
-        for empty in ["", "  ", "\u{200b}", "\u{200d}\u{fe0f}"] {
-            assert!(read_name(empty).unwrap_err().contains("first name"), "{empty:?}");
-        }
-        assert!(read_name(&"ä".repeat(30)).is_ok());
-        assert!(read_name(&"a".repeat(31)).unwrap_err().contains("30"));
-    }
-
-    #[test]
-    fn the_longest_name_leaves_room_for_a_number() {
-        let address = in_address(&"ß".repeat(30));
-        assert!(api::FunctionName::new("hello", &format!("{address}-{}", u32::MAX)).is_ok());
     }
 }

@@ -151,6 +151,7 @@ impl Way {
     fn cookie(&self, cookie: &str) -> String {
         let parts = cookie.split("; ").map(|part| match part {
             "Path=/" if !self.base.is_empty() => format!("Path={}", self.base),
+            part if part.starts_with("Path=/api/") => part.replacen('=', &format!("={}", self.base), 1),
             part if self.is_own_https && part.starts_with(SESSION_COOKIE) => format!("{SECURE}{part}"),
             part => part.to_owned(),
         });

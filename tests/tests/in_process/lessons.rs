@@ -83,7 +83,10 @@ fn thirty_pupils_join_at_once_and_each_changes_only_their_own_functions_until_th
     for (number, sent) in joining.into_iter().enumerate() {
         let answer = nodes.answer_to(sent).unwrap();
         pupils.push(joined(&nodes, number % 4, &answer));
-        assert_eq!(answer.json(), json!({"namespace": format!("ada-{number}")}));
+        assert_eq!(
+            answer.json(),
+            json!({"namespace": format!("ada-{number}"), "title": "Class 7b"})
+        );
     }
     let deploy = |(number, pupil): (usize, &Client)| {
         let function = hello(&format!("ada-{number}"), "hello");

@@ -30,7 +30,7 @@ const SYSTEMS: [(&str, &str); 7] = [
 
 /// Returns the name of the program that sent these headers, such as `Firefox on Android`. It is empty if the program
 /// does not identify itself.
-pub(super) fn name(headers: &HeaderMap) -> String {
+pub(crate) fn name(headers: &HeaderMap) -> String {
     let agent = headers
         .get(header::USER_AGENT)
         .and_then(|agent| agent.to_str().ok());

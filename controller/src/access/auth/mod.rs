@@ -17,7 +17,7 @@ use api::{FunctionName, Message, SessionId, ToMessage, message, v1};
 use cluster::{
     AccessAction, Action, Refusal,
     access::{
-        permissions::Role,
+        permissions::{Role, may_use_tokens},
         tokens::{self, Token, Unusable},
         visibility::may_view_function,
     },
@@ -36,6 +36,7 @@ use credentials::Credentials;
 use remembered::PasswordCheck;
 use sessions::Sessions;
 
+pub(crate) use client::name as client_name;
 pub(crate) use credentials::is_same_origin;
 pub use credentials::{cookies, is_browser};
 pub use remembered::PasswordError;
@@ -63,6 +64,8 @@ pub enum AuthError {
     Invalid,
     /// The token exists, but is not currently valid.
     Token(#[from] Unusable),
+    /// The token belongs to a pupil whose class is closed or private.
+    PupilsToken,
     /// The session is valid, but the request was made by a page of another origin.
     CrossOrigin,
     /// The session cookie came without its key, so an app may have sent it.
@@ -78,6 +81,10 @@ impl ToMessage for AuthError {
         match self {
             Self::Invalid => message!("access.invalid-credentials", "invalid credentials"),
             Self::Token(error) => error.message(),
+            Self::PupilsToken => message!(
+                "lessons.token-not-accepted",
+                "a pupil's token is not accepted while the class is closed or private; join the class in a browser"
+            ),
             Self::CrossOrigin => message!(
                 "access.cross-origin",
                 "this request was refused because it came from a page on another origin"
@@ -108,7 +115,9 @@ impl AuthError {
     /// browsers would remember them.
     pub(crate) fn for_request(self, headers: &HeaderMap) -> ApiError {
         let status = match self {
-            Self::Invalid | Self::Token(_) | Self::NoSessionKey => StatusCode::UNAUTHORIZED,
+            Self::Invalid | Self::Token(_) | Self::PupilsToken | Self::NoSessionKey => {
+                StatusCode::UNAUTHORIZED
+            }
             Self::CrossOrigin => StatusCode::FORBIDDEN,
             Self::Busy => StatusCode::TOO_MANY_REQUESTS,
             Self::NoLeader => StatusCode::SERVICE_UNAVAILABLE,
@@ -238,6 +247,9 @@ impl Auth {
         let token = token.filter(|token| user.is_none_or(|user| user == token.user));
         let token = token.ok_or_else(|| self.unknown())?;
         tokens::check(&token, self.bramble.clock.wall())?;
+        if !may_use_tokens(&self.bramble.state(), &token.user) {
+            return Err(AuthError::PupilsToken);
+        }
         Ok(SignedIn {
             user: token.user.clone(),
         })

@@ -1,0 +1,132 @@
+//! Deletes classes and pupils, and leaves no mention of their names in the state.
+//!
+//! Events are recognised by their English text, because controllers that once ran an earlier release lack their message
+//! ids. See [`super::LessonAction::erases`] for the log.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use api::{FunctionName, message};
+
+use crate::{
+    roles::Role,
+    state::{activity::Event, apply::Change, command::Actor, outcome::Refusal},
+};
+
+/// The words between a pupil's name and the class's title in the event for joining.
+const JOINED: &str = " joined the lesson ";
+
+/// The words that precede the name of a namespace or a user in events. Without them, removing a pupil who is called
+/// "was" would empty the activity list.
+const BEFORE_NAME: [&str; 6] = ["namespace", "user", "for", "of", "by", "from"];
+
+/// Whether `event` concerns `namespace`, its user, or one of its functions or secrets.
+fn mentions(event: &Event, namespace: &str) -> bool {
+    let is_part = |letter: char| letter.is_alphanumeric() || "-_./".contains(letter);
+    let words = event
+        .text
+        .split(|letter| !is_part(letter))
+        .filter(|word| !word.is_empty());
+    let words = words.map(|word| word.trim_end_matches('.'));
+    let is_mention = |(before, word): (&str, &str)| {
+        let is_function = |part: &str| part.split_once('.').is_some_and(|(_, its)| its == namespace);
+        let is_secret = word.split_once('/').is_some_and(|(its, _)| its == namespace);
+        let is_named = word == namespace && BEFORE_NAME.iter().any(|it| it.eq_ignore_ascii_case(before));
+        is_named || is_secret || word.split('/').any(is_function)
+    };
+    event
+        .function
+        .as_ref()
+        .is_some_and(|name| name.namespace() == namespace)
+        || matches!(&event.actor, Actor::User(user) if user == namespace)
+        || [""].into_iter().chain(words.clone()).zip(words).any(is_mention)
+}
+
+impl Change<'_> {
+    pub(crate) fn delete_class(&mut self, code: &str) -> Result<(), Refusal> {
+        let class = self.state.lessons.get(code).ok_or(Refusal::NoSuchLesson)?;
+        let title = class.title.clone();
+        let pupils: Vec<_> = self.state.pupils(code).map(|(name, _)| name.to_owned()).collect();
+        for namespace in pupils {
+            self.erase(&namespace);
+        }
+        self.state.lessons.remove(code);
+        let text = message!(
+            "lessons.deleted",
+            "The class {title} was deleted, with its pupils' names and work.",
+            title
+        );
+        self.record(None, None, text);
+        Ok(())
+    }
+
+    pub(crate) fn remove_pupil(&mut self, code: &str, namespace: &str) -> Result<(), Refusal> {
+        let title = self.state.check_pupil(code, namespace)?;
+        self.erase(namespace);
+        let text = message!(
+            "lessons.pupil-removed",
+            "A pupil was removed from the class {title}, with their work.",
+            title
+        );
+        self.record(None, None, text);
+        Ok(())
+    }
+
+    /// Removes a pupil's namespace, with everything that is in it or names it. A user with a password remains only if
+    /// an admin has given them rights elsewhere.
+    pub(super) fn erase(&mut self, namespace: &str) {
+        let is_its = |function: &FunctionName| function.namespace() == namespace;
+        self.forget_joining(namespace);
+        // Nodes stop replicas that are missing from their orders. Draining ones would keep the name in the state.
+        let replicas = self
+            .state
+            .replicas
+            .iter()
+            .filter(|(_, replica)| is_its(&replica.function));
+        for id in replicas.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.forget_replica(id);
+        }
+        let calls = self
+            .state
+            .queue
+            .calls()
+            .filter(|(_, call, _)| is_its(&call.function));
+        let calls: BTreeSet<u64> = calls.map(|(number, ..)| number).collect();
+        self.settle_calls(&calls, BTreeMap::new(), BTreeMap::new());
+        self.delete_namespace(namespace);
+        let user = self
+            .state
+            .users
+            .get(namespace)
+            .filter(|user| user.role == Role::Deployer);
+        if user.is_some_and(|user| user.namespaces.as_ref().is_some_and(BTreeSet::is_empty)) {
+            self.delete_user(namespace);
+        }
+        self.release_packages(namespace);
+        self.exempt_from_pause(self.state.exempt_from_pause.clone());
+        self.state.activity.retain(|event| !mentions(event, namespace));
+    }
+
+    /// Removes the events that record the joining of the pupil in `namespace`, but not those of a namesake in another
+    /// class.
+    pub(super) fn forget_joining(&mut self, namespace: &str) {
+        let Some(stored) = self.state.namespaces.get(namespace).map(Arc::clone) else {
+            return;
+        };
+        let name = stored.pupil.as_ref().map(|pupil| pupil.name.as_str());
+        let title = self
+            .state
+            .lesson_of(namespace)
+            .map(|class| format!("{}.", class.title));
+        self.state.activity.retain(|event| {
+            let Some((who, class)) = event.text.split_once(JOINED) else {
+                return true;
+            };
+            // The time identifies the first joining even if the class has another title now.
+            let is_first = event.time == stored.created && name.is_none_or(|name| name == who);
+            !is_first && (name, title.as_deref()) != (Some(who), Some(class))
+        });
+    }
+}

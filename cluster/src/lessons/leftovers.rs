@@ -1,0 +1,95 @@
+//! Recognises the work that pupils left behind when a lesson ended and its functions were kept.
+//!
+//! Ending a lesson removes each pupil's user and the namespace's link to the lesson, and records nothing in their place.
+//! Merging removes a namespace, so only one with all the marks of a pupil's is accepted.
+
+use api::v1;
+
+use crate::{
+    access::namespaces::Namespace,
+    roles::Role,
+    state::{State, command::Actor},
+};
+
+/// Lists the left-over work, by namespace.
+pub fn all(state: &State) -> Vec<v1::Leftover> {
+    let found = state
+        .namespaces
+        .iter()
+        .filter(|(name, _)| is_leftover(state, name));
+    let view = found.map(|(name, namespace)| v1::Leftover {
+        namespace: name.clone(),
+        functions: state
+            .functions_in(name)
+            .map(|(name, _)| name.name().to_owned())
+            .collect(),
+        created: namespace.created.to_rfc3339(),
+    });
+    view.collect()
+}
+
+/// Whether the namespace `name` holds the work of a pupil whose lesson has ended.
+pub fn is_leftover(state: &State, name: &str) -> bool {
+    state.namespaces.get(name).is_some_and(|namespace| {
+        looks_like_a_pupils(namespace)
+            && name != api::ids::DEFAULT_NAMESPACE
+            && !is_in_use(state, name)
+            && was_written_by_its_pupil(state, name)
+            && !was_created_by_an_admin(state, name, namespace)
+    })
+}
+
+/// A lesson sets all four limits of the quota, and neither labels nor annotations.
+fn looks_like_a_pupils(namespace: &Namespace) -> bool {
+    let quota = &namespace.quota;
+    namespace.pupil.is_none()
+        && namespace.labels.is_empty()
+        && namespace.annotations.is_empty()
+        && quota.functions.is_some()
+        && quota.replicas.is_some()
+        && quota.memory.is_some()
+        && quota.cpu.is_some()
+}
+
+/// Whether a user has the namespace's name, or has been given rights in it.
+fn is_in_use(state: &State, name: &str) -> bool {
+    let mut granted = state.users.values().filter_map(|user| user.namespaces.as_ref());
+    state.users.contains_key(name) || granted.any(|namespaces| namespaces.contains(name))
+}
+
+/// A pupil's user has the name of the namespace. Each version of source code records its author, so this evidence
+/// outlasts the activity list. Any other author must be a teacher, or no longer a user.
+fn was_written_by_its_pupil(state: &State, name: &str) -> bool {
+    let versions = state
+        .functions_in(name)
+        .flat_map(|(_, function)| function.sources());
+    let versions: Vec<_> = versions.collect();
+    // Functions that run an image have no author, except in their events.
+    let events = state.activity().filter(|event| {
+        let function = event.function.as_ref();
+        function.is_some_and(|function| function.namespace() == name && state.function(function).is_some())
+    });
+    let actors = versions
+        .iter()
+        .map(|version| &version.by)
+        .chain(events.map(|event| &event.actor));
+    let authors = actors.filter_map(|actor| match actor {
+        Actor::User(user) => Some(user.as_str()),
+        Actor::Bramble => None,
+    });
+    let authors: Vec<&str> = authors.collect();
+    let is_outsider = |author: &&str| {
+        state
+            .users
+            .get(*author)
+            .is_some_and(|user| user.role != Role::Admin)
+    };
+    authors.contains(&name) && !authors.iter().any(is_outsider)
+}
+
+fn was_created_by_an_admin(state: &State, name: &str, namespace: &Namespace) -> bool {
+    let text = format!("Namespace {name} was created.");
+    state
+        .activity()
+        .any(|event| event.time == namespace.created && event.text == text)
+}

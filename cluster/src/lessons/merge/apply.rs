@@ -1,0 +1,148 @@
+//! Carries out a merge. Neither quotas nor shares apply, because the bramble stores no more than before.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use api::{FunctionName, message};
+
+use super::{Merge, is_edited};
+use crate::{
+    functions::{Function, secrets::Secret},
+    state::{State, apply::Change, command::Actor, outcome::Refusal},
+};
+
+impl Merge {
+    /// Whether the merge still moves everything, drops nothing new, and overwrites nothing.
+    fn still_holds(&self, state: &State) -> bool {
+        let moves = |name: &FunctionName| self.functions.iter().any(|(old, _)| old == name);
+        let is_possible = |(old, new): &(FunctionName, Option<FunctionName>)| {
+            state.function(old).is_some_and(|function| match new {
+                Some(new) => state.function(new).is_none() || moves(new),
+                None => {
+                    function.sources().all(|source| source.version <= self.based_on.0)
+                        && !is_edited(state, function)
+                        && state.keys(old).is_none()
+                }
+            })
+        };
+        let mut secrets = state
+            .secrets()
+            .iter()
+            .filter(|(name, _)| name.namespace() == self.from);
+        state.functions_in(&self.from).all(|(name, _)| moves(name))
+            && self.functions.iter().all(is_possible)
+            && secrets.all(|(name, secret)| {
+                secret.version <= self.based_on.0 && self.secrets.contains_key(name.name())
+            })
+            && self.secrets.values().all(|(new, _)| state.secret(new).is_none())
+    }
+}
+
+impl Change<'_> {
+    pub(crate) fn merge_pupil(&mut self, code: &str, merge: Merge) -> Result<(), Refusal> {
+        let title = self.state.check_pupil(code, &merge.into)?;
+        self.check_namespace(&merge.from)?;
+        let source = self.state.pupil(&merge.from).cloned();
+        let is_elsewhere = source.as_ref().is_some_and(|pupil| pupil.lesson != code);
+        if is_elsewhere || merge.from == merge.into || !merge.still_holds(self.state) {
+            return Err(Refusal::MergeOutdated);
+        }
+        for (old, new) in &merge.functions {
+            self.move_results(old, new.as_ref());
+            match new {
+                Some(new) => self.move_function(old, new, &merge),
+                None => self.delete_function(old),
+            }
+        }
+        if let Some(source) = source {
+            // The drafts that remain are those of new functions.
+            let drafts = self.state.pupil(&merge.from).map(|rest| rest.drafts.clone());
+            self.with_pupil(&merge.into, |pupil| {
+                pupil.drafts.extend(drafts.into_iter().flatten());
+                pupil.drafts.sort_by_key(|draft| draft.at);
+                source
+                    .devices
+                    .into_iter()
+                    .for_each(|device| pupil.add_device(device));
+            });
+        }
+        for (name, value) in merge.secrets.into_values() {
+            let version = self.revision;
+            self.state
+                .secrets
+                .insert(name, Arc::new(Secret { version, value }));
+        }
+        self.erase(&merge.from);
+        let text = message!(
+            "lessons.work-merged",
+            "Work was merged in the class {title}.",
+            title
+        );
+        self.record(None, None, text);
+        Ok(())
+    }
+
+    /// Moves the drafts and the progress of the function `old`, or drops them if it has no `new` name.
+    fn move_results(&mut self, old: &FunctionName, new: Option<&FunctionName>) {
+        let (mut drafts, mut progress) = (Vec::new(), None);
+        self.with_pupil(old.namespace(), |pupil| {
+            drafts.extend(pupil.drafts.extract_if(.., |draft| draft.function == old.name()));
+            progress = pupil.progress.remove(old.name());
+        });
+        let Some(new) = new else { return };
+        for draft in &mut drafts {
+            new.name().clone_into(&mut Arc::make_mut(draft).function);
+        }
+        self.with_pupil(new.namespace(), |pupil| {
+            pupil.drafts.extend(drafts);
+            pupil
+                .progress
+                .extend(progress.map(|progress| (new.name().to_owned(), progress)));
+        });
+    }
+
+    /// Moves a function with its history, data files and key-value data. It sleeps until it is called.
+    fn move_function(&mut self, old: &FunctionName, new: &FunctionName, merge: &Merge) {
+        let Some(mut function) = self.state.function(old).cloned() else {
+            return;
+        };
+        let keys = self.state.kv.get(old).cloned();
+        self.delete_function(old);
+        let spec = Arc::make_mut(&mut function.spec);
+        spec.name = new.clone();
+        if old.namespace() == merge.from {
+            let renamed = |name: &String| {
+                merge
+                    .secrets
+                    .get(name)
+                    .map_or(name.as_str(), |(new, _)| new.name())
+                    .to_owned()
+            };
+            spec.secrets = spec.secrets.iter().map(renamed).collect();
+        }
+        let (former, owner) = (Actor::User(merge.from.clone()), Actor::User(merge.into.clone()));
+        let mut earlier = function.earlier_sources.versions();
+        for version in earlier.iter_mut().chain(&mut function.source) {
+            let version = Arc::make_mut(version);
+            let files = version.data.values_mut().map(|file| &mut file.by);
+            for author in files.chain([&mut version.by]).filter(|author| **author == former) {
+                author.clone_from(&owner);
+            }
+        }
+        let function = Function {
+            version: self.revision,
+            wanted: 0,
+            scaled_by_load: false,
+            // Totals and schedules start again.
+            created: self.at,
+            earlier_sources: earlier.into(),
+            older: BTreeMap::new(),
+            older_images: BTreeMap::new(),
+            older_sources: BTreeMap::new(),
+            older_egress: BTreeMap::new(),
+            ..function
+        };
+        self.state.functions.insert(new.clone(), Arc::new(function));
+        self.state.kv.extend(keys.map(|keys| (new.clone(), keys)));
+        self.route_changed(new);
+    }
+}

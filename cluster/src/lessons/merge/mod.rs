@@ -1,0 +1,158 @@
+//! Plans how a pupil gets the work in another namespace.
+//!
+//! If both have a function of the same name, one of the two gets a number, as in `dice-2`. The function that a pupil has
+//! worked on keeps the name, because a task is recognised by it. A handed-out copy is dropped if it holds nothing that the
+//! other function or the task lacks, so that duplicates do not fill the pupil's quota.
+
+mod apply;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{FunctionName, Revision, v1};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    functions::{Function, secrets::SecretName},
+    sealed::Sealed,
+    state::{State, command::Actor},
+};
+
+/// The longest stem of a numbered name, which leaves room for the number in a function's name.
+const MAX_STEM: usize = 58;
+
+/// What a merge moves where.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Merge {
+    /// The namespace that is emptied and removed.
+    pub from: String,
+    /// The namespace of the pupil who gets its contents.
+    pub into: String,
+    /// The revision for which this was planned.
+    pub based_on: Revision,
+    /// The functions that move, in order, each with its new name. One without a new name is dropped.
+    pub functions: Vec<(FunctionName, Option<FunctionName>)>,
+    /// The secrets of `from` by name, each with its new name and its value, sealed for that name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub secrets: BTreeMap<String, (SecretName, Sealed)>,
+}
+
+impl Merge {
+    /// Plans moving everything in the namespace `from` to the pupil in `into`. `reseal` encrypts the value of one secret
+    /// for another name.
+    ///
+    /// # Errors
+    /// Those of `reseal`.
+    pub fn plan<E>(
+        state: &State,
+        from: &str,
+        into: &str,
+        reseal: impl Fn(&SecretName, &SecretName) -> Result<Sealed, E>,
+    ) -> Result<Self, E> {
+        let all = state.secrets().keys();
+        let both = all.filter(|name| [from, into].contains(&name.namespace()));
+        let mut used = both.clone().map(|name| name.name().to_owned()).collect();
+        let mut secrets = BTreeMap::new();
+        for old in both.filter(|name| name.namespace() == from) {
+            let mut new = SecretName::new(into, old.name());
+            if state.secret(&new).is_some() {
+                new = SecretName::new(into, &numbered(old.name(), &mut used));
+            }
+            let value = reseal(old, &new)?;
+            secrets.insert(old.name().to_owned(), (new, value));
+        }
+        Ok(Self {
+            from: from.to_owned(),
+            into: into.to_owned(),
+            based_on: state.revision(),
+            functions: moves(state, from, into),
+            secrets,
+        })
+    }
+
+    /// Returns the names that change.
+    pub fn renamed(&self) -> v1::Merged {
+        let changed = |old: &str, new: &str| (old != new).then(|| (old.to_owned(), new.to_owned()));
+        let (functions, secrets) = (self.functions.iter(), self.secrets.iter());
+        v1::Merged {
+            renamed: functions
+                .filter_map(|(old, new)| changed(old.name(), new.as_ref()?.name()))
+                .collect(),
+            renamed_secrets: secrets
+                .filter_map(|(old, (new, _))| changed(old, new.name()))
+                .collect(),
+        }
+    }
+}
+
+/// Returns `name` with the lowest number that is not `used`, and marks the result as used.
+fn numbered(name: &str, used: &mut BTreeSet<String>) -> String {
+    let stem: String = name.chars().take(MAX_STEM).collect();
+    let mut names = (2..).map(|number: u32| format!("{stem}-{number}"));
+    let free = names.find(|name| used.insert(name.clone()));
+    free.expect("there are more numbers than names")
+}
+
+fn moves(state: &State, from: &str, into: &str) -> Vec<(FunctionName, Option<FunctionName>)> {
+    let both = state.functions_in(from).chain(state.functions_in(into));
+    let mut used = both.map(|(name, _)| name.name().to_owned()).collect();
+    let named = |name: &str| FunctionName::new(name, into).expect("a number keeps a name valid");
+    let mut moves = Vec::new();
+    for (old, incoming) in state.functions_in(from) {
+        let mut new = Some(named(old.name()));
+        if let Some(own) = state.function(&named(old.name())) {
+            let task = state.lesson_of(into).and_then(|class| {
+                let task = class.tasks.iter().find(|task| task.name() == old.name());
+                state.function(task?)
+            });
+            let mut aside = || Some(named(&numbered(old.name(), &mut used)));
+            if is_spare(state, incoming, own, task) {
+                new = None;
+            } else if is_spare(state, own, incoming, task) {
+                moves.push((own.spec.name.clone(), None));
+            } else if is_edited(state, incoming) && !is_edited(state, own) {
+                moves.push((own.spec.name.clone(), aside()));
+            } else {
+                new = aside();
+            }
+        }
+        moves.push((old.clone(), new));
+    }
+    moves
+}
+
+/// Whether the function's owner has written any of it, or has a draft of it.
+fn is_edited(state: &State, function: &Function) -> bool {
+    let name = &function.spec.name;
+    let owner = Actor::User(name.namespace().to_owned());
+    let mut drafts = state
+        .pupil(name.namespace())
+        .into_iter()
+        .flat_map(|pupil| &pupil.drafts);
+    let mut data = function.source.iter().flat_map(|source| source.data.values());
+    function.source.is_none()
+        || function.sources().any(|version| version.by == owner)
+        || data.any(|file| file.by == owner)
+        || drafts.any(|draft| draft.function == name.name())
+}
+
+/// Whether `copy` is untouched, and its code and files all survive in `other` or in the `task`. A teacher may have
+/// changed it while helping the pupil.
+fn is_spare(state: &State, copy: &Function, other: &Function, task: Option<&Function>) -> bool {
+    let kept: Vec<_> = [other]
+        .into_iter()
+        .chain(task)
+        .flat_map(Function::sources)
+        .collect();
+    let survives = copy.sources().all(|version| {
+        // A copy of a task lacks the teacher's files.
+        let has_text = |(path, text)| kept.iter().any(|kept| kept.source.files.get(path) == Some(text));
+        let has_data = |(path, file)| {
+            kept.iter()
+                .any(|kept| kept.data_files().get(&path) == Some(&file))
+        };
+        version.source.files.iter().all(has_text) && version.data_files().into_iter().all(has_data)
+    });
+    survives && !is_edited(state, copy) && state.keys(&copy.spec.name).is_none()
+}

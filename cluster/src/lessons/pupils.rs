@@ -1,0 +1,94 @@
+//! Renames pupils, and remembers their devices.
+
+use std::sync::Arc;
+
+use api::{FunctionName, SessionId, message};
+
+use crate::{
+    functions::Function,
+    lessons::{MAX_DEVICES, Pupil},
+    state::{State, apply::Change, outcome::Refusal},
+};
+
+impl Pupil {
+    /// Remembers a device, and forgets the oldest if there are too many.
+    pub(super) fn add_device(&mut self, device: SessionId) {
+        self.devices.retain(|known| *known != device);
+        self.devices.push(device);
+        self.devices
+            .drain(..self.devices.len().saturating_sub(MAX_DEVICES));
+    }
+}
+
+impl State {
+    /// Returns the functions in `namespace`.
+    pub(super) fn functions_in<'a>(
+        &'a self,
+        namespace: &'a str,
+    ) -> impl Iterator<Item = (&'a FunctionName, &'a Arc<Function>)> {
+        self.functions
+            .iter()
+            .filter(move |(name, _)| name.namespace() == namespace)
+    }
+
+    /// Whether `namespace` belongs to a pupil of the class `code`.
+    pub fn is_pupil_of(&self, code: &str, namespace: &str) -> bool {
+        self.pupil(namespace).is_some_and(|pupil| pupil.lesson == code)
+    }
+
+    /// Returns the title of the class `code`, provided that `namespace` belongs to one of its pupils.
+    ///
+    /// # Errors
+    /// Fails if there is no such class or pupil.
+    pub fn check_pupil(&self, code: &str, namespace: &str) -> Result<String, Refusal> {
+        let class = self.lessons.get(code).ok_or(Refusal::NoSuchLesson)?;
+        if self.is_pupil_of(code, namespace) {
+            Ok(class.title.clone())
+        } else {
+            Err(Refusal::NoSuchPupil(namespace.to_owned()))
+        }
+    }
+}
+
+impl Change<'_> {
+    /// Applies `change` to the pupil who owns `namespace`, if there is one.
+    pub(super) fn with_pupil(&mut self, namespace: &str, change: impl FnOnce(&mut Pupil)) {
+        let stored = self.state.namespaces.get_mut(namespace);
+        if let Some(pupil) = stored.and_then(|stored| Arc::make_mut(stored).pupil.as_mut()) {
+            change(pupil);
+        }
+    }
+
+    /// The old name leaves the activity list, because it may be rude, and deleting the class could no longer find it.
+    pub(crate) fn rename_pupil(&mut self, code: &str, namespace: &str, name: String) -> Result<(), Refusal> {
+        let title = self.state.check_pupil(code, namespace)?;
+        let is_taken = |(other, pupil): (&str, &Pupil)| other != namespace && pupil.name == name;
+        if self.state.pupils(code).any(is_taken) {
+            return Err(Refusal::AlreadyJoined(name));
+        }
+        self.forget_joining(namespace);
+        self.with_pupil(namespace, |pupil| pupil.name = name);
+        let text = message!(
+            "lessons.pupil-renamed",
+            "A pupil in the class {title} was renamed.",
+            title
+        );
+        self.record(None, None, text);
+        Ok(())
+    }
+
+    /// Skips pupils who have been removed in the meantime.
+    pub(crate) fn approve_devices(
+        &mut self,
+        code: &str,
+        devices: Vec<(String, SessionId)>,
+    ) -> Result<(), Refusal> {
+        self.state.lessons.get(code).ok_or(Refusal::NoSuchLesson)?;
+        for (namespace, device) in devices {
+            if self.state.is_pupil_of(code, &namespace) {
+                self.with_pupil(&namespace, |pupil| pupil.add_device(device));
+            }
+        }
+        Ok(())
+    }
+}

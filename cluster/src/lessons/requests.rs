@@ -1,0 +1,144 @@
+//! The pupils of private classes who are waiting to return on a new device.
+//!
+//! Only the leader's memory holds them. A waiting browser repeats its request every few seconds, so a new leader soon has
+//! the same list, with the same ids.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{SessionId, Timestamp, v1};
+
+use crate::{state::State, time::Moment};
+
+/// How long a request lasts without being repeated. Browsers repeat it only once a minute in a hidden tab.
+const EXPIRY: Duration = Duration::from_secs(75);
+
+/// The maximum number of requests per pupil. With the limit on namespaces, this bounds the whole list.
+const MAX_PER_PUPIL: usize = 3;
+
+/// A request to return on a new device.
+#[derive(Clone, Debug)]
+pub struct Request {
+    /// The code of the class.
+    pub code: String,
+    /// The pupil's namespace.
+    pub namespace: String,
+    /// The hash of the device's key.
+    pub device: SessionId,
+    /// The browser, such as "Safari on iPad".
+    pub client: String,
+    /// When the device first asked.
+    pub since: Timestamp,
+}
+
+#[derive(Clone, Debug)]
+struct Entry {
+    request: Request,
+    heard: Moment,
+    is_refused: bool,
+}
+
+/// What a device is told until it is approved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reply {
+    /// The teacher has not decided yet.
+    Wait,
+    /// The teacher has refused it. It may ask again.
+    Refused,
+}
+
+/// The requests, by id.
+#[derive(Clone, Debug, Default)]
+pub struct Requests(BTreeMap<String, Entry>);
+
+impl Requests {
+    /// Adds or renews a request. If the pupil has too many, the one that was heard from least recently is dropped.
+    pub fn ask(&mut self, state: &State, request: Request, now: Moment) -> Reply {
+        self.sweep(state, now);
+        let id = SessionId::from_token(&format!("{} {}", request.namespace, request.device)).to_string();
+        if let Some(entry) = self.0.get_mut(&id) {
+            entry.heard = now;
+            if !entry.is_refused {
+                return Reply::Wait;
+            }
+            self.0.remove(&id);
+            return Reply::Refused;
+        }
+        let others = self
+            .0
+            .iter()
+            .filter(|(_, other)| other.request.namespace == request.namespace);
+        if others.clone().count() >= MAX_PER_PUPIL
+            && let Some((oldest, _)) = others.min_by_key(|(_, other)| other.heard)
+        {
+            let oldest = oldest.clone();
+            self.0.remove(&oldest);
+        }
+        self.0.insert(
+            id,
+            Entry {
+                request,
+                heard: now,
+                is_refused: false,
+            },
+        );
+        Reply::Wait
+    }
+
+    /// Lists the undecided requests in the class `code`, oldest first.
+    pub fn list(&mut self, state: &State, code: &str, now: Moment) -> Vec<v1::JoinRequest> {
+        self.sweep(state, now);
+        let mut open: Vec<_> = self.undecided(code).collect();
+        open.sort_by_key(|(_, entry)| entry.request.since);
+        let view = open.into_iter().filter_map(|(id, Entry { request, .. })| {
+            Some(v1::JoinRequest {
+                id: id.clone(),
+                namespace: request.namespace.clone(),
+                name: state.pupil(&request.namespace)?.name.clone(),
+                device: request.client.clone(),
+                since: request.since.to_rfc3339(),
+            })
+        });
+        view.collect()
+    }
+
+    /// Returns the namespace and the device of each undecided request among `ids`.
+    pub fn devices(
+        &mut self,
+        state: &State,
+        code: &str,
+        ids: &[String],
+        now: Moment,
+    ) -> Vec<(String, SessionId)> {
+        self.sweep(state, now);
+        let chosen = self.undecided(code).filter(|(id, _)| ids.contains(id));
+        chosen
+            .map(|(_, entry)| (entry.request.namespace.clone(), entry.request.device))
+            .collect()
+    }
+
+    /// Refuses the requests with these ids in the class `code`.
+    pub fn refuse(&mut self, code: &str, ids: &[String]) {
+        for (id, entry) in &mut self.0 {
+            entry.is_refused |= entry.request.code == code && ids.contains(id);
+        }
+    }
+
+    fn undecided(&self, code: &str) -> impl Iterator<Item = (&String, &Entry)> {
+        self.0
+            .iter()
+            .filter(move |(_, entry)| entry.request.code == code && !entry.is_refused)
+    }
+
+    /// Drops the requests that have expired, have been approved, or no longer need a decision.
+    fn sweep(&mut self, state: &State, now: Moment) {
+        self.0.retain(|_, Entry { request, heard, .. }| {
+            let pupil = state
+                .pupil(&request.namespace)
+                .filter(|pupil| pupil.lesson == request.code);
+            let class = state.lessons().get(&request.code);
+            now.since(*heard) < EXPIRY
+                && pupil.is_some_and(|pupil| !pupil.devices.contains(&request.device))
+                && class.is_some_and(|class| class.is_private && !class.is_closed)
+        });
+    }
+}

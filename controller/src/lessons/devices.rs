@@ -1,0 +1,120 @@
+//! Recognises pupils' devices in private classes, and lets the teacher approve new ones.
+//!
+//! A device holds a random key in a cookie, and each pupil who may use it has the key's hash.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use api::{SessionId, v1};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, State},
+};
+use cluster::{LessonAction, access::permissions::Permission::Teach, lessons::requests::Requests};
+use http::{HeaderMap, StatusCode};
+
+use super::{Lessons, http::no_such_lesson};
+use crate::{
+    access::auth::{cookies, new_token},
+    http::{Route, SignedIn, Tag, V1Error, get, post, read_json},
+    leader::Bramble,
+};
+
+/// The cookie's name. It starts like the session's, so functions cannot set it, and HTTPS has a separate one.
+const COOKIE: &str = "bramble_session_device";
+
+/// The cookie's lifetime in seconds, which is the most that browsers allow. Joining renews it.
+const LIFETIME_S: u32 = 400 * 24 * 3600;
+
+/// The key of a browser.
+pub(super) struct DeviceKey(String);
+
+impl DeviceKey {
+    /// Returns the key in a request's cookies, or a new one.
+    pub(super) fn of(headers: &HeaderMap) -> Self {
+        let mut keys = cookies(headers).filter_map(|cookie| cookie.strip_prefix(COOKIE)?.strip_prefix('='));
+        let key = keys.find(|key| v1::is_token(key) && key.bytes().all(|byte| byte.is_ascii_graphic()));
+        Self(key.map_or_else(new_token, str::to_owned))
+    }
+
+    pub(super) fn hash(&self) -> SessionId {
+        SessionId::from_token(&self.0)
+    }
+
+    /// Returns the `Set-Cookie` header. Its path keeps the key out of requests to functions.
+    pub(super) fn cookie(&self) -> String {
+        format!(
+            "{COOKIE}={}; Path=/api/v1/join; Max-Age={LIFETIME_S}; HttpOnly; SameSite=Strict",
+            self.0
+        )
+    }
+}
+
+/// The devices that are waiting for approval. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Waiting(Arc<Mutex<Requests>>);
+
+impl Waiting {
+    pub(super) fn requests(&self) -> MutexGuard<'_, Requests> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+pub(super) fn routes() -> Vec<Route<Lessons>> {
+    vec![
+        get("/api/v1/lessons/{code}/requests", Teach, list).doc(
+            Tag::Lessons,
+            "List the pupils who are waiting to return on a new device",
+        ),
+        post("/api/v1/lessons/{code}/requests/approve", Teach, approve)
+            .doc(Tag::Lessons, "Let waiting pupils in, and remember their devices")
+            .describe(|op| op.json_body::<v1::JoinRequestIds>()),
+        post("/api/v1/lessons/{code}/requests/refuse", Teach, refuse)
+            .doc(Tag::Lessons, "Refuse the requests of waiting pupils")
+            .describe(|op| op.json_body::<v1::JoinRequestIds>()),
+    ]
+}
+
+async fn list(
+    State(bramble): State<Bramble>,
+    State(waiting): State<Waiting>,
+    Path(code): Path<String>,
+) -> Result<Json<Vec<v1::JoinRequest>>, V1Error> {
+    let state = bramble.state();
+    state.lessons().get(&code).ok_or_else(no_such_lesson)?;
+    Ok(Json(waiting.requests().list(&state, &code, bramble.clock.now())))
+}
+
+async fn approve(
+    State(bramble): State<Bramble>,
+    State(waiting): State<Waiting>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(code): Path<String>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let v1::JoinRequestIds { ids } = read_json(&body)?;
+    let state = bramble.state();
+    state.lessons().get(&code).ok_or_else(no_such_lesson)?;
+    let devices = waiting
+        .requests()
+        .devices(&state, &code, &ids, bramble.clock.now());
+    drop(state);
+    if !devices.is_empty() {
+        bramble
+            .change(&user, LessonAction::ApproveDevices { code, devices })
+            .await?;
+    }
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn refuse(
+    State(bramble): State<Bramble>,
+    State(waiting): State<Waiting>,
+    Path(code): Path<String>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    let v1::JoinRequestIds { ids } = read_json(&body)?;
+    bramble.state().lessons().get(&code).ok_or_else(no_such_lesson)?;
+    waiting.requests().refuse(&code, &ids);
+    Ok(StatusCode::NO_CONTENT)
+}

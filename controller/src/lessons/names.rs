@@ -1,0 +1,219 @@
+//! Reads pupils' names, compares them, and converts them for use in addresses. Pure.
+
+use api::{Message, message};
+use icu_normalizer::DecomposingNormalizerBorrowed;
+use transport::join::as_it_looks;
+
+/// Longest first name, in characters.
+const MAX_NAME: usize = 30;
+
+/// The maximum length of a name in an address, leaving room for a number after it.
+const MAX_ADDRESS: usize = 40;
+
+/// The maximum number of similar names that are suggested.
+const MAX_SIMILAR: usize = 5;
+
+/// The shortest name in which one different letter is taken for a typo.
+const MIN_FOR_TYPO: usize = 3;
+
+/// Whether two names are the same apart from case and encoding.
+pub(super) fn is_same(one: &str, other: &str) -> bool {
+    folded(one) == folded(other)
+}
+
+/// Returns a name in lower case, with its accents as separate characters.
+fn folded(name: &str) -> String {
+    let name = as_it_looks(name);
+    DecomposingNormalizerBorrowed::new_nfkd()
+        .normalize(&name)
+        .to_lowercase()
+}
+
+/// Returns the `names` that someone who typed `name` may have meant, the closest first.
+pub(super) fn similar<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let mut found: Vec<_> = names
+        .filter_map(|other| Some((distance(name, other)?, other)))
+        .collect();
+    found.sort_unstable();
+    let closest = found.into_iter().take(MAX_SIMILAR);
+    closest.map(|(_, name)| name.to_owned()).collect()
+}
+
+/// Returns 0 for another spelling of a name, 1 for a typo, 2 for a missing surname, and `None` for a different name.
+fn distance(one: &str, other: &str) -> Option<usize> {
+    let (ones, others) = (spellings(one), spellings(other));
+    let pairs = ones.iter().zip(&others);
+    let edits = pairs.filter_map(|(one, other)| {
+        let shorter = one.chars().count().min(other.chars().count());
+        let edits = strsim::osa_distance(one, other);
+        (shorter > 0 && edits <= usize::from(shorter >= MIN_FOR_TYPO)).then_some(edits)
+    });
+    let is_first_name = |short: &[String; 2], long: &str| {
+        let first = long.split([' ', '-']).next().unwrap_or_default();
+        !short[0].is_empty() && spellings(first)[0] == short[0]
+    };
+    let lacks_surname = is_first_name(&ones, other) || is_first_name(&others, one);
+    edits.min().or(lacks_surname.then_some(2))
+}
+
+/// Returns the letters and digits of a name without accents, twice: `Müller` becomes `muller` and `mueller`.
+fn spellings(name: &str) -> [String; 2] {
+    let name = folded(name);
+    ["", "e"].map(|umlaut| {
+        let mut letters = String::new();
+        for letter in name.chars() {
+            match plain(letter) {
+                Some(plain) => letters.push_str(plain),
+                None if letter == '\u{308}' && letters.ends_with(['a', 'o', 'u']) => letters.push_str(umlaut),
+                None if letter.is_alphanumeric() => letters.push(letter),
+                None => {}
+            }
+        }
+        letters
+    })
+}
+
+/// Normalises a first name by removing invisible characters and extra spaces.
+///
+/// # Errors
+/// A sentence for the pupil.
+pub(super) fn read_name(typed: &str) -> Result<String, Message> {
+    let seen: String = typed.chars().filter(|letter| !is_invisible(*letter)).collect();
+    let words: Vec<&str> = seen.split_whitespace().collect();
+    let name = words.join(" ");
+    // These characters only modify or join others.
+    if name
+        .chars()
+        .all(|letter| matches!(letter, '\u{200d}' | '\u{fe0e}' | '\u{fe0f}'))
+    {
+        return Err(message!("lessons.name-missing", "type your first name"));
+    }
+    match name.chars().count() {
+        0..=MAX_NAME => Ok(name),
+        _ => Err(message!(
+            "lessons.name-too-long",
+            "the name is longer than {max} characters; use a shorter one",
+            max = MAX_NAME
+        )),
+    }
+}
+
+/// Returns whether a character is invisible or changes the text direction, which would affect the text around a name.
+fn is_invisible(letter: char) -> bool {
+    (letter.is_control() && !letter.is_whitespace())
+        || matches!(letter, '\u{ad}' | '\u{200b}'..='\u{200c}' | '\u{200e}'..='\u{200f}' | '\u{2028}'..='\u{202e}'
+            | '\u{2060}'..='\u{206f}' | '\u{3164}' | '\u{feff}')
+}
+
+/// Converts a name for use in addresses, so `Zoë B.` becomes `zoe-b`. A name with no usable letters becomes `pupil`.
+pub(super) fn in_address(name: &str) -> String {
+    let mut address = String::new();
+    for letter in name.to_lowercase().chars() {
+        match plain(letter) {
+            Some(letters) => address.push_str(letters),
+            None if letter.is_ascii_alphanumeric() => address.push(letter),
+            // Combining diacritical marks.
+            None if matches!(letter, '\u{300}'..='\u{36f}' | '\'' | '\u{2019}') => {}
+            None if address.is_empty() || address.ends_with('-') => {}
+            None => address.push('-'),
+        }
+    }
+    address.truncate(MAX_ADDRESS);
+    match address.trim_end_matches('-') {
+        "" => "pupil".to_owned(),
+        address => address.to_owned(),
+    }
+}
+
+/// Returns a Latin letter without its diacritics.
+fn plain(letter: char) -> Option<&'static str> {
+    Some(match letter {
+        'à'..='å' | 'ā' | 'ă' | 'ą' => "a",
+        'æ' => "ae",
+        'ç' | 'ć' | 'č' => "c",
+        'ď' | 'đ' | 'ð' => "d",
+        'è'..='ë' | 'ē' | 'ė' | 'ę' | 'ě' => "e",
+        'ğ' => "g",
+        'ì'..='ï' | 'ī' | 'ı' => "i",
+        'ł' => "l",
+        'ñ' | 'ń' | 'ň' => "n",
+        'ò'..='ö' | 'ø' | 'ō' | 'ő' => "o",
+        'œ' => "oe",
+        'ř' => "r",
+        'ß' => "ss",
+        'ś' | 'š' | 'ş' | 'ș' => "s",
+        'ť' | 'ţ' | 'ț' => "t",
+        'þ' => "th",
+        'ù'..='ü' | 'ū' | 'ů' | 'ű' => "u",
+        'ý' | 'ÿ' => "y",
+        'ź' | 'ż' | 'ž' => "z",
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_match_regardless_of_case_and_encoding() {
+        for (one, other) in [("Zoë", "zOe\u{308}"), ("O’Neill", "o'neill"), ("Ａda", "ada")] {
+            assert!(is_same(one, other), "{one}");
+        }
+        assert!(!is_same("Zoë", "Zoe") && !is_same("Ada B", "Ada B."));
+    }
+
+    #[test]
+    fn other_spellings_and_typos_are_suggested() {
+        let class = [
+            "Zoë",
+            "Ada B.",
+            "Jörg Müller",
+            "Christopher",
+            "Jo",
+            "Groß",
+            "Nguyễn",
+            "🦊",
+            "李",
+        ];
+        for (typed, meant) in [
+            ("Zoe", "Zoë"),
+            ("Ada B", "Ada B."),
+            ("ada", "Ada B."),
+            ("Joerg Mueller", "Jörg Müller"),
+            ("Jorg Muller", "Jörg Müller"),
+            ("Chirstopher", "Christopher"),
+            ("Christopher Smith", "Christopher"),
+            ("Gross", "Groß"),
+            ("Nguyen", "Nguyễn"),
+        ] {
+            assert_eq!(similar(typed, class.into_iter()), [meant], "{typed}");
+        }
+        for typed in ["Ben", "Bo", "🐼", "王", "Christine"] {
+            assert_eq!(similar(typed, class.into_iter()), [""; 0], "{typed}");
+        }
+        assert_eq!(similar("Zoe", ["Joe", "Zoë"].into_iter()), ["Zoë", "Joe"]);
+    }
+
+    #[test]
+    fn names_keep_only_visible_characters() {
+        for (typed, name) in [
+            ("  Ada \n Lovelace ", "Ada Lovelace"),
+            ("\u{202e}Ada\u{200b}", "Ada"),
+            ("👩\u{200d}🚀", "👩\u{200d}🚀"),
+        ] {
+            assert_eq!(read_name(typed).as_deref(), Ok(name));
+        }
+        for empty in ["", "  ", "\u{200b}", "\u{200d}\u{fe0f}"] {
+            assert!(read_name(empty).unwrap_err().contains("first name"), "{empty:?}");
+        }
+        assert!(read_name(&"ä".repeat(30)).is_ok());
+        assert!(read_name(&"a".repeat(31)).unwrap_err().contains("30"));
+    }
+
+    #[test]
+    fn the_longest_name_leaves_room_for_a_number() {
+        let address = in_address(&"ß".repeat(30));
+        assert!(api::FunctionName::new("hello", &format!("{address}-{}", u32::MAX)).is_ok());
+    }
+}
