@@ -2,7 +2,7 @@
 
 import { t } from "../texts.js";
 
-/** @typedef {{ at: string, ok: boolean, error?: string, file?: string, line?: number }} Run */
+/** @typedef {{ at: number, ok: boolean, error?: string, file?: string, line?: number }} Run */
 /** @typedef {{ last_run?: Run, checks?: { passed: number, total: number, outdated?: boolean } }} Result */
 /** @typedef {Record<string, Record<string, Result>>} Results By namespace, and then by function. */
 /**
@@ -49,7 +49,7 @@ export function workOf(lesson, namespace, functions, results) {
  * @returns {Work | undefined}
  */
 export function latest(work) {
-  const time = (/** @type {Work} */ fn) => new Date(fn.last_run?.at ?? 0).getTime();
+  const time = (/** @type {Work} */ fn) => fn.last_run?.at ?? 0;
   const urgency = ["failing", "stuck", "working", "not_started"];
   const newestFirst = [...work].sort((a, b) => time(b) - time(a));
   return newestFirst.filter((fn, at) => at === 0 || !fn.last_run).sort((a, b) => urgency.indexOf(a.stage) - urgency.indexOf(b.stage))[0];
