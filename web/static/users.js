@@ -70,7 +70,7 @@ function row(user) {
       places.hear(now.namespaces ? now.namespaces.join(", ") || NONE : "");
       arrange();
       if (now.has_password) say(about, classOf(now.name) ? `${now.name} · ${rights(now)}` : rights(now));
-      else say(about, classOf(now.name) ? t("users.pupil") : t("users.without_password", { rights: rights(now) }));
+      else say(about, classOf(now.name) ? "" : t("users.without_password", { rights: rights(now) }));
       say(username, classOf(now.name) ? t("users.username", { name: now.name }) : "");
     },
   };

@@ -2,7 +2,7 @@
 
 import { t } from "../texts.js";
 
-/** @typedef {{ at: number, ok: boolean, error?: string, file?: string, line?: number }} Run */
+/** @typedef {{ at: number, ok: boolean, error?: string, file?: string, line?: number, outdated?: boolean }} Run */
 /** @typedef {{ last_run?: Run, checks?: { passed: number, total: number, outdated?: boolean } }} Result */
 /** @typedef {Record<string, Record<string, Result>>} Results By namespace, and then by function. */
 /**
@@ -21,7 +21,7 @@ export const STAGES = /** @type {const} */ (["failing", "stuck", "not_started", 
  * @returns {Work["stage"]}
  */
 function stageOf(fn, isSuspended) {
-  if (fn.last_run ? !fn.last_run.ok : fn.status === "failing" || fn.error) return "failing";
+  if (fn.last_run ? !fn.last_run.ok && !fn.last_run.outdated : fn.status === "failing" || fn.error) return "failing";
   if (fn.status === "waiting" && !isSuspended) return "stuck";
   return fn.last_run || fn.checks || fn.invocationCount ? "working" : "not_started";
 }
@@ -60,6 +60,7 @@ export function latest(work) {
  * @param {Work} fn
  */
 export function outcomeOf({ stage, last_run: run, error, sentence }) {
+  if (stage === "working" && run?.outdated) return t("lessons.changed");
   if (stage === "working") return run ? t("lessons.ran") : t("lessons.called");
   if (stage === "not_started") return t("lessons.not_run");
   if (stage === "stuck") return t("lessons.cannot_run", { reason: sentence.replaceAll("`", "") });
@@ -67,6 +68,12 @@ export function outcomeOf({ stage, last_run: run, error, sentence }) {
   if (run?.line) return t("lessons.error_in_line", { line: run.line, reason });
   return reason ? t("lessons.error", { reason }) : t("lessons.error_unknown");
 }
+
+/**
+ * Returns the file and line of the last run's error, unless the code has changed since.
+ * @param {Work} fn
+ */
+export const errorPlace = ({ last_run: run }) => (run?.file && run.line && !run.outdated ? { file: run.file, line: run.line } : undefined);
 
 /**
  * Returns "3 of 4 checks", or an empty string if the function has not been checked.

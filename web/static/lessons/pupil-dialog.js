@@ -8,7 +8,7 @@ import { compare } from "../lists/sort.js";
 import { t } from "../texts.js";
 import { shownClass } from "./classes.js";
 import { RUNTIMES, changeClass, classPath, part, riskyButton } from "./parts.js";
-import { checksOf, hasPassed, outcomeOf } from "./progress.js";
+import { checksOf, errorPlace, hasPassed, outcomeOf } from "./progress.js";
 
 /** @typedef {import("./progress.js").Work} Work */
 /** @typedef {import("./tiles.js").Seat} Seat */
@@ -25,8 +25,8 @@ let opened;
  */
 export function addressOf(fn) {
   if (!RUNTIMES.includes(fn.image)) return pageOf(fn);
-  const { line, file } = fn.last_run ?? {};
-  return `${pageOf(fn)}/code${file && line ? `#line=${encodeURIComponent(file)}:${line}` : ""}`;
+  const place = errorPlace(fn);
+  return `${pageOf(fn)}/code${place ? `#line=${encodeURIComponent(place.file)}:${place.line}` : ""}`;
 }
 
 const showWork = list(part("pupil-work"), (/** @type {Work} */ fn) => `${fn.namespace}/${fn.name}`, (/** @type {Work} */ { name }) => {

@@ -67,7 +67,7 @@ function show() {
   const lesson = shownClass();
   $("newcomer").hidden = Boolean(lesson) && !isCreating;
   set($("new-class"), "aria-expanded", String(isCreating));
-  for (const id of ["lessons", "new-class", "tally", "lesson"]) $(id).hidden = !lesson;
+  for (const id of ["lessons", "new-class", "tally", "to-tasks", "lesson"]) $(id).hidden = !lesson;
   $("task-field").hidden = !lesson?.tasks?.length;
   for (const showGroup of groups) showGroup(classes);
   if (!lesson) {

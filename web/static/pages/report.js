@@ -5,7 +5,7 @@ import { Refusal, get, may } from "../api.js";
 import { h, say } from "../dom.js";
 import { onClasses, refreshClasses, shownClass } from "../lessons/classes.js";
 import { RUNTIMES, classPath, offerDownload, part } from "../lessons/parts.js";
-import { checksOf, outcomeOf, workOf } from "../lessons/progress.js";
+import { checksOf, errorPlace, outcomeOf, workOf } from "../lessons/progress.js";
 import { offerTasks, taskTitle } from "../lessons/task-choice.js";
 import { choice } from "../lists/choice.js";
 import { compare } from "../lists/sort.js";
@@ -42,7 +42,7 @@ async function loadFiles(all) {
  */
 function program(lesson, fn) {
   const title = taskTitle(lesson, fn.name);
-  const run = fn.last_run;
+  const place = errorPlace(fn);
   const isHandler = (/** @type {string} */ file) => file.startsWith("handler.");
   // A task's instructions are the same for everyone.
   const files = Object.entries(fn.files ?? {}).filter(([file]) => !title || file !== "README.md")
@@ -52,7 +52,7 @@ function program(lesson, fn) {
     h("p", { class: fn.stage === "failing" ? "problem" : "faint" }, `${fn.name} ${outcomeOf(fn)}`),
     h("p", { class: "problem" }, fn.problem),
     files.flatMap(([file, text]) => {
-      const marked = (run?.file ? run.file === file : isHandler(file)) && run?.line;
+      const marked = place?.file === file && place.line;
       const lines = text.trimEnd().split(/\r?\n/).map((line, at) => h(at + 1 === marked ? "mark" : "span", null, line));
       return [h("h4", null, file), h("pre", null, lines)];
     }),
@@ -96,9 +96,9 @@ async function report(lesson) {
     select.hidden = part("summary").hidden = !all.length;
     part("summary").replaceChildren(summary(lesson, pupils, only ? [only] : all));
     // Tasks come first, in the order in which they were handed out.
-    const place = (/** @type {Work} */ { name }) => (all.includes(name) ? all.indexOf(name) : all.length);
+    const rank = (/** @type {Work} */ { name }) => (all.includes(name) ? all.indexOf(name) : all.length);
     part("work").replaceChildren(...pupils.map(({ name, namespace, work }) => {
-      const shown = work.filter((fn) => !only || fn.name === only).sort((a, b) => place(a) - place(b) || compare(a.name, b.name));
+      const shown = work.filter((fn) => !only || fn.name === only).sort((a, b) => rank(a) - rank(b) || compare(a.name, b.name));
       return h("section", { id: `work-${namespace}`, class: "card" },
         h("h2", null, h("bdi", null, name), " ", h("span", { class: "faint" }, lesson.title)),
         shown.length ? shown.map((fn) => program(lesson, fn)) : h("p", { class: "faint" }, t("report.nothing")));
