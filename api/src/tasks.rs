@@ -1,7 +1,10 @@
 //! Tasks: functions that a teacher hands out with instructions and checks (docs/teaching/tasks.md).
 
-use crate::{FunctionSpec, Message, message, source::Source};
-use toml::de::{DeTable, DeValue};
+mod checks;
+
+pub use checks::{Check, checks};
+
+use crate::{FunctionSpec, source::Source};
 
 /// The annotation that makes a function a task, if its value is `true`.
 pub const ANNOTATION: &str = "bramble.task";
@@ -15,24 +18,17 @@ pub const TEACHER_FOLDER: &str = "teacher/";
 /// The file with the checks.
 pub const CHECKS_FILE: &str = "teacher/checks.toml";
 
-/// One check of a pupil's program. It has an expected output, assertions, or both.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Check {
-    /// What it checks, in words for pupils.
-    pub name: String,
-    /// The lines that the program reads.
-    pub input: String,
-    /// The expected output.
-    pub output: Option<String>,
-    /// Python statements that run after the program, with its variables.
-    pub python: Option<String>,
-}
-
-/// Whether the function with `spec` is a task.
+/// Whether the function with `spec` is marked as a task.
 pub fn is_task(spec: &FunctionSpec) -> bool {
     spec.annotations
         .get(ANNOTATION)
-        .is_some_and(|value| value == "true")
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+}
+
+/// Whether `path` is in the teacher's folder. Case is ignored, so that `Teacher/` does not give the answer away.
+pub fn is_for_teacher(path: &str) -> bool {
+    path.get(..TEACHER_FOLDER.len())
+        .is_some_and(|start| start.eq_ignore_ascii_case(TEACHER_FOLDER))
 }
 
 /// Returns the model answer, which replaces the handler: `teacher/answer.py` for `handler.py`.
@@ -44,41 +40,18 @@ pub fn answer(source: &Source) -> Option<&str> {
         .map(String::as_str)
 }
 
-/// Reads a task's checks.
-///
-/// # Errors
-/// A message that names the mistake.
-pub fn checks(source: &Source) -> Result<Vec<Check>, Message> {
-    let text = source.files.get(CHECKS_FILE).map_or("", String::as_str);
-    let table = DeTable::parse(text).map_err(|error| {
-        message!(
-            "tasks.checks-invalid",
-            "{file} is not valid TOML: {error}",
-            file = CHECKS_FILE,
-            error = error.message()
-        )
-    })?;
-    let entries = table
-        .get_ref()
-        .get("check")
-        .and_then(|list| list.get_ref().as_array());
-    let read = |entry: &DeValue<'_>| {
-        let field = |key: &str| {
-            entry
-                .get(key)
-                .and_then(|value| value.get_ref().as_str())
-                .map(str::to_owned)
-        };
-        Check {
-            name: field("name").unwrap_or_default(),
-            input: field("input").unwrap_or_default(),
-            output: field("output"),
-            python: field("python"),
-        }
-    };
-    Ok(entries
-        .into_iter()
-        .flatten()
-        .map(|entry| read(entry.get_ref()))
-        .collect())
+/// Returns the instructions, as Markdown.
+pub fn instructions(source: &Source) -> &str {
+    let mut files = source.files.iter();
+    let found = files.find(|(path, _)| path.eq_ignore_ascii_case(INSTRUCTIONS_FILE));
+    found.map_or("", |(_, text)| text.trim_start_matches('\u{feff}'))
+}
+
+/// Returns the files that pupils start with. The instructions stay with the task, where the teacher can still edit them.
+pub fn starter(source: &Source) -> Source {
+    let mut starter = source.clone();
+    starter
+        .files
+        .retain(|path, _| !is_for_teacher(path) && !path.eq_ignore_ascii_case(INSTRUCTIONS_FILE));
+    starter
 }

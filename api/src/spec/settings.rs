@@ -7,7 +7,7 @@ use text::duration;
 
 use super::{MAX_INFLIGHT, MAX_REPLICAS, SpecError, USER, ZERO_DURATION};
 use crate::{
-    Message, devices, gateway::PUBLIC, message, namespaces, schedule::MISSED_RUNS, suggest::nearest,
+    Message, devices, gateway::PUBLIC, message, namespaces, schedule::MISSED_RUNS, suggest::nearest, tasks,
 };
 
 /// The expected format of a setting.
@@ -37,7 +37,8 @@ const LABELS: [(&str, Form); 10] = [
     (PUBLIC, Form::Switch),
 ];
 
-const ANNOTATIONS: [(&str, Form); 6] = [
+const ANNOTATIONS: [(&str, Form); 7] = [
+    (tasks::ANNOTATION, Form::Switch),
     (MISSED_RUNS, Form::MissedRuns),
     (USER, Form::Count),
     ("com.openfaas.retry.attempts", Form::Count),

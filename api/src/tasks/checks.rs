@@ -1,0 +1,251 @@
+//! Reads `teacher/checks.toml`. It is read strictly, because a mistyped key would otherwise let every program pass.
+
+use toml::{
+    Spanned,
+    de::{DeTable, DeValue},
+};
+
+use super::CHECKS_FILE;
+use crate::{
+    Message, message,
+    source::{Runtime, Source},
+    suggest::nearest,
+};
+
+/// The maximum number of checks per task. Each one runs the program again.
+const MAX_CHECKS: usize = 20;
+
+/// The maximum size of the file, in bytes.
+const MAX_BYTES: usize = 32 << 10;
+
+/// The maximum length of a check's name, in characters.
+const MAX_NAME: usize = 100;
+
+/// The keys of a check.
+const KEYS: [&str; 4] = ["name", "input", "output", "python"];
+
+/// One check of a pupil's program. It has an expected output, assertions, or both.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Check {
+    /// What it checks, in words for pupils.
+    pub name: String,
+    /// The lines that the program reads.
+    pub input: String,
+    /// The expected output.
+    pub output: Option<String>,
+    /// Python statements that run after the program, with its variables.
+    pub python: Option<String>,
+}
+
+/// A mistake, and its byte offset in the file.
+type Mistake = (usize, Message);
+
+/// Reads a task's checks. A task without the file has none.
+///
+/// # Errors
+/// A message that names the first mistake and its line.
+pub fn checks(source: &Source) -> Result<Vec<Check>, Message> {
+    if let Some(path) = source.files.keys().find(|path| is_misnamed(path)) {
+        return Err(message!(
+            "tasks.checks-misnamed",
+            "the checks must be in {file}; rename {path}",
+            file = CHECKS_FILE,
+            path
+        ));
+    }
+    let text = source.files.get(CHECKS_FILE).map_or("", String::as_str);
+    if text.len() > MAX_BYTES {
+        return Err(message!(
+            "tasks.checks-too-large",
+            "{file} is larger than {limit} KB; use shorter inputs and outputs",
+            file = CHECKS_FILE,
+            limit = MAX_BYTES >> 10
+        ));
+    }
+    let text = text.trim_start_matches('\u{feff}');
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    read_all(&text, source.runtime).map_err(|(offset, problem)| {
+        message!(
+            "tasks.checks-mistake",
+            "{file}, line {line}: {problem}",
+            file = CHECKS_FILE,
+            line = text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1,
+            problem
+        )
+    })
+}
+
+/// Whether `path` was probably meant to be the file with the checks.
+fn is_misnamed(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path).to_ascii_lowercase();
+    path != CHECKS_FILE && ["checks.toml", "check.toml"].contains(&name.trim_end_matches(".txt"))
+}
+
+fn read_all(text: &str, runtime: Runtime) -> Result<Vec<Check>, Mistake> {
+    let file = DeTable::parse(text).map_err(|error| {
+        let problem = message!(
+            "tasks.checks-syntax",
+            "invalid TOML ({error}); write values in straight quotes, as in output = \"Hello\"",
+            error = error.message()
+        );
+        (error.span().map_or(0, |span| span.start), problem)
+    })?;
+    let mut checks = Vec::new();
+    for (key, value) in file.get_ref() {
+        let list = value.get_ref().as_array().filter(|_| key.get_ref() == "check");
+        for entry in list.ok_or_else(|| (key.span().start, heading_needed()))? {
+            if checks.len() == MAX_CHECKS {
+                let problem = message!(
+                    "tasks.checks-too-many",
+                    "a task can have up to {limit} checks; remove some, or split the task",
+                    limit = MAX_CHECKS
+                );
+                return Err((entry.span().start, problem));
+            }
+            checks.push(read_one(entry, runtime)?);
+        }
+    }
+    Ok(checks)
+}
+
+fn heading_needed() -> Message {
+    message!(
+        "tasks.checks-heading",
+        "each check must start with the line [[check]]"
+    )
+}
+
+fn read_one(entry: &Spanned<DeValue<'_>>, runtime: Runtime) -> Result<Check, Mistake> {
+    let start = entry.span().start;
+    let table = entry.get_ref().as_table();
+    let mut check = Check::default();
+    for (key, value) in table.ok_or_else(|| (start, heading_needed()))? {
+        let (offset, key): (usize, &str) = (key.span().start, key.get_ref());
+        let text = value.get_ref().as_str().map(str::to_owned).ok_or_else(|| {
+            let problem = message!(
+                "tasks.checks-not-text",
+                "{key} must be text; put it in quotes, or in triple quotes if it has several lines",
+                key
+            );
+            (offset, problem)
+        });
+        match key {
+            "name" => text?.trim().clone_into(&mut check.name),
+            "input" => check.input = text?,
+            "output" => check.output = Some(text?),
+            "python" if runtime == Runtime::Python => {
+                check.python = Some(text?).filter(|code| !code.trim().is_empty());
+            }
+            "python" => {
+                let problem = message!(
+                    "tasks.checks-not-python",
+                    "Python assertions cannot check a {runtime} program; use input and output",
+                    runtime
+                );
+                return Err((offset, problem));
+            }
+            _ => return Err((offset, unknown(key))),
+        }
+    }
+    if !(1..=MAX_NAME).contains(&check.name.chars().count()) {
+        let problem = message!(
+            "tasks.checks-name",
+            "this check needs a name of up to {limit} characters, as in name = \"Greets Ada\"",
+            limit = MAX_NAME
+        );
+        return Err((start, problem));
+    }
+    if check.output.is_none() && check.python.is_none() {
+        let problem = message!(
+            "tasks.checks-empty",
+            "this check has nothing to check; add output or python"
+        );
+        return Err((start, problem));
+    }
+    Ok(check)
+}
+
+fn unknown(key: &str) -> Message {
+    match nearest(&key.to_lowercase(), &KEYS.map(str::to_owned)) {
+        Some(meant) => message!(
+            "tasks.checks-key-mistyped",
+            "unknown key `{key}`; did you mean `{meant}`?",
+            key,
+            meant
+        ),
+        None => message!(
+            "tasks.checks-key-unknown",
+            "unknown key `{key}`; use name, input, output or python",
+            key
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GREETS: &str = "[[check]]\nname = 'Greets'\ninput = '''\nAda\nBen\n'''\noutput = 'Hello'\n";
+
+    fn read(runtime: Runtime, path: &str, text: &str) -> Result<Vec<Check>, Message> {
+        let files = [(path.to_owned(), text.to_owned())].into();
+        checks(&Source { runtime, files })
+    }
+
+    #[test]
+    fn checks_are_read_however_an_editor_saved_them() {
+        let expected = Check {
+            name: "Greets".to_owned(),
+            input: "Ada\nBen\n".to_owned(),
+            output: Some("Hello".to_owned()),
+            python: None,
+        };
+        let notepad = format!("\u{feff}{}", GREETS.replace('\n', "\r\n"));
+        for text in [GREETS, &notepad] {
+            assert_eq!(
+                read(Runtime::Shell, CHECKS_FILE, text),
+                Ok(vec![expected.clone()])
+            );
+        }
+        assert_eq!(read(Runtime::Python, "handler.py", ""), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn a_mistake_is_reported_with_its_line_and_a_fix() {
+        for (rest, expected) in [
+            (
+                "ouput = 'x'",
+                "line 8: unknown key `ouput`; did you mean `output`?",
+            ),
+            ("expected = 4", "line 8: unknown key `expected`; use name,"),
+            (
+                "[[check]]\nname = 'a'\noutput = 4",
+                "line 10: output must be text",
+            ),
+            (
+                "[[check]]\nname = 'a'\npython = ' '",
+                "line 8: this check has nothing",
+            ),
+            ("[[check]]\noutput = ''", "line 8: this check needs a name"),
+            ("[[checks]]", "line 8: each check must start with"),
+            ("python = “x”", "line 8: invalid TOML"),
+            (&GREETS.repeat(MAX_CHECKS), "line 141: a task can have up to 20"),
+            (&"#".repeat(MAX_BYTES), "larger than 32 KB"),
+        ] {
+            let problem = read(Runtime::Python, CHECKS_FILE, &format!("{GREETS}{rest}")).unwrap_err();
+            assert!(problem.contains(expected), "{problem}");
+        }
+    }
+
+    #[test]
+    fn checks_that_would_never_run_are_a_mistake() {
+        let assertion = format!("{GREETS}python = 'assert x'");
+        assert!(read(Runtime::Python, CHECKS_FILE, &assertion).is_ok());
+        let problem = read(Runtime::JavaScript, CHECKS_FILE, &assertion).unwrap_err();
+        assert!(problem.contains("cannot check a JavaScript program"), "{problem}");
+        for path in ["checks.toml", "Teacher/checks.toml", "teacher/checks.toml.txt"] {
+            let problem = read(Runtime::Python, path, GREETS).unwrap_err();
+            assert!(problem.ends_with(&format!("rename {path}")), "{problem}");
+        }
+    }
+}
