@@ -76,6 +76,9 @@ pub struct PauseLesson {
 pub struct CopyFunction {
     /// The function whose source code is copied to each pupil, as `name.namespace`.
     pub function: FunctionName,
+    /// Whether to raise the class's quota by five functions first. Only for tasks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub raise_quota: bool,
 }
 
 /// Response to POST `/api/v1/lessons/{code}/copy`.
@@ -86,6 +89,10 @@ pub struct Copied {
     /// The pupils whose function was left unchanged, because they edited an earlier copy or created one with the same
     /// name.
     pub kept: Vec<String>,
+    /// For a task, the pupils who already had a function of their own with its name. They are not in `kept`, and get the task
+    /// once that function is deleted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unrelated: Vec<String>,
     /// The pupils for whom copying failed, each with the reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub refused: BTreeMap<String, String>,

@@ -112,6 +112,8 @@ impl Change<'_> {
         self.state.functions.remove(name);
         self.state.totals.remove(name);
         self.state.kv.remove(name);
+        self.forget_task(name);
+        self.remove_drafts(name, |_| true);
         let queue = &self.state.queue;
         if queue.fired.contains_key(name) || queue.restoring.contains_key(name) {
             let queue = self.queue();

@@ -10,11 +10,15 @@ pub mod progress;
 mod pupils;
 pub mod requests;
 mod settings;
+pub mod tasks;
 #[cfg(test)]
 mod tests;
 pub mod view;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use api::{FunctionName, Quota, SessionId, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -89,12 +93,18 @@ pub struct Pupil {
     /// The latest results, by the function's short name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub progress: BTreeMap<String, Arc<Progress>>,
+    /// The short names of the tasks that the pupil has received, so that a deleted copy does not come back.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub tasks: BTreeSet<String>,
 }
 
 impl Pupil {
     /// Whether earlier releases would lose a part of it.
     pub(crate) fn needs_0_8(&self) -> bool {
-        !self.devices.is_empty() || !self.drafts.is_empty() || !self.progress.is_empty()
+        !self.devices.is_empty()
+            || !self.drafts.is_empty()
+            || !self.progress.is_empty()
+            || !self.tasks.is_empty()
     }
 }
 

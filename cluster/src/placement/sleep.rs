@@ -46,6 +46,7 @@ impl State {
     /// Returns the idle time after which a function with `spec` goes to sleep, or `None` if it keeps running.
     pub fn idle_limit(&self, spec: &FunctionSpec) -> Option<Duration> {
         let sleeps_by_default = match Mobility::of(spec) {
+            _ if self.is_task(spec) => true,
             Mobility::Free => self.is_in_lesson(spec.name.namespace()),
             // It may be blinking a light or watching a button between calls.
             Mobility::DeviceBound => false,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
     AccessAction, AppAction, BackupAction, DraftAction, FunctionAction, KvAction, LeaderAction, LessonAction,
-    NodeAction, PackageAction, PlacementAction, QueueAction, SettingsAction, UpdateAction,
+    NodeAction, PackageAction, PlacementAction, QueueAction, SettingsAction, TaskAction, UpdateAction,
     roles::Requirement,
     state::{
         State,
@@ -120,6 +120,7 @@ actions! {
     Placement(PlacementAction),
     Queue(QueueAction),
     Settings(SettingsAction),
+    Task(TaskAction),
     Update(UpdateAction),
 }
 

@@ -22,17 +22,21 @@ pub(super) async fn serve(bramble: Bramble, request: NodeRequest) -> Response {
     // A node that has rolled back would run the code without its data files.
     let node = state.nodes().get(&from);
     let is_old = node.is_some_and(|node| Release::of(&node.facts.version) < Release::V0_8);
-    match granted(&state, from, &question.function).filter(|found| !is_old || found.data.is_empty()) {
-        Some(found) => encode(&SourceAnswer {
-            version: found.version,
-            source: found.source.as_ref().clone(),
-            packages: state
-                .packages()
-                .lock_of(&found.source)
-                .map(|(_, lock)| lock.targets.clone()),
-            data: found.data_files(),
-        })
-        .into_response(),
-        None => StatusCode::NOT_FOUND.into_response(),
+    let Some(found) = granted(&state, from, &question.function) else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    let lock = state.packages().lock_of(&found.source);
+    let mut answer = SourceAnswer {
+        version: found.version,
+        source: found.source.as_ref().clone(),
+        packages: lock.map(|(_, lock)| lock.targets.clone()),
+        data: found.data_files(),
+    };
+    let is_sent = |path: &str| !state.is_withheld(&question.function, path);
+    answer.source.files.retain(|path, _| is_sent(path));
+    answer.data.retain(|path, _| is_sent(path));
+    if is_old && !answer.data.is_empty() {
+        return StatusCode::NOT_FOUND.into_response();
     }
+    encode(&answer).into_response()
 }

@@ -239,7 +239,7 @@ async fn copy(
     Path(code): Path<String>,
     body: Bytes,
 ) -> Result<Json<v1::Copied>, V1Error> {
-    let v1::CopyFunction { function: name } = read_json(&body)?;
+    let v1::CopyFunction { function: name, .. } = read_json(&body)?;
     let state = bramble.state();
     if !state.lessons().contains_key(&code) {
         return Err(no_such_lesson().into());

@@ -25,8 +25,12 @@ pub(in crate::packages) async fn serve(packages: Packages, request: NodeRequest)
     let (from, path) = (request.from, request.rest);
     let (function, sha256) = path.split_once('/').ok_or(StatusCode::NOT_FOUND)?;
     let function: FunctionName = function.parse().map_err(|_| StatusCode::NOT_FOUND)?;
-    let is_granted = granted(&packages.bramble.state(), from, &function)
-        .is_some_and(|source| source.data.values().any(|stored| stored.file.sha256 == sha256));
+    let state = packages.bramble.state();
+    let is_granted = granted(&state, from, &function).is_some_and(|source| {
+        let mut files = source.data.iter();
+        files.any(|(path, stored)| stored.file.sha256 == sha256 && !state.is_withheld(&function, path))
+    });
+    drop(state);
     if !is_granted {
         return Err(StatusCode::NOT_FOUND);
     }

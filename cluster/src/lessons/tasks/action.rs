@@ -1,0 +1,89 @@
+//! The actions that hand out and withdraw tasks.
+
+use std::fmt;
+
+use api::FunctionName;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    roles::{Permission, Requirement},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+};
+
+/// A task, and the pupils whose shares have room for a copy. `apply` skips a pupil who can no longer take it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Delivery {
+    /// The teacher's function.
+    pub task: FunctionName,
+    /// The pupils' namespaces.
+    pub pupils: Vec<String>,
+}
+
+/// A change to the tasks of a class.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TaskAction {
+    /// Add a task to a class, or hand it out again. The class's other pupils are then owed a copy.
+    HandOutTask {
+        /// The code of the class.
+        code: String,
+        /// The task, and the pupils who get it at once.
+        delivery: Delivery,
+        /// The number of functions that the quotas of the class and its pupils are raised to first.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        quota: Option<u32>,
+    },
+    /// Give pupils the copies that they are owed.
+    DeliverTasks {
+        /// The copies.
+        deliveries: Vec<Delivery>,
+    },
+    /// Take a task off a class's list. The pupils keep their copies.
+    WithdrawTask {
+        /// The code of the class.
+        code: String,
+        /// The teacher's function.
+        task: FunctionName,
+    },
+}
+
+impl FeatureAction for TaskAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        match self {
+            Self::HandOutTask {
+                code,
+                delivery,
+                quota,
+            } => change.hand_out_task(&code, &delivery, quota),
+            Self::DeliverTasks { deliveries } => {
+                for delivery in &deliveries {
+                    change.deliver_task(delivery, false);
+                }
+                Ok(())
+            }
+            Self::WithdrawTask { code, task } => change.withdraw_task(&code, &task),
+        }
+    }
+
+    fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
+        Requirement::global(Permission::Teach)
+    }
+
+    fn first_release(&self) -> Release {
+        Release::V0_8
+    }
+
+    fn takes_space(&self) -> bool {
+        !matches!(self, Self::WithdrawTask { .. })
+    }
+}
+
+impl fmt::Display for TaskAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::HandOutTask { delivery, .. } => write!(f, "hand out the task {}", delivery.task),
+            Self::DeliverTasks { deliveries } => write!(f, "deliver {} tasks", deliveries.len()),
+            Self::WithdrawTask { task, .. } => write!(f, "withdraw the task {task}"),
+        }
+    }
+}

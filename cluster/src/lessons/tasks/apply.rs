@@ -1,0 +1,192 @@
+//! State transitions for tasks.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use api::{FunctionName, FunctionSpec, message};
+
+use super::{Delivery, Holding, MAX_TASKS};
+use crate::{
+    functions::{
+        Function,
+        data::{FileChanges, StoredFile},
+        source::SourceVersion,
+    },
+    lessons::Pupil,
+    state::{
+        apply::{Change, Limits},
+        command::Expect,
+        outcome::Refusal,
+    },
+};
+
+impl Change<'_> {
+    pub(super) fn hand_out_task(
+        &mut self,
+        code: &str,
+        delivery: &Delivery,
+        quota: Option<u32>,
+    ) -> Result<(), Refusal> {
+        let task = &delivery.task;
+        if self.state.task(task).is_none() {
+            return Err(Refusal::NoSuchFunction(task.clone()));
+        }
+        let lesson = self.state.lessons.get_mut(code).ok_or(Refusal::NoSuchLesson)?;
+        match lesson.tasks.iter().find(|other| other.name() == task.name()) {
+            Some(other) if other == task => {}
+            Some(other) => {
+                return Err(Refusal::Quota(message!(
+                    "tasks.name-taken",
+                    "this class already has a task with the same name, {other}; withdraw it first",
+                    other
+                )));
+            }
+            None if lesson.tasks.len() >= MAX_TASKS => {
+                return Err(Refusal::Quota(message!(
+                    "tasks.too-many",
+                    "a class can have up to {limit} tasks; withdraw some first",
+                    limit = MAX_TASKS
+                )));
+            }
+            None => Arc::make_mut(lesson).tasks.push(task.clone()),
+        }
+        // `None` is unlimited as a quota, and no change as a request.
+        let raised = |before: Option<u32>| before.and(before.max(quota));
+        let lesson = Arc::make_mut(lesson);
+        lesson.quota.functions = raised(lesson.quota.functions);
+        let lesson = lesson.clone();
+
+        let pupils = self.state.pupils(code).map(|(name, _)| name.to_owned());
+        for name in pupils.collect::<Vec<_>>() {
+            let Some(namespace) = self.state.namespaces.get_mut(&name).map(Arc::make_mut) else {
+                continue;
+            };
+            namespace.quota.functions = raised(namespace.quota.functions);
+            // A pupil who has deleted this task is owed it again. Other entries go once they no longer matter.
+            if let Some(pupil) = &mut namespace.pupil {
+                pupil.tasks.retain(|received| {
+                    let mut others = lesson.tasks.iter().filter(|other| *other != task);
+                    others.any(|other| other.name() == received)
+                        || FunctionName::new(received, &name)
+                            .is_ok_and(|copy| self.state.functions.contains_key(&copy))
+                });
+            }
+        }
+        self.deliver_task(delivery, true);
+        let text = message!(
+            "tasks.handed-out",
+            "The task {task} was handed out to the class {title}.",
+            task,
+            title = lesson.title
+        );
+        self.record(Some(task.clone()), None, text);
+        Ok(())
+    }
+
+    /// Gives the pupils a copy, unless that would replace their work. Only `again` serves those who have had one before.
+    pub(super) fn deliver_task(&mut self, delivery: &Delivery, again: bool) {
+        let Some(starter) = self.state.task(&delivery.task).map(|task| task.starter()) else {
+            return;
+        };
+        let name = delivery.task.name();
+        self.limits = Limits::Admitted { source_bytes: None };
+        for pupil in &delivery.pupils {
+            let lesson = self.state.lesson_of(pupil);
+            let is_owed = lesson.is_some_and(|lesson| lesson.tasks.contains(&delivery.task))
+                && (again
+                    || self
+                        .state
+                        .pupil(pupil)
+                        .is_some_and(|its| !its.tasks.contains(name)));
+            let Some(task) = self.state.task(&delivery.task).filter(|_| is_owed) else {
+                continue;
+            };
+            let spec = self.state.copy_spec(task, pupil);
+            let copied = match self.state.holding(task, pupil) {
+                Holding::Nothing => self.create_copy(spec, &starter),
+                Holding::Starter => self.update_copy(spec, &starter),
+                Holding::Edited | Holding::Unrelated => continue,
+            };
+            if let (Ok(()), Some(pupil)) = (copied, self.receiver(pupil)) {
+                pupil.tasks.insert(name.to_owned());
+            }
+        }
+    }
+
+    fn receiver(&mut self, namespace: &str) -> Option<&mut Pupil> {
+        Arc::make_mut(self.state.namespaces.get_mut(namespace)?)
+            .pupil
+            .as_mut()
+    }
+
+    /// The copy starts asleep, so it needs no container until its pupil runs it.
+    fn create_copy(&mut self, spec: Arc<FunctionSpec>, starter: &SourceVersion) -> Result<(), Refusal> {
+        self.check_egress(&spec)?;
+        if let Some(reason) = self.state.exceeded(&spec, 0) {
+            return Err(Refusal::Quota(reason));
+        }
+        let mut source = SourceVersion::new(
+            self.revision,
+            Arc::clone(&starter.source),
+            self.at,
+            self.actor.clone(),
+        );
+        for (path, stored) in &starter.data {
+            let (file, version, by) = (stored.file.clone(), self.revision, self.actor.clone());
+            source.data.insert(path.clone(), StoredFile { file, version, by });
+        }
+        let name = spec.name.clone();
+        let function = Function {
+            spec,
+            version: self.revision,
+            wanted: 0,
+            scaled_by_load: false,
+            created: self.at,
+            updated: self.at,
+            image: None,
+            older: BTreeMap::new(),
+            older_images: BTreeMap::new(),
+            source: Some(Arc::new(source)),
+            earlier_sources: Vec::new().into(),
+            older_sources: BTreeMap::new(),
+            older_egress: BTreeMap::new(),
+        };
+        self.state.functions.insert(name.clone(), Arc::new(function));
+        self.route_changed(&name);
+        Ok(())
+    }
+
+    fn update_copy(&mut self, spec: Arc<FunctionSpec>, starter: &SourceVersion) -> Result<(), Refusal> {
+        let name = spec.name.clone();
+        self.deploy_source(spec, Arc::clone(&starter.source), Expect::Present)?;
+        let copy = self.state.current_source(&name)?;
+        let changes = FileChanges::for_copy(starter, copy, name.namespace());
+        if changes.is_empty() {
+            return Ok(());
+        }
+        self.change_files(&name, copy.version, changes)
+    }
+
+    pub(super) fn withdraw_task(&mut self, code: &str, task: &FunctionName) -> Result<(), Refusal> {
+        let lesson = self.state.lessons.get_mut(code).ok_or(Refusal::NoSuchLesson)?;
+        if !lesson.tasks.contains(task) {
+            return Err(Refusal::NoSuchFunction(task.clone()));
+        }
+        Arc::make_mut(lesson).tasks.retain(|other| other != task);
+        let text = message!(
+            "tasks.withdrawn",
+            "The task {task} was withdrawn from the class {title}.",
+            task,
+            title = lesson.title
+        );
+        self.record(Some(task.clone()), None, text);
+        Ok(())
+    }
+
+    /// Withdraws a deleted function from all classes, so that a later function with its name is not taken for the task.
+    pub(crate) fn forget_task(&mut self, name: &FunctionName) {
+        let lessons = self.state.lessons.values_mut();
+        for lesson in lessons.filter(|lesson| lesson.tasks.contains(name)) {
+            Arc::make_mut(lesson).tasks.retain(|task| task != name);
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Tasks: the teacher's functions that every pupil of a class gets a copy of (docs/teaching/tasks.md).
+//!
+//! [`plan`] decides who gets a copy. The log names only the task and the pupils, so one small command serves a whole class.
+
+mod action;
+mod apply;
+pub mod plan;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use api::{FunctionName, FunctionSpec, Message, message, tasks};
+
+pub use action::{Delivery, TaskAction};
+
+use crate::{
+    functions::{Function, source::SourceVersion},
+    state::State,
+};
+
+/// The maximum number of tasks that are handed out to one class.
+pub const MAX_TASKS: usize = 100;
+
+/// A task.
+#[derive(Clone, Copy, Debug)]
+pub struct Task<'a> {
+    /// The teacher's function.
+    pub name: &'a FunctionName,
+    /// Its spec.
+    pub spec: &'a FunctionSpec,
+    /// Its current files, including the teacher's.
+    pub source: &'a SourceVersion,
+    function: &'a Function,
+}
+
+/// What a pupil has under the name of a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Holding {
+    Nothing,
+    /// The starter code of some version of the task.
+    Starter,
+    /// A copy that someone has worked on.
+    Edited,
+    /// A function that did not come from the task.
+    Unrelated,
+}
+
+impl Task<'_> {
+    /// Returns the reason why it cannot be handed out.
+    pub fn problem(&self) -> Option<Message> {
+        match self.spec.secrets.first() {
+            Some(secret) => Some(message!(
+                "tasks.has-secret",
+                "it uses the secret {secret}, which pupils do not have; remove the secret from its settings",
+                secret
+            )),
+            None => tasks::checks(&self.source.source).err(),
+        }
+    }
+
+    fn copy_name(&self, pupil: &str) -> FunctionName {
+        FunctionName::new(self.name.name(), pupil).expect("both names are in use")
+    }
+
+    /// Returns the files of a new copy.
+    fn starter(&self) -> SourceVersion {
+        let mut starter = self.source.clone();
+        starter.source = Arc::new(tasks::starter(&starter.source));
+        starter.data.retain(|path, _| !tasks::is_for_teacher(path));
+        starter
+    }
+}
+
+impl State {
+    /// Returns the function `name` if it is a task. A pupil's function never is, whatever its annotations.
+    pub fn task(&self, name: &FunctionName) -> Option<Task<'_>> {
+        let function = self.function(name)?;
+        let task = Task {
+            name: &function.spec.name,
+            spec: &function.spec,
+            source: function.source.as_ref()?,
+            function,
+        };
+        self.is_task(task.spec).then_some(task)
+    }
+
+    pub(crate) fn is_task(&self, spec: &FunctionSpec) -> bool {
+        tasks::is_task(spec) && !self.is_in_lesson(spec.name.namespace())
+    }
+
+    /// Returns the task for the function `name`: the function itself, or the task that was handed out under its name.
+    pub fn task_of(&self, name: &FunctionName) -> Option<Task<'_>> {
+        let Some(lesson) = self.lesson_of(name.namespace()) else {
+            return self.task(name);
+        };
+        self.task(lesson.tasks.iter().find(|task| task.name() == name.name())?)
+    }
+
+    /// Whether the file `path` of the function `name` must be kept from its replicas.
+    pub fn is_withheld(&self, name: &FunctionName, path: &str) -> bool {
+        tasks::is_for_teacher(path) && self.task(name).is_some()
+    }
+
+    /// Returns the spec of a pupil's copy.
+    fn copy_spec(&self, task: Task<'_>, pupil: &str) -> Arc<FunctionSpec> {
+        let mut spec = task.spec.clone();
+        spec.name = task.copy_name(pupil);
+        spec.annotations.remove(tasks::ANNOTATION);
+        spec.secrets.clear();
+        self.bounded(Arc::new(spec))
+    }
+
+    /// `apply` relies on this, so changing it requires a new action.
+    fn holding(&self, task: Task<'_>, pupil: &str) -> Holding {
+        let name = task.name.name();
+        let (Some(copy), Some(pupil)) = (self.function(&task.copy_name(pupil)), self.pupil(pupil)) else {
+            return Holding::Nothing;
+        };
+        let is_starter = copy.source.as_ref().is_some_and(|copy| {
+            let mut versions = task.function.sources().rev();
+            versions.any(|version| tasks::starter(&version.source) == *copy.source)
+        });
+        if is_starter && pupil.drafts.iter().all(|draft| draft.function != name) {
+            Holding::Starter
+        } else if pupil.tasks.contains(name) {
+            Holding::Edited
+        } else {
+            Holding::Unrelated
+        }
+    }
+}

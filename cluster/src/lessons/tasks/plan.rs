@@ -1,0 +1,168 @@
+//! Decides which pupils get a copy of a task. Each copy is tried on a clone of the state, so that the next one is checked
+//! against what is left of the shares.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use api::{Message, Timestamp, ToMessage, message, v1};
+
+use super::{Delivery, Holding, Task, TaskAction};
+use crate::{
+    Actor, Command, FunctionAction,
+    functions::{
+        data::{self, FileChanges},
+        source::SourceVersion,
+    },
+    leader::admission::admit,
+    state::{State, command::Expect, outcome::Refusal},
+};
+
+/// The number of functions by which a teacher raises a class's quota at a time.
+const QUOTA_STEP: u32 = 5;
+
+/// Returns the action that hands out `task` to the class `code`, and the report for the teacher.
+///
+/// # Errors
+/// The refusal that the action would get.
+pub fn hand_out(
+    state: &State,
+    code: &str,
+    task: Task<'_>,
+    raise_quota: bool,
+) -> Result<(TaskAction, v1::Copied), Refusal> {
+    let lesson = state.lessons().get(code).ok_or(Refusal::NoSuchLesson)?;
+    let quota = lesson.quota.functions.filter(|_| raise_quota);
+    let action = |pupils| TaskAction::HandOutTask {
+        code: code.to_owned(),
+        delivery: Delivery {
+            task: task.name.clone(),
+            pupils,
+        },
+        quota: quota.map(|functions| functions.saturating_add(QUOTA_STEP)),
+    };
+    let mut trial = state.clone();
+    try_out(&mut trial, action(Vec::new()))?;
+
+    let (mut pupils, mut report) = (Vec::new(), v1::Copied::default());
+    for (namespace, pupil) in state.pupils(code) {
+        let name = pupil.name.clone();
+        match state.holding(task, namespace) {
+            Holding::Edited => report.kept.push(name),
+            Holding::Unrelated => report.unrelated.push(name),
+            Holding::Nothing | Holding::Starter => match try_copy(&mut trial, task, namespace) {
+                Ok(()) => pupils.push(namespace.to_owned()),
+                Err(reason) => {
+                    let (reason, id) = reason.into_parts();
+                    report.refused_i18n.extend(id.map(|id| (name.clone(), id)));
+                    report.refused.insert(name, reason);
+                }
+            },
+        }
+    }
+    report.copied = pupils.len();
+    Ok((action(pupils), report))
+}
+
+/// Returns the action that gives pupils the tasks that they have not had yet, if any of them has room. Closed classes wait until
+/// they are open.
+pub fn owed(state: &State) -> Option<TaskAction> {
+    let (mut trial, mut deliveries) = (None, Vec::new());
+    for (code, lesson) in state.lessons() {
+        if lesson.is_closed || lesson.tasks.is_empty() {
+            continue;
+        }
+        let class: Vec<_> = state.pupils(code).collect();
+        let mut full = BTreeSet::new();
+        for task in lesson.tasks.iter().filter_map(|name| state.task(name)) {
+            let mut pupils = Vec::new();
+            for &(namespace, pupil) in &class {
+                if pupil.tasks.contains(task.name.name())
+                    || full.contains(namespace)
+                    || !matches!(
+                        state.holding(task, namespace),
+                        Holding::Nothing | Holding::Starter
+                    )
+                {
+                    continue;
+                }
+                let trial = trial.get_or_insert_with(|| state.clone());
+                if try_copy(trial, task, namespace).is_ok() {
+                    pupils.push(namespace.to_owned());
+                } else if reached_quota(trial, namespace).is_some() {
+                    full.insert(namespace);
+                }
+            }
+            if !pupils.is_empty() {
+                let task = task.name.clone();
+                deliveries.push(Delivery { task, pupils });
+            }
+        }
+    }
+    (!deliveries.is_empty()).then_some(TaskAction::DeliverTasks { deliveries })
+}
+
+fn try_out(trial: &mut State, action: TaskAction) -> Result<(), Refusal> {
+    let command = Command::by_bramble(Timestamp::default(), action);
+    trial.apply(command).into_result().map(drop)
+}
+
+/// Returns the pupil's quota of functions, if it leaves no room for another.
+fn reached_quota(state: &State, pupil: &str) -> Option<u32> {
+    let quota = state.namespace(pupil)?.quota.functions;
+    quota.filter(|_| state.used(pupil).functions >= quota)
+}
+
+/// Checks that `pupil` can take a copy, and adds it to `trial`.
+fn try_copy(trial: &mut State, task: Task<'_>, pupil: &str) -> Result<(), Message> {
+    let spec = trial.copy_spec(task, pupil);
+    let (name, starter) = (spec.name.clone(), task.starter());
+    if trial.function(&name).is_none()
+        && let Some(limit) = reached_quota(trial, pupil)
+    {
+        return Err(message!(
+            "tasks.quota-reached",
+            "the quota of {limit} functions is used up; the task arrives when you raise the class's quota or an old function is deleted",
+            limit
+        ));
+    }
+    let allowed = trial.namespace(pupil).map(|namespace| namespace.most_egress());
+    if let Some((asked, allowed)) = spec.egress().zip(allowed)
+        && !allowed.allows(&asked)
+    {
+        return Err(Refusal::Egress { asked, allowed }.message());
+    }
+    let deploy = FunctionAction::DeploySource {
+        spec,
+        source: Arc::clone(&starter.source),
+        expect: Expect::Any,
+    };
+    admit(trial, &[], deploy.into()).map_err(|exhausted| exhausted.message())?;
+    if !starter.data.is_empty() {
+        let mut copy = SourceVersion::new(0, Arc::clone(&starter.source), starter.at, Actor::Bramble);
+        if let Ok(current) = trial.current_source(&name) {
+            copy.data.clone_from(&current.data);
+        }
+        data::admit(
+            trial,
+            &name,
+            &copy,
+            &FileChanges::for_copy(&starter, &copy, pupil),
+        )?;
+    }
+    let deliveries = vec![Delivery {
+        task: task.name.clone(),
+        pupils: vec![pupil.to_owned()],
+    }];
+    try_out(trial, TaskAction::DeliverTasks { deliveries }).map_err(|refusal| refusal.message())?;
+    // Without this check, a copy that `apply` skips for another reason would be proposed again and again.
+    if trial
+        .pupil(pupil)
+        .is_some_and(|its| its.tasks.contains(name.name()))
+    {
+        Ok(())
+    } else {
+        Err(message!(
+            "tasks.copy-not-updated",
+            "the existing copy could not be updated; delete it and hand out the task again"
+        ))
+    }
+}

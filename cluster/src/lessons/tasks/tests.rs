@@ -1,0 +1,193 @@
+use api::{
+    source::{DataFile, Runtime, Source},
+    v1,
+};
+
+use super::*;
+use crate::{
+    FunctionAction, LessonAction,
+    functions::data::FileChanges,
+    lessons::{Lesson, Pupil},
+    state::{command::Expect, outcome::Refusal},
+    testing::{World, bramble, name, spec},
+};
+
+const CODE: &str = "class";
+const MARKED: &str = r#""image":"bramble/python","annotations":{"bramble.task":"true"}"#;
+
+fn deploy(function: &str, files: &[(&str, &str)]) -> FunctionAction {
+    let files = files
+        .iter()
+        .map(|&(path, text)| (path.to_owned(), text.to_owned()));
+    FunctionAction::DeploySource {
+        spec: spec(function),
+        source: Arc::new(Source {
+            runtime: Runtime::Python,
+            files: files.collect(),
+        }),
+        expect: Expect::Any,
+    }
+}
+
+fn task(function: &str, starter: &str) -> FunctionAction {
+    let files = [
+        ("handler.py", starter),
+        ("README.md", "# Greet"),
+        ("teacher/answer.py", "42"),
+    ];
+    deploy(&format!("{function},{MARKED}"), &files)
+}
+
+fn program(function: &str, code: &str) -> FunctionAction {
+    deploy(
+        &format!(r#"{function},"image":"bramble/python""#),
+        &[("handler.py", code)],
+    )
+}
+
+fn remove(function: &str) -> FunctionAction {
+    FunctionAction::RemoveFunction { name: name(function) }
+}
+
+fn join(pupil: &str) -> LessonAction {
+    LessonAction::JoinLesson {
+        code: CODE.to_owned(),
+        namespace: pupil.to_owned(),
+        pupil: Pupil {
+            name: pupil.to_owned(),
+            ..Pupil::default()
+        },
+        session: None,
+        client: None,
+    }
+}
+
+/// A class whose pupils may have two functions each, and the task `greet`.
+fn class(pupils: &[&str]) -> World {
+    let mut lesson = Lesson::default();
+    lesson.quota.functions = Some(2);
+    let code = CODE.to_owned();
+    let world = bramble().current_node(1).does(task("greet", "first"));
+    let world = world.does(LessonAction::StartLesson { code, lesson });
+    pupils.iter().fold(world, |world, pupil| world.does(join(pupil)))
+}
+
+fn hand_out(world: &mut World, function: &str, raise_quota: bool) -> Result<v1::Copied, Refusal> {
+    let task = world.state.task(&name(function)).unwrap();
+    let (action, report) = plan::hand_out(&world.state, CODE, task, raise_quota)?;
+    world.apply(action).into_result().map(|_| report)
+}
+
+fn catch_up(world: World) -> World {
+    let owed = plan::owed(&world.state).unwrap();
+    let world = world.does(owed);
+    assert_eq!(plan::owed(&world.state), None);
+    world
+}
+
+fn code_of<'a>(world: &'a World, function: &str) -> &'a str {
+    &world.state.current_source(&name(function)).unwrap().source.files["handler.py"]
+}
+
+#[test]
+fn a_copy_starts_asleep_without_the_teachers_files_or_the_annotation() {
+    let world = class(&["ada"]);
+    let data = ["map.png", "Teacher/solved.png"].map(|path| (path.to_owned(), Some(DataFile::of(b"1"))));
+    let based_on = world.state.current_source(&name("greet")).unwrap().version;
+    let mut world = world.does(FunctionAction::ChangeFiles {
+        name: name("greet"),
+        based_on,
+        changes: FileChanges {
+            data: data.into(),
+            ..FileChanges::default()
+        },
+    });
+    assert_eq!(hand_out(&mut world, "greet", false).unwrap().copied, 1);
+    let copy = world.state.function(&name("greet.ada")).unwrap();
+    let source = copy.source.as_ref().unwrap();
+    let files = source.source.files.keys().chain(source.data.keys());
+    assert_eq!(files.collect::<Vec<_>>(), ["handler.py", "map.png"]);
+    assert_eq!((copy.wanted, copy.spec.annotations.len()), (0, 0));
+    for function in ["greet", "greet.ada"] {
+        assert_eq!(world.state.task_of(&name(function)).unwrap().name, &name("greet"));
+    }
+    assert!(
+        world
+            .state
+            .idle_limit(&spec(&format!("greet,{MARKED}")))
+            .is_some()
+    );
+}
+
+#[test]
+fn handing_out_again_replaces_only_untouched_copies() {
+    let mut world = class(&["ada", "ben", "cleo", "dora"]).does(program("greet.dora", "hers"));
+    assert_eq!(hand_out(&mut world, "greet", false).unwrap().unrelated, ["dora"]);
+    let world = world
+        .does(program("greet.ben", "edited"))
+        .does(remove("greet.cleo"));
+    let mut world = world.does(task("greet", "second"));
+    let report = hand_out(&mut world, "greet", false).unwrap();
+    assert_eq!((report.copied, report.kept), (2, vec!["ben".to_owned()]));
+    let codes = ["ada", "ben", "cleo", "dora"].map(|pupil| code_of(&world, &format!("greet.{pupil}")));
+    assert_eq!(codes, ["second", "edited", "second", "hers"]);
+    assert_eq!(plan::owed(&world.state), None);
+    assert_eq!(
+        code_of(&catch_up(world.does(remove("greet.dora"))), "greet.dora"),
+        "second"
+    );
+}
+
+#[test]
+fn late_arrivals_get_every_task_once() {
+    let mut world = class(&[]).does(task("count", "one"));
+    for function in ["greet", "count"] {
+        hand_out(&mut world, function, false).unwrap();
+    }
+    let world = world.does(join("ada"));
+    let repeated = plan::owed(&world.state).unwrap();
+    let world = catch_up(world);
+    assert_eq!(
+        (code_of(&world, "greet.ada"), code_of(&world, "count.ada")),
+        ("first", "one")
+    );
+    let world = world.does(remove("greet.ada")).does(repeated);
+    assert_eq!(plan::owed(&world.state), None);
+    assert!(world.state.function(&name("greet.ada")).is_none());
+}
+
+#[test]
+fn a_full_quota_delays_a_task_until_there_is_room() {
+    let mut world = class(&["ada", "ben"]);
+    for function in ["a.ada", "b.ada", "a.ben", "b.ben"] {
+        world = world.does(program(function, ""));
+    }
+    let report = hand_out(&mut world, "greet", false).unwrap();
+    assert!(report.refused["ada"].contains("raise the class's quota"));
+    assert_eq!(plan::owed(&world.state), None);
+    let mut world = catch_up(world.does(remove("a.ada")));
+    assert_eq!(code_of(&world, "greet.ada"), "first");
+    assert_eq!(hand_out(&mut world, "greet", true).unwrap().copied, 2);
+    assert_eq!(world.state.lessons()[CODE].quota.functions, Some(7));
+}
+
+#[test]
+fn two_tasks_of_a_class_cannot_share_a_name() {
+    let world = class(&[]).namespace("physics", Default::default());
+    let mut world = world.does(task("greet.physics", ""));
+    hand_out(&mut world, "greet", false).unwrap();
+    let refusal = hand_out(&mut world, "greet.physics", false).unwrap_err();
+    assert!(refusal.to_string().contains("withdraw it first"), "{refusal}");
+}
+
+#[test]
+fn neither_a_namesake_nor_a_pupils_function_becomes_the_task() {
+    let mut world = class(&["ada"]);
+    hand_out(&mut world, "greet", false).unwrap();
+    let world = world.does(remove("greet")).does(task("greet", "other"));
+    let world = world.does(task("own.ada", ""));
+    for function in ["greet.ada", "own.ada"] {
+        assert!(world.state.task_of(&name(function)).is_none());
+    }
+    assert_eq!(code_of(&world, "greet.ada"), "first");
+}
