@@ -363,7 +363,10 @@ impl Browser {
             self.address(),
             shown.as_str().unwrap_or_default(),
             // Only Chromium's driver has a log.
-            self.steady_network.as_ref().map(|_| self.console()).unwrap_or_default()
+            self.steady_network
+                .as_ref()
+                .map(|_| self.console())
+                .unwrap_or_default()
         )
     }
 

@@ -38,7 +38,10 @@ impl Browser {
         Wait::up_to(wait::LIMIT).until("the driver to listen", || TcpStream::connect(reserved.address));
         let browser = Self::connect(driver, port, capabilities, None);
         let resized = browser.client.set_window_size(1280, 900);
-        browser.runtime.block_on(resized).expect("the window can be resized");
+        browser
+            .runtime
+            .block_on(resized)
+            .expect("the window can be resized");
         browser
     }
 }

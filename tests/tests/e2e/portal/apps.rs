@@ -280,13 +280,19 @@ fn the_cookie_alone_is_refused(visit: &Visit) {
 fn every_page_sends_the_session_key(visit: &Visit) {
     let browser = &visit.browser;
     // Tabs of the same page load the same modules.
-    for page in tests::portal::PAGES.iter().filter(|page| !page.path.contains('#')) {
+    for page in tests::portal::PAGES
+        .iter()
+        .filter(|page| !page.path.contains('#'))
+    {
         visit.open(page.path);
         browser.settle();
         visit.no_complaints(page.path, &["404 (", "503 ("]);
     }
     visit.open("/ui/show");
-    browser.wait("the projector's Pis", "document.querySelectorAll('.pi').length === 2");
+    browser.wait(
+        "the projector's Pis",
+        "document.querySelectorAll('.pi').length === 2",
+    );
 }
 
 fn a_browser_that_loses_its_key_signs_in_again(visit: &Visit) {

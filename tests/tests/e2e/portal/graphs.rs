@@ -35,7 +35,10 @@ pub(super) fn the_last_hour_is_drawn_for_a_function_and_a_pi(visit: &Visit) {
     assert_eq!(browser.value(axis), json!(["1.0/s", "0.5/s", "0/s"]));
     let durations = "return import(new URL('../graphs.js', document.querySelector('script[type=module]').src))
         .then(({ duration }) => [[500, 900], [500, 8500], [10000, 8500], [10000, 10000]].map((it) => duration(...it)));";
-    assert_eq!(browser.run(durations, Vec::new()), json!(["500 ms", "0.5 s", "10 s", "over 10 s"]));
+    assert_eq!(
+        browser.run(durations, Vec::new()),
+        json!(["500 ms", "0.5 s", "10 s", "over 10 s"])
+    );
     browser.click("#graphs .plot");
     let in_the_middle = browser.text("#graphs .tip");
     assert!(in_the_middle.contains("total: "), "{in_the_middle}");

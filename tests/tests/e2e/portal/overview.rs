@@ -39,8 +39,16 @@ fn four_pis_and_a_class_fit_on_a_laptop_and_each_pi_reports_its_own_load() {
     assert_eq!(browser.barriers(), [""; 0]);
 
     let class = format!("/api/v1/lessons/{code}");
-    tests::classroom::change(&demo.client(), "PATCH", &class, &serde_json::json!({"closed": true}));
-    browser.wait("the closed class to leave the list", "!document.querySelector('#legend > li')");
+    tests::classroom::change(
+        &demo.client(),
+        "PATCH",
+        &class,
+        &serde_json::json!({"closed": true}),
+    );
+    browser.wait(
+        "the closed class to leave the list",
+        "!document.querySelector('#legend > li')",
+    );
 
     dangerous_actions_come_last_and_fields_look_enabled(&visit);
     visit.no_complaints("the overview", &[]);
