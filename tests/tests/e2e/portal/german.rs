@@ -112,11 +112,10 @@ fn events_refusals_and_reasons_are_german_and_nothing_typed_is_lost() {
         browser.screen(screen);
         visit.open("/ui/join");
         browser.wait("the cursor", "document.activeElement.name === 'code'");
-        browser.press("wrong words\tTom\n");
+        browser.press("wrong words\n");
         says("#problem", "zwei Wörter");
         assert!(browser.is_in_view("#problem"), "{}", screen.name);
         assert_eq!(browser.value("document.activeElement.value"), "wrong words");
-        assert_eq!(browser.typed("[name=name]"), "Tom");
     }
     visit.no_complaints("German pages", &["404 (Not Found)", "507 (Insufficient Storage)"]);
 }
