@@ -10,6 +10,7 @@ use std::{
 };
 
 use crate::{
+    below, files_below,
     markdown::{self, Document, Target},
     pack::Pack,
     read,
@@ -21,6 +22,12 @@ const CONTENTS: &str = "docs/README.md";
 /// The part of the table of contents that is only for contributors.
 const INTERNALS: &str = "\n## Internals";
 
+/// The lesson plans contain answers, so they are not guides. The portal has its own pages for them.
+const PLANS: &str = "docs/teaching/plans/";
+
+/// Translated guides, such as `de/teaching/pupils.md` for that page of the manual.
+const TRANSLATIONS: &str = "web/guides";
+
 /// The types of file that guides can show or offer for download.
 const ATTACHMENTS: [&str; 3] = [".png", ".svg", ".json"];
 
@@ -29,7 +36,7 @@ struct Manual<'a> {
     repository: &'a Path,
     guides: BTreeSet<String>,
     attachments: BTreeSet<String>,
-    /// One line per section, with its address, page title, heading and text separated by tabs.
+    /// One line per section, with its address, page title, heading, text and language separated by tabs.
     search_index: String,
 }
 
@@ -47,10 +54,9 @@ pub(crate) fn build(repository: &Path, pack: &mut Pack) -> Help {
     let (for_users, _) = contents
         .split_once(INTERNALS)
         .expect("the manual has this heading");
-    let links = markdown::links(for_users).into_iter();
     let mut manual = Manual {
         repository,
-        guides: links.map(|(_, link)| join(CONTENTS, &link)).collect(),
+        guides: listed_guides(for_users).map(|(_, path)| path).collect(),
         attachments: BTreeSet::new(),
         search_index: String::new(),
     };
@@ -64,7 +70,7 @@ pub(crate) fn build(repository: &Path, pack: &mut Pack) -> Help {
         pack.add_for(None, path, content);
     }
     let sources = manual.guides.iter().chain(&manual.attachments);
-    let sources = sources.map(String::as_str).chain([CONTENTS]);
+    let sources = sources.map(String::as_str).chain([CONTENTS, TRANSLATIONS]);
     Help {
         rust: format!("&[\n{topics}]\n"),
         sources: sources.map(|path| repository.join(path)).collect(),
@@ -76,21 +82,34 @@ impl Manual<'_> {
     fn topic(&mut self, text: &str) -> String {
         let (title, list) = markdown::split_title(text);
         let html = self.render(CONTENTS, list).html;
-        let links = markdown::links(list).into_iter();
-        let guides: String = links
-            .map(|(label, link)| self.guide(&label, &join(CONTENTS, &link)))
+        let guides: String = listed_guides(list)
+            .map(|(label, path)| self.guide(&label, &path))
             .collect();
         format!("Topic {{ title: {title:?}, html: {html:?}, guides: &[\n{guides}] }},\n")
     }
 
-    /// Returns the code for one guide, and adds it to the search index.
+    /// Returns the code for one guide and its translations.
     fn guide(&mut self, label: &str, path: &str) -> String {
         let mut text = read(&self.repository.join(path));
         // An annotated settings file is its own documentation.
         if path.strip_suffix(".md").is_none() {
             text = format!("# {label}\n````\n{text}````");
         }
-        let (title, body) = markdown::split_title(&text);
+        let folder = self.repository.join(TRANSLATIONS);
+        let mut translations = String::new();
+        for file in files_below(&folder) {
+            if let Some((language, page)) = below(&folder, &file).split_once('/')
+                && path.strip_prefix("docs/") == Some(page)
+            {
+                translations += &self.version(label, path, language, &read(&file), "");
+            }
+        }
+        self.version(label, path, "en", &text, &translations)
+    }
+
+    /// Returns the code for a guide in one language, and adds it to the search index.
+    fn version(&mut self, label: &str, path: &str, language: &str, text: &str, translations: &str) -> String {
+        let (title, body) = markdown::split_title(text);
         let Document { html, sections } = self.render(path, body);
         let address = address(path);
         for section in &sections {
@@ -98,14 +117,15 @@ impl Manual<'_> {
             let (anchor, heading) = (&section.anchor, &section.heading);
             writeln!(
                 self.search_index,
-                "{address}#{anchor}\t{title}\t{heading}\t{words}"
+                "{address}#{anchor}\t{title}\t{heading}\t{words}\t{language}"
             )
             .expect("writing to a String cannot fail");
         }
         let chapters = sections.iter().filter(|section| section.is_chapter);
         let outline: Vec<_> = chapters.map(|it| (&it.anchor, &it.heading)).collect();
         format!(
-            "Guide {{ address: {address:?}, label: {label:?}, title: {title:?}, outline: &{outline:?}, html: {html:?} }},\n"
+            "Guide {{ address: {address:?}, label: {label:?}, title: {title:?}, outline: &{outline:?}, html: {html:?}, \
+             language: {language:?}, translations: &[{translations}] }},\n"
         )
     }
 
@@ -122,6 +142,8 @@ impl Manual<'_> {
         let path = join(page, file);
         if path == CONTENTS {
             Target::Url("/ui/help".to_owned())
+        } else if let Some(plan) = path.strip_prefix(PLANS) {
+            Target::Url(format!("/ui/plans/{}", plan.trim_end_matches(".md")))
         } else if self.guides.contains(&path) {
             Target::Url(address(&path) + anchor)
         } else if ATTACHMENTS.iter().any(|extension| path.ends_with(extension)) {
@@ -133,6 +155,14 @@ impl Manual<'_> {
             Target::Source(path)
         }
     }
+}
+
+/// Returns the label and path of each guide in a part of the table of contents.
+fn listed_guides(contents: &str) -> impl Iterator<Item = (String, String)> {
+    let links = markdown::links(contents).into_iter();
+    links
+        .map(|(label, link)| (label, join(CONTENTS, &link)))
+        .filter(|(_, path)| !path.starts_with(PLANS))
 }
 
 /// Returns the path of the file that a relative link on `page` points to.

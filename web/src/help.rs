@@ -15,6 +15,9 @@ pub(crate) const HOME: &str = "/ui/help";
 /// The list of terms, which a script fills in.
 const GLOSSARY: &str = "/ui/help/glossary";
 
+/// The short guide that pupils get on every page.
+pub(crate) const FOR_PUPILS: &str = "/ui/help/teaching/pupils";
+
 /// One part of the manual, such as "Teaching".
 struct Topic {
     title: &'static str,
@@ -32,6 +35,16 @@ struct Guide {
     /// The anchor and text of each second-level heading.
     outline: &'static [(&'static str, &'static str)],
     html: &'static str,
+    language: &'static str,
+    translations: &'static [Guide],
+}
+
+impl Guide {
+    /// Returns the translation into `language`, or the English original.
+    fn in_language(&self, language: &str) -> &Self {
+        let mut translations = self.translations.iter();
+        translations.find(|it| it.language == language).unwrap_or(self)
+    }
 }
 
 static TOPICS: &[Topic] = include!(concat!(env!("OUT_DIR"), "/help.rs"));
@@ -89,6 +102,8 @@ pub(crate) async fn page(uri: Uri, visit: Visit) -> Response {
 /// Renders the page at `path`, or the table of contents with status 404 if there is none.
 pub(crate) fn show(frame: Frame, path: &str) -> Response {
     let address = path.trim_end_matches('/').trim_end_matches(".md");
+    let guide = guides().find(|guide| guide.address == address);
+    let guide = guide.map(|guide| guide.in_language(frame.language.code()));
     let page = HelpPage {
         frame: Frame {
             here: "help",
@@ -96,7 +111,7 @@ pub(crate) fn show(frame: Frame, path: &str) -> Response {
             ..frame
         },
         address,
-        guide: guides().find(|guide| guide.address == address),
+        guide,
     };
     let status = match page.exists() {
         true => StatusCode::OK,
@@ -127,12 +142,17 @@ mod tests {
         let link = Regex::new(r#""(/ui/help[^"]*)""#).unwrap();
         let (code, _) = include_str!("help.rs").split_once("#[cfg(test)]").unwrap();
         let mut files = [scripts(), templates(), vec![("help.rs".into(), code.into())]].concat();
-        files.extend(guides().map(|guide| {
-            let html = guide
-                .html
-                .replace("href=\"#", &format!("href=\"{}#", guide.address));
-            (guide.address.to_owned(), html)
-        }));
+        files.extend(
+            guides()
+                .flat_map(|guide| guide.translations)
+                .chain(guides())
+                .map(|guide| {
+                    let html = guide
+                        .html
+                        .replace("href=\"#", &format!("href=\"{}#", guide.address));
+                    (guide.address.to_owned(), html)
+                }),
+        );
         let mut broken = Vec::new();
         for (name, text) in &files {
             let links = link.captures_iter(text).map(|found| found[1].to_owned());
@@ -152,6 +172,21 @@ mod tests {
             let is_for_users = folder.is_some_and(|folder| !["internals", "pictures"].contains(&folder));
             assert!(!is_for_users, "{path} is missing from the table of contents");
         }
+    }
+
+    #[test]
+    fn the_guide_for_pupils_has_the_same_sections_in_german() {
+        let english = guides().find(|guide| guide.address == FOR_PUPILS).unwrap();
+        let german = english.in_language("de");
+        assert_eq!(
+            (german.language, german.outline.len()),
+            ("de", english.outline.len())
+        );
+    }
+
+    #[test]
+    fn lesson_plans_are_not_guides_because_they_contain_answers() {
+        assert!(guides().all(|guide| !guide.address.contains("/plans/")));
     }
 
     #[test]

@@ -57,8 +57,11 @@ impl Frame {
         assets::address(self.language)
     }
 
-    /// Returns the address of the guide for this page.
+    /// Returns the address of the guide for this page, or for pupils if the user is one.
     pub(crate) fn guide(&self) -> &'static str {
+        if !self.user.is_empty() && !self.rights.has_password {
+            return help::FOR_PUPILS;
+        }
         help::guide_for(self.module)
     }
 

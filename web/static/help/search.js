@@ -20,12 +20,14 @@ async function loadIndex() {
   const response = await fetch(new URL("search-index.txt", import.meta.url));
   if (!response.ok) throw new Error(response.statusText);
   const sections = (await response.text()).split("\n").filter(Boolean).map((line) => {
-    const [address, title, heading, text] = line.split("\t");
-    return { address, title, heading, text, lang: "en" };
+    const [address, title, heading, text, language] = line.split("\t");
+    return { address, title, heading, text, lang: language };
   });
   const { lang } = document.documentElement;
   const terms = TERMS.map(({ id, name, meaning }) => ({ address: `/ui/help/glossary#term-${id}`, title: t("help.glossary"), heading: name, text: meaning, lang }));
-  return [...terms, ...sections];
+  const guideOf = (/** @type {Section} */ { address }) => address.split("#")[0];
+  const translated = new Set(sections.filter((section) => section.lang === lang).map(guideOf));
+  return [...terms, ...sections.filter((section) => section.lang === (translated.has(guideOf(section)) ? lang : "en"))];
 }
 
 /**

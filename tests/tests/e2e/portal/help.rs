@@ -79,7 +79,9 @@ fn each_user_gets_first_steps_a_guide_for_the_page_and_explanations_of_terms() {
     let is_cut =
         "[...document.querySelectorAll('header .user span')].some((it) => it.scrollWidth > it.clientWidth)";
     assert_eq!(browser.value(is_cut), false);
-    assert_eq!(browser.text("#guide[href$=writing]"), "Hilfe");
+    assert_eq!(browser.text("#guide[href$=pupils]"), "Hilfe");
+    visit.open("/ui/help/teaching/pupils");
+    assert!(browser.text("article[lang=de] h1").starts_with("Hilfe für"));
     visit.open("/ui/help");
     assert_first_steps(browser, ["/ui/new", "/ui/functions", "/ui/help/functions/python"]);
 
@@ -118,6 +120,17 @@ fn guides_can_be_read_and_searched_without_a_session_or_a_controller() {
     assert_accessible(browser);
     browser.click("#results a");
     assert_eq!(browser.text("h2:target"), "Replace a card");
+    for (query, guide) in [
+        ("iPad", "#supported-browsers"),
+        ("student forgot name", "/teaching/"),
+        ("turn off", "#switch-pis-off"),
+    ] {
+        browser.fill("#search", query);
+        browser.wait(
+            query,
+            &format!("document.querySelector('#results a')?.href.includes('{guide}')"),
+        );
+    }
     browser.fill("#search", "<b>xyzzy(");
     browser.wait(
         "no results",
