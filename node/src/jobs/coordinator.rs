@@ -42,6 +42,10 @@ const FIRST_ITEM: Duration = Duration::from_secs(1);
 /// How long items may wait while no worker accepts one.
 const NO_WORKER: Duration = Duration::from_secs(60);
 
+/// How often the last report is repeated while there is no leader, and the pause before each attempt.
+const LATE_REPORTS: u32 = 30;
+const LATE_PAUSE: Duration = Duration::from_secs(1);
+
 const CANCELLED: u16 = 409;
 
 /// Sends a report to the leader. The result is `None` if no leader responds soon.
@@ -253,7 +257,9 @@ impl Coordinator {
 
     fn report(&self) -> BoxFuture<'static, Option<Grant>> {
         let mut progress = self.ledger.progress;
-        progress.ms = self.now();
+        if progress.state == JobState::Running {
+            progress.ms = self.now();
+        }
         if let Some(Ok(total)) = self.ledger.input.end() {
             progress.total = Some(*total);
         }
@@ -274,14 +280,31 @@ impl Coordinator {
     /// Aborts the remaining calls, and sends the last report.
     async fn finish(mut self, state: JobState) {
         self.attempts.clear();
-        self.ledger.progress.state = state;
+        (self.ledger.progress.state, self.ledger.progress.ms) = (state, self.now());
+        if self.send_last_report().await {
+            return;
+        }
+        // The client need not wait for an election, but a leader that never hears of the end would list the job as failed.
+        tokio::spawn(async move {
+            for _ in 0..LATE_REPORTS {
+                sleep(LATE_PAUSE).await;
+                if self.send_last_report().await {
+                    return;
+                }
+            }
+        });
+    }
+
+    /// Returns whether a leader has the whole report.
+    async fn send_last_report(&mut self) -> bool {
         // A new leader may need the earlier spans too.
         for _ in 0..2 {
             let report = self.report();
             match report.await {
                 Some(grant) if grant.spans < self.ledger.spans.len() => self.confirmed = grant.spans,
-                _ => break,
+                grant => return grant.is_some(),
             }
         }
+        false
     }
 }

@@ -89,6 +89,27 @@ fn each_result_is_delivered_once_although_the_leader_is_lost() {
 }
 
 #[test]
+fn a_job_that_ends_during_an_election_is_listed_as_finished() {
+    let mut nodes = four_with_a_function();
+    let leader = that(&nodes.up(0), "leader", true);
+    let leader = nodes.number(&leader);
+    let coordinator = (leader + 1) % 4;
+    let job = start(&nodes, coordinator, "", 40);
+    running_job(&mut nodes);
+    nodes.unplug(leader);
+    let others = [2, 3].map(|step| (leader + step) % 4);
+    others.iter().for_each(|node| nodes.unplug(*node));
+    // Without a majority, the job can finish only on its coordinator.
+    nodes_used(&lines(&mut nodes, job), 40);
+    others.iter().for_each(|node| nodes.power_on(*node));
+    nodes.wait("the finished job", |nodes| {
+        let jobs = nodes.list(coordinator, "/api/v1/jobs");
+        jobs.into_iter()
+            .find(|job| job["state"] == "finished" && job["done"] == 40)
+    });
+}
+
+#[test]
 fn a_job_ends_when_it_is_cancelled_abandoned_or_out_of_time() {
     let mut nodes = four_with_a_function();
     let job = start(&nodes, 1, "", 10_000);
