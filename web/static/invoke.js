@@ -13,6 +13,7 @@ import { newRunId, printedView, showPrinted } from "./printed.js";
 import { hasBody, isNeedlessPost, requestForm, requestOf, suffixOf } from "./request.js";
 import { LANGUAGE, t } from "./texts.js";
 import { callTimeline, traceHeaders } from "./timeline/call.js";
+import { watchJobs } from "./timeline/jobs.js";
 
 /** Most characters by which a call is told from others in the history. */
 const GIST = 80;
@@ -153,10 +154,15 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
 
   async function callWithFields(signal) {
     const added = (await prepare()) ?? [];
-    if (script?.isChosen()) return runScript(signal);
-    const [request, options] = [fields.read(), fields.sent()];
-    delete form.dataset.typed;
-    await call(request, options, added, signal);
+    const showJobs = watchJobs(fn, place);
+    if (script?.isChosen()) {
+      await runScript(signal);
+    } else {
+      const [request, options] = [fields.read(), fields.sent()];
+      delete form.dataset.typed;
+      await call(request, options, added, signal);
+    }
+    showJobs();
   }
 
   async function runScript(signal) {
@@ -276,6 +282,7 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
     isOwn: () => isOwn,
     reset,
     run: () => form.requestSubmit(),
+    stop,
     forget() {
       drafts.forget(about());
       forgetCalls(fn);

@@ -1,8 +1,10 @@
 // The dialog that lists running and recent jobs.
 
 import { h, list, say, set } from "./dom.js";
-import { send } from "./api.js";
+import { may, send } from "./api.js";
 import { DEFAULT_NAMESPACE, called } from "./format.js";
+import { allClasses, classOf } from "./lessons/classes.js";
+import { inCurrentClass } from "./lessons/scope.js";
 import { on } from "./live.js";
 import { part, poll, seconds, sleep } from "./race-common.js";
 import { t } from "./texts.js";
@@ -27,6 +29,9 @@ export function titleOf({ function: name, namespace }) {
   const pupil = functions.find((fn) => fn.namespace === namespace)?.pupil;
   return pupil || namespace === DEFAULT_NAMESPACE ? called({ name, pupil }) : `${name}.${namespace}`;
 }
+
+/** Whether a job is a pupil's. Until the classes are known, any job outside the default namespace may be. @param {Job} job */
+const mayBePupils = ({ namespace }) => (allClasses() ? Boolean(classOf(namespace)) : namespace !== DEFAULT_NAMESPACE);
 
 /** @param {Job} job */
 export const stateOf = (job) => STATES[job.state] ?? STATES.failed;
@@ -56,10 +61,12 @@ function row(job, show) {
     element: h("li", { class: "line" }, title, progress, state, cancel, view),
     /** @param {Job} now */
     update(now) {
-      const [words, kind] = stateOf(now);
+      // The teacher's list is projected, so the outcome of a pupil's job stays hidden until they choose to show it.
+      const isHidden = may("teach") && mayBePupils(now);
+      const [words, kind] = isHidden && now.state !== "running" ? [t("race.ended"), "rest"] : stateOf(now);
       say(title, titleOf(now));
       set(say(state, words), "class", `status ${kind}`);
-      say(progress, `${progressOf(now)} · ${seconds(now.ms)}`);
+      say(progress, isHidden ? "" : `${progressOf(now)} · ${seconds(now.ms)}`);
       cancel.hidden = now.state !== "running";
     },
   };
@@ -76,7 +83,7 @@ export function offerJobs(show) {
       /** @type {Job[] | null} */
       const all = await poll("/api/v1/jobs");
       // A job without items only starts workers.
-      const jobs = all?.filter(({ total }) => total !== 0);
+      const jobs = all?.filter((job) => job.total !== 0 && inCurrentClass(job.namespace, mayBePupils(job)));
       if (jobs) showRows(jobs);
       part("no-jobs").hidden = jobs?.length !== 0;
       await sleep(1000);

@@ -3,6 +3,8 @@
 import { h, list } from "./dom.js";
 import { HOME, get, send } from "./api.js";
 import { DEFAULT_NAMESPACE } from "./format.js";
+import { onClasses } from "./lessons/classes.js";
+import { inCurrentClass } from "./lessons/scope.js";
 import { compare } from "./lists/sort.js";
 import { on } from "./live.js";
 import { part } from "./race-common.js";
@@ -41,9 +43,16 @@ export async function offerPrograms() {
   const all = await get("/ui/examples.json");
   examples = all.filter(({ source }) => source.files["handler.py"]?.includes("bramble.map("));
   part("examples").append(...examples.map(({ name, title }) => h("option", { value: name }, title)));
-  on("functions", (/** @type {Deployed[]} */ functions) => {
-    showFunctions(functions.filter(({ image }) => RUNTIMES.test(image)).sort(ownFirst));
+  /** @type {Deployed[]} */
+  let functions = [];
+  function show() {
+    showFunctions(functions.filter(({ image, namespace, pupil }) => RUNTIMES.test(image) && inCurrentClass(namespace, pupil)).sort(ownFirst));
     part("written").hidden = !part("written").children.length;
+  }
+  onClasses(show);
+  on("functions", (/** @type {Deployed[]} */ latest) => {
+    functions = latest;
+    show();
   });
 }
 

@@ -1,6 +1,7 @@
 // Runs one round of a race: starts the workers, calls the program, and follows the jobs that it starts.
 
 import { Refusal, accepted, request, send } from "./api.js";
+import { errorKeyHeaders } from "./error-key.js";
 import { failureOf } from "./failure.js";
 import { pis, poll, refresh, sleep, usablePis } from "./race-common.js";
 import { t } from "./texts.js";
@@ -13,7 +14,7 @@ const WARM_UP_MS = 25_000;
 /** If every replica is ready after this time, limits are keeping the remaining cores empty. */
 const PLACED_MS = 2000;
 /** How long a job's last report may take to reach the leader, which may have to be elected first. */
-const LAST_REPORT_MS = 8000;
+const LAST_REPORT_MS = 15_000;
 /** Gateways end a call without a job after a minute, so a longer silence means that the connection is dead. */
 const SILENCE_MS = 70_000;
 /** The statuses that can mean that a Pi was lost. */
@@ -78,12 +79,13 @@ async function follow(round, tag, elapsed) {
  */
 export async function runRound({ name, namespace }, round, stopped, changed) {
   const tag = crypto.getRandomValues(new Uint32Array(2)).join("-");
+  const headers = new Headers([["x-bramble-race", `nodes=${round.pis}&watch=${tag}`], ...(await errorKeyHeaders(namespace))]);
   const connection = new AbortController();
   const began = performance.now();
   let endedAt = 0;
   const elapsed = () => (endedAt || performance.now()) - began;
   // A POST, because gateways may repeat a GET on another replica, which would distort the time.
-  const call = fetch(`/function/${name}.${namespace}`, { method: "POST", headers: { "x-bramble-race": `nodes=${round.pis}&watch=${tag}` }, signal: connection.signal })
+  const call = fetch(`/function/${name}.${namespace}`, { method: "POST", headers, signal: connection.signal })
     .then(async (response) => ({ response, body: await response.clone().blob() }))
     .catch(() => null)
     .finally(() => { endedAt = performance.now(); });

@@ -2,7 +2,7 @@
 
 import { say, set } from "../dom.js";
 import { on } from "../live.js";
-import { part, refresh, sleep, tenths, usablePis } from "../race-common.js";
+import { part, poll, refresh, sleep, tenths, usablePis } from "../race-common.js";
 import { offerJobs, progressOf, stateOf, titleOf } from "../race-jobs.js";
 import { showLanes } from "../race-lanes.js";
 import { showPicture } from "../race-picture.js";
@@ -40,7 +40,7 @@ function draw() {
   say(part("progress"), job && progressOf(job));
   // An axis that starts at the ideal time rarely has to grow.
   const ideal = shown && rounds[0]?.isDone ? rounds[0].ms / shown.pis : 0;
-  showLanes(shown?.jobs ?? [], Math.max(ideal, shown?.ms ?? 0));
+  showLanes(shown?.jobs ?? [], shown?.ms ?? 0, Math.max(ideal, shown?.ms ?? 0));
   showTimes(rounds.length ? rounds : plan(), shown, choose);
 }
 
@@ -150,3 +150,11 @@ on("nodes", () => {
   set(part("race"), "disabled", false);
   draw();
 });
+
+// The editor links to the lanes of a job.
+const linked = new URLSearchParams(location.hash.slice(1)).get("job");
+if (linked) {
+  const job = await poll(`/api/v1/jobs/${encodeURIComponent(linked)}`);
+  if (job) watch(job);
+  else caption(t("race.job_gone"), "warn");
+}

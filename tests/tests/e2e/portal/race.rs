@@ -127,8 +127,16 @@ fn an_example_races_without_replacing_a_function_and_limits_are_saved() {
     browser.click("#race");
     browser.wait_for_text("#caption.good", "Add another Pi");
     browser.wait_for_text("#output", "24 biscuits");
+    browser.wait_for_text("#lanes .serial", "Cannot be shared");
     browser.wait_for_text("#written", "race-amdahl-2");
     assert_eq!(demo.client().get("/function/race-amdahl").text(), "mine\n");
+
+    visit.open("/ui/functions/openfaas-fn/race-amdahl-2/code");
+    browser.click("#send:enabled");
+    browser.wait_for_text(".job-summary", "24 items on one Pi in ");
+    let lanes = browser.value("document.querySelector('.job-summary a').getAttribute('href')");
+    visit.open(lanes.as_str().unwrap());
+    browser.wait_for_text("#progress", "24 of 24");
 
     visit.open("/ui/settings");
     browser.wait(
