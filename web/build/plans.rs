@@ -1,4 +1,4 @@
-//! Renders the lesson plans from Markdown. The English ones are pages of the manual.
+//! Renders the lesson plans from Markdown. The English ones are in `docs/`, but not in the help, which is public.
 
 use std::{fmt::Write as _, path::Path};
 
@@ -21,17 +21,33 @@ pub(crate) fn to_rust(english: &Path, translations: &Path) -> String {
             .filter(|path| path.ends_with(&file));
         let translated = translated.filter_map(|path| Some((below(translations, path.parent()?), path)));
         for (language, path) in translated.chain([("en".to_owned(), english.join(&file))]) {
-            let text = read(&path);
+            let text = with_answers(&path);
             let (title, body) = markdown::split_title(&text);
-            let html = markdown::render(body, |link| Target::Url(portal_page(link).to_owned())).html;
+            let render = |text| markdown::render(text, |link| Target::Url(portal_page(link).to_owned())).html;
+            let html = render(body);
+            let worksheet = render(&body[body.rfind("\n## ").expect("a plan ends with its worksheet")..]);
             writeln!(
                 rust,
-                "Plan {{ name: {name:?}, language: {language:?}, title: {title:?}, html: {html:?} }},"
+                "Plan {{ name: {name:?}, language: {language:?}, title: {title:?}, html: {html:?}, worksheet: {worksheet:?} }},"
             )
             .expect("writing to a String cannot fail");
         }
     }
     rust + "]\n"
+}
+
+/// Reads a plan, and replaces the line that links to its task's notes with the answers in them.
+fn with_answers(plan: &Path) -> String {
+    let expand = |line: &str| {
+        let mut links = markdown::links(line).into_iter();
+        match links.find(|(_, link)| link.ends_with("teacher/notes.md")) {
+            Some((_, link)) => markdown::split_title(&read(&plan.with_file_name(link)))
+                .1
+                .to_owned(),
+            None => format!("{line}\n"),
+        }
+    };
+    read(plan).lines().map(expand).collect()
 }
 
 /// Returns the page of the portal that a page of the manual describes.

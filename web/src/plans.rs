@@ -1,4 +1,4 @@
-//! The printable lesson plans, `/ui/plans/NAME`.
+//! The printable lesson plans, `/ui/plans/NAME`. They contain answers, so only teachers see more than the worksheet.
 
 use askama::Template;
 use axum::{extract::Path, response::Response};
@@ -14,6 +14,8 @@ pub(crate) struct Plan {
     language: &'static str,
     pub(crate) title: &'static str,
     html: &'static str,
+    /// The last section alone.
+    worksheet: &'static str,
 }
 
 /// The versions of each plan are next to each other, with English last.
@@ -35,6 +37,16 @@ impl Language {
 struct PlanPage {
     frame: Frame,
     plan: &'static Plan,
+}
+
+impl PlanPage {
+    fn html(&self) -> &'static str {
+        if self.frame.rights.may.contains("teach") {
+            self.plan.html
+        } else {
+            self.plan.worksheet
+        }
+    }
 }
 
 /// Renders one plan.
@@ -65,6 +77,16 @@ mod tests {
             let steps = step.captures_iter(plan.html);
             let minutes: u32 = steps.map(|step| step[1].parse::<u32>().unwrap()).sum();
             assert_eq!(minutes, 45, "{}", plan.title);
+        }
+    }
+
+    #[test]
+    fn a_plan_has_the_answers_from_its_task_and_its_worksheet_does_not() {
+        let plan = Language::default().plans().last().unwrap();
+        assert!(plan.html.contains("146 coins") && !plan.worksheet.contains("146"));
+        for plan in PLANS {
+            assert_eq!(plan.worksheet.matches("<h2").count(), 1, "{}", plan.title);
+            assert!(plan.worksheet.contains("<table>"), "{}", plan.title);
         }
     }
 
