@@ -266,6 +266,6 @@ impl Controller {
     /// # Errors
     /// 403 if the code is wrong, or 429 after too many wrong codes from this visitor.
     pub fn check_show_code(&self, from: Visitor, code: &str) -> Result<(), StatusCode> {
-        check_show_code(self.bramble(), &self.features.views.live, from, code)
+        check_show_code(self.bramble(), &self.features.views.live, from, code).map(drop)
     }
 }

@@ -23,7 +23,7 @@ const KINDS = ["nodes", "functions", "activity", "lessons", "waiting", "scene"];
 const CHANGES = ["[data-needs^=change_]", "[data-needs=teach]", "[data-changes]"].map((place) => `button${place}, ${place} button`).join();
 
 /** The stream of a page that has no session, if this is one. */
-const { events: shared } = document.body.dataset;
+let { events: shared } = document.body.dataset;
 
 const listeners = Object.fromEntries(KINDS.map((kind) => [kind, []]));
 const last = {};
@@ -42,6 +42,12 @@ let translating = Promise.resolve();
 export function on(kind, tell) {
   listeners[kind].push(tell);
   if (kind in last) tell(last[kind]);
+}
+
+/** Replaces the page's stream with the one at `path`. */
+export function follow(path) {
+  shared = path;
+  open();
 }
 
 /** Whether nobody can lead: then nothing changes by itself either. */

@@ -31,6 +31,13 @@ const drawn = new Map();
 let gone = [];
 let scene = null;
 let arranged = "";
+/** The name of the Pi that receives this page's traffic. */
+let entrance;
+
+/** Marks the Pi that receives this page's traffic, from the next scene on. */
+export function markEntrance(name) {
+  entrance = name;
+}
 
 /** Whether a Pi is heard. */
 export const isOn = (pi) => pi.phase === "up" || pi.phase === "cordoned";
@@ -78,12 +85,13 @@ function board(first) {
   const picture = new URL(/zero/i.test(first.board) ? "board-zero.svg" : "board.svg", import.meta.url);
   const [words, replicas, more, action] = [h("span"), h("ul", { class: "replicas" }), h("b"), h("span")];
   const leader = h("span", { class: "leader" }, drawing(CROWN), t("pi.leader"));
+  const [controller, needed] = [h("span", { class: "controller" }, t("show.controller")), h("span", { class: "status warn needed" }, t("show.leave_on"))];
   const plug = hasPlugs && h("button", { type: "button", class: "plug", onclick: movePlug }, drawing(PLUG), action);
   const load = meter();
   const element = h("li", { class: "pi" },
     h("img", { src: picture.pathname, alt: "", width: 72, height: 48 }),
     h("h2", null, h("bdi", null, first.name)),
-    h("p", { class: "how" }, words, leader, more),
+    h("p", { class: "how" }, words, leader, controller, needed, more),
     replicas,
     load.element,
     h("p", { class: "foot" }, h("span", null, first.board.replace("Raspberry ", "")), plug));
@@ -121,6 +129,8 @@ function board(first) {
     set(element, "class", isOn(now) && !pulled ? "pi on" : "pi off");
     set(say(words, text), "class", `status ${kind}`);
     leader.hidden = !now.leader || !isOn(now) || pulled;
+    controller.hidden = !now.controller || !leader.hidden;
+    needed.hidden = !isOn(now) || !scene.traffic || !(now.keep_on || now.name === entrance);
     say(more, now.undrawn ? `+${now.undrawn}` : "");
     showDots(now.tags.map((tag) => ({ ...tag, pi: now })));
     if (!plug) return;

@@ -1,7 +1,6 @@
 // The projector's captions, which explain what changed between two scenes.
 
 import { $, h } from "./dom.js";
-import { called } from "./format.js";
 import { isOn } from "./show-boards.js";
 import { t } from "./texts.js";
 
@@ -73,9 +72,9 @@ function explainRecovery({ pis, functions }) {
 function explainScaling(before, now) {
   for (const [key, fn] of Object.entries(now.functions)) {
     const [from, count] = [before.functions[key]?.wanted ?? fn.wanted, fn.wanted];
-    // A class's functions sleep and wake all the time, which would crowd out everything else.
-    if (from === count || Math.max(from, count) === 1) continue;
-    const values = { name: called(fn), count };
+    // A class's functions sleep, wake and start workers all the time, which would crowd out everything else.
+    if (fn.pupil || from === count || Math.max(from, count) === 1) continue;
+    const values = { name: fn.name, count };
     caption("busy", count > from ? t("show.scaling_up", values) : t("show.scaling_down", values), key);
   }
 }

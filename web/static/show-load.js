@@ -1,13 +1,17 @@
-// "Make load": this page calls a function at a steady rate. The calls come from outside the bramble, as real ones do, so they
+// "Send traffic": this page calls a function at a steady rate. The calls come from outside the bramble, as real ones do, so they
 // continue through a change of leader and end when the page is closed.
 
 import { $, notify, say, set } from "./dom.js";
 import { get, send } from "./api.js";
 import { DEFAULT_NAMESPACE } from "./format.js";
+import { markEntrance } from "./show-boards.js";
 import { caption } from "./show-captions.js";
 import { countUnanswered } from "./show-figures.js";
 import { t } from "./texts.js";
+import { traceHeaders } from "./timeline/call.js";
+import { metricsOf } from "./timeline/server-timing.js";
 
+/** The server knows this name and image, and shows only this function while it has traffic. */
 const FUNCTION = {
   service: "busywork",
   namespace: DEFAULT_NAMESPACE,
@@ -29,7 +33,7 @@ const button = /** @type {HTMLButtonElement} */ ($("make-load"));
 const level = /** @type {HTMLSelectElement} */ ($("load-rate"));
 let inFlight = 0;
 let endsAt = 0;
-/** Set while the load is running. @type {ReturnType<typeof setInterval> | undefined} */
+/** Set while traffic is being sent. @type {ReturnType<typeof setInterval> | undefined} */
 let timer;
 
 /** Deploys the function unless it exists, so that a teacher's changes to its settings are kept. */
@@ -49,7 +53,9 @@ async function call() {
   if (!timer || inFlight >= MOST_IN_FLIGHT) return;
   inFlight += 1;
   try {
-    const response = await fetch(CALL, { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const response = await fetch(CALL, { cache: "no-store", headers: traceHeaders(), signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const total = metricsOf(response.headers.get("server-timing") ?? "").find(({ name }) => name === "bramble-total");
+    if (total) markEntrance(total.parameters.get("node"));
     await response.arrayBuffer();
   } catch {
     countUnanswered();

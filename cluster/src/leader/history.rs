@@ -282,8 +282,11 @@ mod tests {
         assert_eq!(memory.history.function(&name("env")).samples, [Some(sample); 3]);
         assert_eq!(memory.history.overall().samples, [Some(sample); 3]);
         assert_eq!(memory.rates.median().map(|median| median.as_millis()), Some(7));
-        assert_eq!(memory.rates.finished_at(pi(1), moment(31_000)), Some((300, 30)));
-        assert_eq!(memory.rates.finished_at(pi(1), moment(40_000)), None);
+        assert_eq!(
+            memory.rates.finished_at(pi(1), |_| true, moment(31_000)),
+            Some((300, 30))
+        );
+        assert_eq!(memory.rates.finished_at(pi(1), |_| true, moment(40_000)), None);
         let sample = NodeSample {
             load: 0.5,
             memory_percent: 75,

@@ -141,12 +141,24 @@ impl Rates {
         self.ended.get(function).copied().unwrap_or_default()
     }
 
-    /// Returns how many calls the gateway of `node` has finished since it started, and how many of them failed. Returns
-    /// `None` without a recent report.
-    pub fn finished_at(&self, node: NodeId, now: Moment) -> Option<(u64, u64)> {
+    /// Returns how many calls the gateway of `node` has finished since it started, and how many of those to the
+    /// functions that `may_fail` accepts have failed. Returns `None` without a recent report.
+    pub fn finished_at(
+        &self,
+        node: NodeId,
+        may_fail: impl Fn(&FunctionName) -> bool,
+        now: Moment,
+    ) -> Option<(u64, u64)> {
         let (_, _, counted) = self.heard.get(&node).filter(|(at, ..)| now.since(*at) < WINDOW)?;
-        let sum = |of: fn(&Ended) -> u64| counted.values().map(of).fold(0, u64::saturating_add);
-        Some((sum(|ended| ended.all), sum(|ended| ended.failed)))
+        let all = counted.values().map(|ended| ended.all);
+        let failed = counted
+            .iter()
+            .filter(|((name, _), ended)| ended.failed > 0 && may_fail(name));
+        let failed = failed.map(|(_, ended)| ended.failed);
+        Some((
+            all.fold(0, u64::saturating_add),
+            failed.fold(0, u64::saturating_add),
+        ))
     }
 
     /// Returns the estimated median duration of the recent calls to all functions, if there were any.

@@ -2,6 +2,7 @@
 
 mod about;
 pub mod restricted;
+mod scene;
 mod source;
 mod summary;
 mod why;
@@ -33,6 +34,7 @@ use crate::{
 };
 
 pub use about::about;
+pub use scene::{Audience, Scene};
 pub use source::{source, source_changes, source_version};
 pub use summary::{function_summaries, function_summaries_where};
 

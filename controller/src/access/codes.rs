@@ -11,12 +11,18 @@ const DIGITS: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 pub(crate) fn random_code() -> Result<String, VaultError> {
     let mut bytes = [0; 8];
     getrandom::fill(&mut bytes).map_err(|_| VaultError::Random)?;
+    Ok(code_from(&bytes))
+}
+
+/// Turns the first eight of `bytes` into a code.
+pub(crate) fn code_from(bytes: &[u8]) -> String {
     let mut code: String = bytes
         .iter()
+        .take(8)
         .map(|byte| char::from(DIGITS[usize::from(byte & 31)]))
         .collect();
     code.insert(4, '-');
-    Ok(code)
+    code
 }
 
 /// Normalises a code by removing the characters that people add or omit when they copy it.

@@ -22,7 +22,7 @@ use auth::Auth;
 pub use card_password::CARD_PASSWORD_PATH;
 pub(crate) use code_rate_limiter::CodeRateLimiter;
 pub use code_rate_limiter::Visitor;
-pub(crate) use codes::{is_same_code, random_code};
+pub(crate) use codes::{code_from, is_same_code, random_code};
 pub(crate) use permits::{Permit, Permits};
 
 /// The handles for authentication and user management.

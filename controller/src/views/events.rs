@@ -13,7 +13,10 @@ use axum::{
         sse::{Event, KeepAlive, Sse},
     },
 };
-use cluster::access::permissions::Permission::ViewNodes;
+use cluster::{
+    access::permissions::Permission::{Teach, ViewNodes},
+    views::Audience,
+};
 use futures_util::{StreamExt, future::select_all, stream};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use serde_json::json;
@@ -48,6 +51,9 @@ pub(super) fn routes() -> Vec<Route<Views>> {
         get("/api/v1/show", ViewNodes, show)
             .doc(Tag::Nodes, "Stream the projector view")
             .describe(|op| op.returns_text("text/event-stream")),
+        get("/api/v1/lessons/{code}/show", Teach, show_class)
+            .doc(Tag::Nodes, "Stream the projector view of one class")
+            .describe(|op| op.returns_text("text/event-stream")),
         get("/api/v1/show/{code}", Allow::Public, show_to_guest)
             .doc(
                 Tag::Nodes,
@@ -68,7 +74,7 @@ async fn events(
     for_user(&bramble, &auth, &live, Page::Portal, user, headers)
 }
 
-/// Streams what the projector shows.
+/// Streams what the projector shows. A pupil gets their own class.
 async fn show(
     State(bramble): State<Bramble>,
     State(auth): State<Auth>,
@@ -76,7 +82,22 @@ async fn show(
     Extension(SignedIn { user }): Extension<SignedIn>,
     headers: HeaderMap,
 ) -> Result<Response, V1Error> {
-    for_user(&bramble, &auth, &live, Page::Projector, user, headers)
+    let own = bramble.state().pupil(&user).map(|pupil| pupil.lesson.clone());
+    let page = Page::Projector(own.map_or(Audience::Anyone, Audience::Class));
+    for_user(&bramble, &auth, &live, page, user, headers)
+}
+
+/// Streams what the projector shows for one class. If the class does not exist, the scene has no class and no pupils.
+async fn show_class(
+    State(bramble): State<Bramble>,
+    State(auth): State<Auth>,
+    State(live): State<Live>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(code): Path<String>,
+    headers: HeaderMap,
+) -> Result<Response, V1Error> {
+    let page = Page::Projector(Audience::Class(code));
+    for_user(&bramble, &auth, &live, page, user, headers)
 }
 
 /// Streams the projector view to a visitor with the read-only link, until the link is revoked.
@@ -87,7 +108,7 @@ async fn show_to_guest(
     Path(code): Path<String>,
 ) -> Result<Response, V1Error> {
     let from = visitor.map_or_else(Visitor::unknown, |Extension(visitor)| visitor);
-    check_show_code(&bramble, &live, from, &code).map_err(|status| {
+    let audience = check_show_code(&bramble, &live, from, &code).map_err(|status| {
         let message = match status {
             StatusCode::TOO_MANY_REQUESTS => message!(
                 "views.too-many-codes",
@@ -101,9 +122,13 @@ async fn show_to_guest(
         ApiError::with_status(status, message)
     })?;
     let watched = bramble.clone();
-    follow(&bramble, &live, Page::Guest, String::new(), async move {
-        until_revoked(&watched, &code).await
-    })
+    follow(
+        &bramble,
+        &live,
+        Page::Guest(audience),
+        String::new(),
+        async move { until_revoked(&watched, &code).await },
+    )
 }
 
 /// Returns a user's stream, which lasts until the session ends.

@@ -13,7 +13,7 @@ use std::{
 };
 
 use api::{FunctionName, NodeId, Revision};
-use cluster::views::{self, restricted};
+use cluster::views::{self, Audience, restricted};
 use serde::Serialize;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, watch},
@@ -21,7 +21,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{rendering::Rendering, show::Scene};
+use super::{rendering::Rendering, show::Screens};
 use crate::{
     access::CodeRateLimiter,
     leader::{Bramble, Noticed},
@@ -50,7 +50,7 @@ const MAX_GUESTS: usize = 64;
 const EMPTY_AT_FIRST: [&str; 2] = ["lessons", "waiting"];
 
 /// `None` until it is rendered.
-type Shown = Option<Arc<Rendering>>;
+pub(super) type Shown = Option<Arc<Rendering>>;
 
 /// The renderings and their listeners. Clones share everything.
 #[derive(Clone, Debug)]
@@ -66,7 +66,7 @@ struct Inner {
     activity: watch::Sender<Shown>,
     lessons: watch::Sender<Shown>,
     waiting: watch::Sender<Shown>,
-    scene: watch::Sender<Shown>,
+    screens: Screens,
     waiting_nodes: WaitingNodes,
     guests: Arc<Semaphore>,
     /// Separate from the limiter for other codes, so that pages with a revoked link cannot stop a class from joining.
@@ -76,14 +76,14 @@ struct Inner {
 }
 
 /// The kind of page that is listening.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) enum Page {
     /// A page with the portal's menu.
     Portal,
     /// The projector, opened by a signed-in user.
-    Projector,
+    Projector(Audience),
     /// The projector, opened with its read-only link.
-    Guest,
+    Guest(Audience),
 }
 
 /// One open page, until it is dropped.
@@ -129,7 +129,7 @@ impl Live {
                 activity: watch::Sender::new(None),
                 lessons: watch::Sender::new(None),
                 waiting: watch::Sender::new(None),
-                scene: watch::Sender::new(None),
+                screens: Screens::default(),
                 waiting_nodes,
                 guests: Arc::new(Semaphore::new(MAX_GUESTS)),
                 guest_tries: CodeRateLimiter::default(),
@@ -142,7 +142,7 @@ impl Live {
     /// Adds a listener; `None` if there are too many.
     pub(crate) fn listen(&self, page: Page, user: String) -> Option<Listener> {
         let inner = Arc::clone(&self.inner);
-        let guest = (page == Page::Guest).then(|| Arc::clone(&inner.guests).try_acquire_owned());
+        let guest = matches!(page, Page::Guest(_)).then(|| Arc::clone(&inner.guests).try_acquire_owned());
         let guest = guest.transpose().ok()?;
         if inner.listeners.fetch_add(1, Ordering::AcqRel) >= MAX_LISTENERS {
             inner.listeners.fetch_sub(1, Ordering::AcqRel);
@@ -162,7 +162,9 @@ impl Live {
                 follow("lessons", &inner.lessons),
                 follow("waiting", &inner.waiting),
             ],
-            Page::Projector | Page::Guest => vec![follow("scene", &inner.scene)],
+            Page::Projector(audience) | Page::Guest(audience) => {
+                vec![("scene", inner.screens.watch(audience))]
+            }
         };
         let mut listener = Listener {
             kinds,
@@ -201,7 +203,6 @@ async fn render_while_watched(inner: Arc<Inner>) {
                 &inner.activity,
                 &inner.lessons,
                 &inner.waiting,
-                &inner.scene,
             ] {
                 shown.send_replace(None);
             }
@@ -236,14 +237,7 @@ async fn render_while_watched(inner: Arc<Inner>) {
             let is_open = |name: &FunctionName| !seen.is_in_closed_class(name.namespace());
             let functions = restricted::functions(&seen, &memory, is_open);
             publish(&inner.functions, Rendering::list(functions, usize::MAX));
-            if inner.scene.is_closed() {
-                inner.scene.send_replace(None);
-            } else {
-                let nodes = views::nodes(&seen, &memory);
-                let functions = views::function_summaries(&seen, &memory);
-                let now = inner.bramble.clock.now();
-                show(&inner.scene, &Scene::of(&seen, &memory, &nodes, &functions, now));
-            }
+            inner.screens.render(&seen, &memory, inner.bramble.clock.now());
         }
         show(&inner.waiting, &inner.waiting_nodes.list(&seen));
         if changed {
@@ -270,7 +264,7 @@ async fn render_while_watched(inner: Arc<Inner>) {
 }
 
 /// Publishes data that is the same for every listener.
-fn show(shown: &watch::Sender<Shown>, what: &impl Serialize) {
+pub(super) fn show(shown: &watch::Sender<Shown>, what: &impl Serialize) {
     publish(shown, Rendering::whole(what));
 }
 

@@ -34,7 +34,7 @@ let functions = null;
 let labels = new Map();
 let rows = 1;
 
-/** The busiest and the failing functions that have room, in an order that does not change with every call. */
+/** The busiest functions, and the teacher's failing ones, that have room, in an order that does not change with every call. */
 function showFunctions() {
   if (!functions) return;
   const all = Object.entries(functions);
@@ -52,12 +52,14 @@ new ResizeObserver(([{ target, contentRect }]) => {
 
 on("scene", (scene) => {
   functions = scene.functions;
+  document.body.classList.toggle("traffic", Boolean(scene.traffic));
+  say($("class-title"), scene.class?.title);
   labels = pupilLabels(functions);
   showFigures(scene, !isStill() && scene.pis.some((pi) => pi.leader && isOn(pi)));
   showCaptions(scene, isStill());
   showFunctions();
   showBoards(scene);
-  invite(scene.lessons);
+  invite(scene);
 });
 
 $("full").hidden = !document.fullscreenEnabled;

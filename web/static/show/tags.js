@@ -62,7 +62,7 @@ export function pupilLabels(functions) {
 }
 
 /**
- * Merges each pupil's tags into one, which fails if any of them does.
+ * Merges each pupil's tags into one.
  * @param {Tag[]} tags
  * @param {string} pi
  */
@@ -72,8 +72,7 @@ function onePerPupil(tags, pi) {
   for (const tag of tags) {
     const id = tag.fn.pupil ? `${pi}/${namespaceOf(tag.function)}` : tag.id;
     const known = merged.get(id);
-    const shown = !known || tag.phase === "failing" ? tag : known;
-    merged.set(id, { ...shown, id, calls: tag.calls + (known?.calls ?? 0), count: 1 + (known?.count ?? 0) });
+    merged.set(id, { ...(known ?? tag), id, calls: tag.calls + (known?.calls ?? 0), count: 1 + (known?.count ?? 0) });
   }
   return [...merged.values()];
 }

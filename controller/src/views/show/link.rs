@@ -1,25 +1,46 @@
-//! Manages the projector's read-only link. A bramble has at most one, and visitors need only its code.
+//! Manages the projector's read-only links: one for each class, and one without a class. Visitors need only a link's code.
+
+use std::collections::BTreeMap;
 
 use axum::{Extension, Json, extract::State};
-use cluster::{SettingsAction, access::permissions::Permission::Teach};
+use cluster::{SettingsAction, access::permissions::Permission::Teach, lessons::Lesson, views::Audience};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Serialize;
+use serde_json::json;
+use sha2::Sha256;
 use tokio::time::Instant;
 
 use crate::{
-    access::{Visitor, is_same_code, random_code},
+    access::{Visitor, code_from, is_same_code, random_code},
     http::{Route, SignedIn, Tag, V1Error, delete, get, post},
     leader::Bramble,
     views::{Views, live::Live},
 };
 
-/// The projector's read-only link: `/ui/show?code=CODE`.
+/// The projector's read-only links: `/ui/show?code=CODE`.
 #[derive(Serialize, JsonSchema)]
 struct ShowLink {
-    /// The link's code. Omitted if there is no link.
+    /// The code of the link without a class. It shows pupils only while a single class is open and that class is not
+    /// private. Omitted if there are no links.
     #[serde(skip_serializing_if = "Option::is_none")]
     code: Option<String>,
+    /// The code of each class's link, by the class's own code.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    classes: BTreeMap<String, String>,
+}
+
+impl ShowLink {
+    fn new(state: &cluster::State, code: Option<String>) -> Self {
+        let lessons = state.lessons().iter();
+        let classes =
+            lessons.filter_map(|(class, lesson)| Some((class.clone(), class_link(code.as_ref()?, lesson))));
+        Self {
+            classes: classes.collect(),
+            code,
+        }
+    }
 }
 
 pub(crate) fn routes() -> Vec<Route<Views>> {
@@ -33,8 +54,8 @@ pub(crate) fn routes() -> Vec<Route<Views>> {
 }
 
 async fn show(State(bramble): State<Bramble>) -> Json<ShowLink> {
-    let code = bramble.state().show_code().map(str::to_owned);
-    Json(ShowLink { code })
+    let state = bramble.state();
+    Json(ShowLink::new(&state, state.show_code().map(str::to_owned)))
 }
 
 async fn create(
@@ -46,10 +67,10 @@ async fn create(
     bramble
         .change(&user, SettingsAction::SetShowCode { code: code.clone() })
         .await?;
-    Ok(Json(ShowLink { code }))
+    Ok(Json(ShowLink::new(&bramble.state(), code)))
 }
 
-/// Revokes the link, which also ends its streams.
+/// Revokes all links, which also ends their streams.
 async fn revoke(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
@@ -60,13 +81,26 @@ async fn revoke(
     Ok(StatusCode::NO_CONTENT)
 }
 
-fn has_code(state: &cluster::State, code: &str) -> bool {
-    state
-        .show_code()
-        .is_some_and(|correct| is_same_code(code, correct))
+/// Returns the code of a class's link. It is derived from the bramble's code, so that revoking that ends all links. The
+/// class is identified by its start, because the link must reveal nothing about the code for joining.
+fn class_link(code: &str, lesson: &Lesson) -> String {
+    let mut mac = Hmac::<Sha256>::new_from_slice(code.as_bytes()).expect("HMAC takes keys of any length");
+    mac.update(json!(lesson.began).to_string().as_bytes());
+    code_from(&mac.finalize().into_bytes())
 }
 
-/// Checks the code of a visitor of the read-only link.
+/// Returns the class that the link with the code `typed` shows, if the link is valid.
+fn audience(state: &cluster::State, typed: &str) -> Option<Audience> {
+    let code = state.show_code()?;
+    if is_same_code(typed, code) {
+        return Some(Audience::Anyone);
+    }
+    let mut lessons = state.lessons().iter();
+    let (class, _) = lessons.find(|(_, lesson)| is_same_code(typed, &class_link(code, lesson)))?;
+    Some(Audience::Class(class.clone()))
+}
+
+/// Checks the code of a visitor of the read-only link, and returns the class that it shows.
 ///
 /// # Errors
 /// 403 if it is wrong, 429 after too many wrong ones from there.
@@ -75,21 +109,23 @@ pub(crate) fn check_show_code(
     live: &Live,
     from: Visitor,
     code: &str,
-) -> Result<(), StatusCode> {
-    let is_right = has_code(&bramble.state(), code);
-    match live.guest_tries().lets_enter(from, Instant::now(), is_right) {
-        false => Err(StatusCode::TOO_MANY_REQUESTS),
-        true if is_right => Ok(()),
-        true => Err(StatusCode::FORBIDDEN),
+) -> Result<Audience, StatusCode> {
+    let audience = audience(&bramble.state(), code);
+    if !live
+        .guest_tries()
+        .lets_enter(from, Instant::now(), audience.is_some())
+    {
+        return Err(StatusCode::TOO_MANY_REQUESTS);
     }
+    audience.ok_or(StatusCode::FORBIDDEN)
 }
 
-/// Waits until `code` is no longer the link's code.
+/// Waits until the link with `code` is revoked, or its class is deleted.
 pub(crate) async fn until_revoked(bramble: &Bramble, code: &str) {
     // This fails only when the controller stops.
     _ = bramble
         .raft
         .watch()
-        .wait_for(|state| !has_code(state, code))
+        .wait_for(|state| audience(state, code).is_none())
         .await;
 }

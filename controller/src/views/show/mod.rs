@@ -1,6 +1,6 @@
 //! The projector, which shows the bramble on one screen for a whole class.
 //!
-//! - `scene`: the data that it shows (pure)
+//! - `screens`: renders a [`cluster::views::Scene`] for each class
 //! - `link`: its read-only link, which works without signing in
 //! - `plugs`: unplugs virtual Pis in the demo
 //!
@@ -8,7 +8,7 @@
 
 pub(crate) mod link;
 pub(crate) mod plugs;
-mod scene;
+mod screens;
 
 pub use plugs::Plugs;
-pub(crate) use scene::Scene;
+pub(crate) use screens::Screens;

@@ -46,7 +46,15 @@ fn the_link_shows_only_the_scene_to_a_limited_number_of_viewers_until_it_is_revo
     let (_, scene) = events.find(|(kind, _)| kind == "scene").unwrap();
     assert_eq!(
         keys(&scene),
-        ["functions", "lessons", "median_ms", "pis", "samples"]
+        [
+            "class",
+            "functions",
+            "median_ms",
+            "open_classes",
+            "pis",
+            "samples",
+            "traffic"
+        ]
     );
     let pi = &scene["pis"][0];
     assert_eq!(
@@ -54,8 +62,10 @@ fn the_link_shows_only_the_scene_to_a_limited_number_of_viewers_until_it_is_revo
         [
             "board",
             "calls",
+            "controller",
             "cpu_percent",
             "gateway",
+            "keep_on",
             "leader",
             "more",
             "name",
@@ -87,6 +97,50 @@ fn the_link_shows_only_the_scene_to_a_limited_number_of_viewers_until_it_is_revo
     assert_eq!((statuses[0], statuses[59]), (403, 429));
     let joined = guest.post_json("/api/v1/join", &json!({"code": lesson, "name": "Ada"}));
     assert_eq!(joined.status, 200, "wrong links keep no pupil out");
+}
+
+#[test]
+fn each_class_has_a_link_that_shows_only_its_own_pupils() {
+    let demo = Demo::builder().nodes(1).engine("process").start();
+    let (admin, guest) = (demo.client(), Client::new(&demo.portal));
+    let classes = [("7b", "ada"), ("8a", "ben")].map(|(title, pupil)| {
+        let code = admin
+            .post_json("/api/v1/lessons", &json!({"title": title}))
+            .json()["code"]
+            .clone();
+        guest.post_json("/api/v1/join", &json!({"code": code, "name": pupil}));
+        let function = json!({"service": "env", "namespace": pupil, "image": "bramble/env:latest"});
+        assert_eq!(admin.post_json("/system/functions", &function).status, 202);
+        (title, pupil, code.as_str().unwrap().to_owned())
+    });
+    let first_scene = |page: &Following| {
+        let mut events = std::iter::from_fn(|| page.event());
+        events.find(|(kind, _)| kind == "scene").unwrap().1
+    };
+    let links = admin.post(LINK, "").json();
+    let stream = |link: &Value| format!("/api/v1/show/{}", link.as_str().unwrap());
+    let without_class = first_scene(&guest.follow(&stream(&links["code"])));
+    assert_eq!(without_class["functions"], json!({}));
+
+    for (title, pupil, code) in &classes {
+        let link = stream(&links["classes"][code]);
+        for page in [
+            guest.follow(&link),
+            admin.follow(&format!("/api/v1/lessons/{code}/show")),
+        ] {
+            let scene = first_scene(&page);
+            assert_eq!(scene["class"]["title"], *title);
+            assert_eq!(keys(&scene["functions"]), [format!("env.{pupil}")]);
+            assert!(!scene.to_string().contains(code.as_str()));
+        }
+        assert!(
+            admin
+                .send("DELETE", &format!("/api/v1/lessons/{code}"), "")
+                .status
+                .is_success()
+        );
+        assert_eq!(guest.get(&link).status, 403);
+    }
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn a_class_of_thirty_fits_on_one_screen() {
     visit.sign_in();
 
     the_teacher_sees_everyone_and_who_needs_help_first(&visit);
-    the_projector_names_pupils_and_marks_failures_without_their_errors(&visit);
+    the_projector_names_pupils_and_hides_their_errors(&visit, &code);
     tiles_stay_under_the_pointer(&visit);
     users_are_found_by_their_typed_names(&visit);
     a_pupil_sees_their_own_functions_first_and_can_filter_and_sort(&visit, &code);
@@ -98,19 +98,13 @@ fn the_teacher_sees_everyone_and_who_needs_help_first(visit: &Visit) {
     browser.click("#pupil button");
 }
 
-fn the_projector_names_pupils_and_marks_failures_without_their_errors(visit: &Visit) {
+fn the_projector_names_pupils_and_hides_their_errors(visit: &Visit, class: &str) {
     let browser = &visit.browser;
     let link = visit.demo.client().post("/api/v1/show-link", "").json();
-    let code = link["code"].as_str().unwrap();
+    let code = link["classes"][class].as_str().unwrap();
     visit.open(&format!("/ui/show?code={code}"));
-    browser.wait(
-        "the failing functions",
-        &format!(
-            "String({}.sort()) === String({})",
-            texts(".replicas .failing"),
-            json!(FAILING)
-        ),
-    );
+    browser.wait_for_text(".pis", "Zoë");
+    assert_eq!(browser.value(&texts(".failing, .problem:not(:empty)")), json!([]));
     let names = browser.value(&format!("[...new Set({})]", texts(".replicas bdi")));
     let names = names.as_array().unwrap();
     assert_eq!(names.len(), PUPILS.len() - 3, "three have no functions");
@@ -128,7 +122,7 @@ fn the_projector_names_pupils_and_marks_failures_without_their_errors(visit: &Vi
     ));
     let scene = scene.as_str().unwrap();
     assert!(
-        scene.contains(r#""failing":true"#) && !scene.contains("nmae"),
+        scene.contains("hello.zoe") && !scene.contains(r#""failing":true"#) && !scene.contains("nmae"),
         "{scene}"
     );
 }

@@ -64,12 +64,19 @@ fn the_projector_shows_calls_and_failover_and_its_link_can_be_revoked() {
     browser.click(&format!("[aria-label='Plug in: {other}']"));
     count(browser, ".pi.on", 4);
 
-    let lesson = demo.client().post_json("/api/v1/lessons", &json!({})).json();
+    let lesson = demo
+        .client()
+        .post_json("/api/v1/lessons", &json!({"title": "7b"}))
+        .json();
     let shows_code = format!("document.body.innerText.includes({})", lesson["code"]);
     browser.wait("the lesson's code", &shows_code);
+    // A second class does not take the projector over.
+    demo.client()
+        .post_json("/api/v1/lessons", &json!({"title": "8a"}));
     browser.click("#share");
     browser.click("#toggle-link");
     let link = browser.wait("the link", "document.querySelector('#link').value");
+    assert_eq!(browser.value(&shows_code), true);
     // The page may have been served by the Pi that was unplugged.
     visit.no_complaints("on the projector", &["net::ERR_"]);
 
@@ -78,6 +85,7 @@ fn the_projector_shows_calls_and_failover_and_its_link_can_be_revoked() {
     guest.open(link.as_str().unwrap());
     count(&guest, ".pi.on .dot.ready", 4);
     assert_eq!(guest.text("#invited"), "Schau auf deinem Gerät zu");
+    assert_eq!(guest.text("#class-title"), "7b");
     assert_eq!(guest.value(&shows_code), false);
     count(&guest, ".plug, #share, .experiments", 0);
     browser.click("#toggle-link");
@@ -133,10 +141,12 @@ fn load_scales_an_empty_bramble_and_viewers_see_it_survive_the_loss_of_the_leade
     );
     assert_eq!(guest.text("#failed-calls"), "0");
 
+    count(browser, ".needed:not([hidden])", 1);
+    count(&guest, ".controller:not([hidden])", 2);
+
     // This gives the leader a replica, however much load this computer manages.
-    visit.deploy("env", "env");
-    demo.scale("env", 4);
-    count(&guest, ".dot.ready[aria-label^=env]", 4);
+    demo.scale("busywork", 8);
+    count(&guest, ".pi:has(.dot.ready)", 4);
     let leader = demo.leader();
     browser.click(&format!("[aria-label='Pull the plug: {leader}']"));
     caption(&guest, &format!("{leader} lost power; its "));
@@ -147,7 +157,7 @@ fn load_scales_an_empty_bramble_and_viewers_see_it_survive_the_loss_of_the_leade
         &format!("{ANSWERED} > {} + 20", guest.value(ANSWERED)),
     );
     browser.click("#make-load");
-    assert_eq!(browser.text("#make-load"), "Make load");
+    assert_eq!(browser.text("#make-load"), "Send traffic");
     browser.click(&format!("[aria-label='Plug in: {leader}']"));
     caption(&guest, &format!("{leader} is back"));
     assert_eq!(guest.barriers(), [""; 0]);
@@ -196,7 +206,7 @@ fn load_is_bounded_and_failed_calls_are_counted() {
         "const now = performance.now.bind(performance); performance.now = () => now() + 300_000;",
         vec![],
     );
-    caption(browser, "The load has stopped");
+    caption(browser, "The traffic has stopped");
     browser.run("held.forEach((fail) => fail())", vec![]);
     failed(5);
     assert_eq!(browser.value(later), 4);

@@ -1,0 +1,299 @@
+//! The data that the projector shows. It is visible to anyone with the read-only link, so it contains no addresses, settings,
+//! source code, error messages or codes.
+//!
+//! A scene has the pupils of at most one class, and looks the same whether or not their programs work.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use api::{FunctionName, NodeId, ReplicaId, ids::DEFAULT_NAMESPACE, sync::Phase, v1};
+use serde::Serialize;
+
+use crate::{
+    functions::Function,
+    leader::{memory::LeaderMemory, usage},
+    lessons::view::owner,
+    placement::Replica,
+    state::State,
+    time::Moment,
+};
+
+/// The maximum number of replicas listed for one Pi, which is enough for a class's 300 functions on three Pis. The rest
+/// are only counted.
+const MOST_REPLICAS: usize = 120;
+
+/// The number of samples in the graphs: five minutes.
+const SAMPLES: usize = 30;
+
+/// The name and image of the function that "Send traffic" calls.
+const BUSYWORK: (&str, &str) = ("busywork", "bramble/primes:latest");
+
+/// The scene stays on that function for this many samples after its last call, so that a class can watch it scale down.
+const LINGERING_SAMPLES: usize = 9;
+
+/// The class that a projector shows.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Audience {
+    /// The class with this code.
+    Class(String),
+    /// None was chosen. If only one class is open, it is shown unless it is private.
+    Anyone,
+}
+
+impl Audience {
+    fn code<'a>(&'a self, state: &'a State) -> Option<&'a str> {
+        if let Self::Class(code) = self {
+            return Some(code);
+        }
+        let mut open = state.lessons().iter().filter(|(_, lesson)| !lesson.is_closed);
+        let (code, lesson) = open.next()?;
+        (open.next().is_none() && !lesson.is_private).then_some(code)
+    }
+}
+
+/// The bramble at one moment.
+#[derive(Debug, Serialize)]
+pub struct Scene<'a> {
+    pis: Vec<Pi<'a>>,
+    /// By `name.namespace`.
+    functions: BTreeMap<String, ShownFunction<'a>>,
+    class: Option<Class<'a>>,
+    /// A change prompts a teacher's page that has no class yet to look for one.
+    open_classes: usize,
+    /// Whether only the function that "Send traffic" calls is shown.
+    traffic: bool,
+    /// The median duration of the recent calls.
+    median_ms: Option<u128>,
+    /// The latest samples, oldest first.
+    samples: Vec<Option<Sample>>,
+}
+
+#[derive(Debug, Serialize)]
+struct Class<'a> {
+    title: &'a str,
+    closed: bool,
+    joining_closed: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct Sample {
+    rate: f32,
+    median_ms: Option<u16>,
+    ready: u16,
+}
+
+#[derive(Debug, Serialize)]
+struct Pi<'a> {
+    name: &'a str,
+    board: &'a str,
+    phase: v1::NodePhase,
+    leader: bool,
+    controller: bool,
+    /// Whether there would be no leader without it.
+    keep_on: bool,
+    replicas: Vec<ShownReplica>,
+    /// How many further replicas it has.
+    more: usize,
+    /// The total number of calls that its replicas have handled. An increase means that it has responded. This is
+    /// unknown until it has reported to this leader.
+    calls: Option<u64>,
+    /// The share of its processor that its replicas use.
+    cpu_percent: u64,
+    /// Unknown without a recent report.
+    gateway: Option<Finished>,
+}
+
+/// The calls that have entered the bramble through one Pi since it started. The Pi counts them itself, so they include
+/// calls that ended during an election. A call to a pupil's program always counts as answered.
+#[derive(Debug, Serialize)]
+struct Finished {
+    answered: u64,
+    failed: u64,
+}
+
+#[derive(Debug, Serialize)]
+struct ShownReplica {
+    id: ReplicaId,
+    function: String,
+    phase: Phase,
+    calls: u64,
+}
+
+#[derive(Debug, Serialize)]
+struct ShownFunction<'a> {
+    name: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pupil: Option<v1::Pupil>,
+    /// Whether it is failing, which a pupil's never is here. The error is left out, because it can quote source code or data.
+    failing: bool,
+    ready: usize,
+    wanted: usize,
+    calls: u64,
+    rate: f64,
+}
+
+impl<'a> Scene<'a> {
+    /// Returns the scene of `state`, whose view of the nodes is `nodes`.
+    pub fn of(
+        state: &'a State,
+        memory: &LeaderMemory,
+        nodes: &'a [v1::Node],
+        audience: &Audience,
+        now: Moment,
+    ) -> Self {
+        let code = audience.code(state);
+        let lesson = code.and_then(|code| state.lessons().get(code));
+        let busywork = busywork(state, memory);
+        let functions = busywork.map_or_else(|| functions_for(state, code), |only| BTreeMap::from([only]));
+        let mut millicores: BTreeMap<NodeId, u64> = BTreeMap::new();
+        for (_, replica, used) in usage::of_replicas(state, memory) {
+            *millicores.entry(replica.node).or_default() += u64::from(used.cpu.millis());
+        }
+        let pi = |node: &'a v1::Node| {
+            let calls = memory.reports.vitals(node.id).map(|vitals| &vitals.calls);
+            let its = state.replicas_on(node.id);
+            let mut its = its.filter(|(_, replica)| functions.contains_key(&replica.function));
+            let drawn = its
+                .by_ref()
+                .take(MOST_REPLICAS)
+                .map(|(id, replica)| ShownReplica {
+                    id,
+                    function: replica.function.to_string(),
+                    phase: shown_phase(state, replica),
+                    calls: calls.and_then(|calls| calls.get(&id)).copied().unwrap_or(0),
+                });
+            let used = millicores.get(&node.id).copied().unwrap_or(0);
+            let may_fail = |name: &FunctionName| state.function(name).is_some() && !is_pupils(state, name);
+            let finished = memory.rates.finished_at(node.id, may_fail, now);
+            Pi {
+                name: &node.name,
+                board: &node.board,
+                phase: node.phase,
+                leader: node.leader,
+                controller: node.controller,
+                keep_on: node.keep_on,
+                replicas: drawn.collect(),
+                more: its.count(),
+                calls: calls.map(|calls| calls.values().copied().fold(0, u64::saturating_add)),
+                cpu_percent: (used / 10 / u64::from(node.cores.max(1))).min(100),
+                gateway: finished.map(|(all, failed)| Finished {
+                    answered: all.saturating_sub(failed),
+                    failed,
+                }),
+            }
+        };
+        let history = busywork.map_or_else(
+            || memory.history.overall(),
+            |(name, _)| memory.history.function(name),
+        );
+        let samples = &history.samples[history.samples.len().saturating_sub(SAMPLES)..];
+        let own_median = busywork.and_then(|_| samples.last()?.as_ref()?.median_ms);
+        let sample = |sample: v1::FunctionSample| Sample {
+            rate: sample.rate,
+            median_ms: sample.median_ms,
+            ready: sample.ready,
+        };
+        let shown = functions
+            .iter()
+            .map(|(name, function)| (name.to_string(), shown_function(state, memory, name, function)));
+        Self {
+            pis: nodes.iter().map(pi).collect(),
+            functions: shown.collect(),
+            class: lesson.map(|lesson| Class {
+                title: &lesson.title,
+                closed: lesson.is_closed,
+                joining_closed: lesson.is_joining_closed,
+            }),
+            open_classes: state
+                .lessons()
+                .values()
+                .filter(|lesson| !lesson.is_closed)
+                .count(),
+            traffic: busywork.is_some(),
+            median_ms: own_median
+                .map(u128::from)
+                .or_else(|| Some(memory.rates.median()?.as_millis())),
+            samples: samples.iter().map(|one| one.map(sample)).collect(),
+        }
+    }
+
+    /// Takes the CPU figures from the load of `nodes`. A virtual Pi measures it against its own share of the computer.
+    #[expect(clippy::cast_possible_truncation, reason = "the value is from 0 to 100")]
+    pub fn use_virtual_load(&mut self, nodes: &[v1::Node]) {
+        for (pi, node) in self.pis.iter_mut().zip(nodes) {
+            let share = node.load.unwrap_or(0.0) / f64::from(node.cores.max(1));
+            pi.cpu_percent = (share.clamp(0.0, 1.0) * 100.0).round() as u64;
+        }
+    }
+}
+
+fn is_pupils(state: &State, name: &FunctionName) -> bool {
+    state.is_in_lesson(name.namespace())
+}
+
+/// Returns the function that "Send traffic" calls, if it has had traffic lately.
+fn busywork<'a>(state: &'a State, memory: &LeaderMemory) -> Option<(&'a FunctionName, &'a Function)> {
+    let name = FunctionName::new(BUSYWORK.0, DEFAULT_NAMESPACE).ok()?;
+    let (name, function) = state.functions().get_key_value(&name)?;
+    let samples = memory.history.function(name).samples;
+    let mut recent = samples.iter().rev().take(LINGERING_SAMPLES).flatten();
+    let is_called = memory.rates.rate(name) > 0.0 || recent.any(|sample| sample.rate > 0.0);
+    (function.spec.image == BUSYWORK.1 && is_called).then_some((name, function))
+}
+
+/// Returns the functions of the class `code` if it is open, and those that belong to no pupil. It never visits the others.
+fn functions_for<'a>(state: &'a State, code: Option<&str>) -> BTreeMap<&'a FunctionName, &'a Function> {
+    let mut functions = BTreeMap::new();
+    for (name, namespace) in state.namespaces() {
+        let is_shown = match &namespace.pupil {
+            Some(pupil) => Some(pupil.lesson.as_str()) == code && !state.is_in_closed_class(&name),
+            None => true,
+        };
+        // No function's name comes before "0".
+        if is_shown && let Ok(first) = FunctionName::new("0", &name) {
+            let following = state.functions().range(first..);
+            let its = following.take_while(|(function, _)| function.namespace() == name);
+            functions.extend(its.map(|(name, function)| (name, function.as_ref())));
+        }
+    }
+    functions
+}
+
+/// A pupil's replica always looks ready, because one that never starts or never sleeps would give away an error.
+fn shown_phase(state: &State, replica: &Replica) -> Phase {
+    if is_pupils(state, &replica.function) && !replica.is_draining() {
+        Phase::Ready
+    } else {
+        replica.phase
+    }
+}
+
+fn shown_function<'a>(
+    state: &State,
+    memory: &LeaderMemory,
+    name: &'a FunctionName,
+    function: &Function,
+) -> ShownFunction<'a> {
+    let pupil = owner(state, name.namespace());
+    let replicas = || state.replicas_of(name).map(|(_, replica)| replica);
+    let (failing, ready, wanted) = if pupil.is_some() {
+        let placed = replicas().filter(|replica| !replica.is_draining()).count();
+        (false, placed, placed)
+    } else {
+        let ready = replicas().filter(|replica| state.is_serving(replica)).count();
+        let cannot_start = ready == 0 && replicas().any(|replica| replica.phase == Phase::Failing);
+        let failing = cannot_start || memory.failures.failing(name, function).is_some();
+        (failing, ready, function.wanted as usize)
+    };
+    ShownFunction {
+        name: name.name(),
+        pupil,
+        failing,
+        ready,
+        wanted,
+        calls: memory.totals.total(state, name),
+        rate: (memory.rates.rate(name) * 10.0).round() / 10.0,
+    }
+}

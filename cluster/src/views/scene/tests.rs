@@ -1,0 +1,95 @@
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::*;
+use crate::{
+    leader::sync,
+    lessons::Lesson,
+    testing::{World, bramble, counters, moment, pi, report},
+    views,
+};
+
+fn with_a_class() -> World {
+    let world = bramble().nodes(1).lesson(&["ada"]);
+    world.deployed("env").deployed("hello.ada")
+}
+
+fn class() -> Audience {
+    Audience::Class("class".to_owned())
+}
+
+/// Returns the scene after ten calls to `function` that ended with `status`.
+fn scene(state: &State, audience: &Audience, function: &str, status: u16) -> Value {
+    let mut memory = LeaderMemory::new(state, moment(0));
+    for (calls, at) in [(0, 0), (10, 1000)] {
+        let mut request = report(state, 1);
+        request.counters = vec![counters(function, calls, 0)];
+        request.counters[0].finished = [(status, calls)].into();
+        let _ = sync::receive(state, &mut memory, pi(1), &request, moment(at));
+    }
+    let nodes = views::nodes(state, &memory);
+    json!(Scene::of(state, &memory, &nodes, audience, moment(1000)))
+}
+
+fn functions(state: &State, audience: &Audience, called: &str) -> Vec<String> {
+    let scene = scene(state, audience, called, 200);
+    let names: Vec<_> = scene["functions"].as_object().unwrap().keys().cloned().collect();
+    assert_eq!(scene["pis"][0]["replicas"].as_array().unwrap().len(), names.len());
+    names
+}
+
+fn change_class(state: &State, change: impl FnOnce(&mut Lesson)) -> State {
+    let mut state = state.clone();
+    change(Arc::make_mut(state.lessons.get_mut("class").unwrap()));
+    state
+}
+
+#[test]
+fn the_scene_is_the_same_whether_or_not_a_pupils_program_works() {
+    let working = scene(&with_a_class().settled().state, &class(), "hello.ada", 200);
+    for phase in [Phase::Ready, Phase::Failing, Phase::Starting] {
+        let world = with_a_class().planned_only("env").reported(Phase::Ready);
+        let broken = world.planned().reported(phase).state;
+        assert_eq!(scene(&broken, &class(), "hello.ada", 500), working, "{phase}");
+    }
+}
+
+#[test]
+fn the_teachers_own_functions_can_fail() {
+    let state = with_a_class().planned().reported(Phase::Failing).state;
+    let scene = scene(&state, &class(), "env", 500);
+    assert_eq!(scene["functions"]["env.openfaas-fn"]["failing"], true);
+    assert_eq!(scene["pis"][0]["gateway"], json!({"answered": 0, "failed": 10}));
+}
+
+#[test]
+fn only_the_pupils_of_one_open_class_are_shown() {
+    let (with, without) = (["env.openfaas-fn", "hello.ada"], ["env.openfaas-fn"]);
+    let one = with_a_class().settled().state;
+    assert_eq!(functions(&one, &Audience::Anyone, "env"), with);
+
+    let private = change_class(&one, |lesson| lesson.is_private = true);
+    assert_eq!(functions(&private, &class(), "env"), with);
+    assert_eq!(functions(&private, &Audience::Anyone, "env"), without);
+
+    let closed = change_class(&one, |lesson| lesson.is_closed = true);
+    assert_eq!(functions(&closed, &class(), "env"), without);
+
+    let mut two = one;
+    two.lessons.insert("other".to_owned(), Arc::default());
+    assert_eq!(functions(&two, &class(), "env"), with);
+    for audience in [Audience::Class("other".to_owned()), Audience::Anyone] {
+        assert_eq!(functions(&two, &audience, "env"), without);
+    }
+}
+
+#[test]
+fn busywork_is_shown_alone_while_it_has_traffic() {
+    let state = with_a_class()
+        .deployed(r#"busywork,"image":"bramble/primes:latest""#)
+        .settled()
+        .state;
+    assert_eq!(functions(&state, &class(), "env").len(), 3);
+    assert_eq!(functions(&state, &class(), BUSYWORK.0), ["busywork.openfaas-fn"]);
+}

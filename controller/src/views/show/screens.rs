@@ -1,0 +1,47 @@
+//! Renders one scene for each class that is being projected, however many pages show it.
+
+use std::{
+    collections::BTreeMap,
+    env,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use cluster::{
+    LeaderMemory, Moment, State,
+    views::{self, Audience, Scene},
+};
+use tokio::sync::watch;
+
+use crate::views::live::{Shown, show};
+
+/// The scenes that have listeners.
+#[derive(Debug, Default)]
+pub(crate) struct Screens(Mutex<BTreeMap<Audience, watch::Sender<Shown>>>);
+
+impl Screens {
+    /// Subscribes to the scene for `audience`, starting with its current content.
+    pub(crate) fn watch(&self, audience: Audience) -> watch::Receiver<Shown> {
+        let mut scene = self.watched().entry(audience).or_default().subscribe();
+        scene.mark_changed();
+        scene
+    }
+
+    /// Updates every scene.
+    pub(crate) fn render(&self, state: &State, memory: &LeaderMemory, now: Moment) {
+        for (audience, shown) in self.watched().iter() {
+            let nodes = views::nodes(state, memory);
+            let mut scene = Scene::of(state, memory, &nodes, audience, now);
+            if env::var("BRAMBLE_DEMO_CPU").is_ok_and(|cpu| cpu == "capped") {
+                scene.use_virtual_load(&nodes);
+            }
+            show(shown, &scene);
+        }
+    }
+
+    /// Drops the scenes without listeners, so that a new listener never gets a stale one, and returns the rest.
+    fn watched(&self) -> MutexGuard<'_, BTreeMap<Audience, watch::Sender<Shown>>> {
+        let mut scenes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        scenes.retain(|_, shown| !shown.is_closed());
+        scenes
+    }
+}
