@@ -163,7 +163,9 @@ $("pause").addEventListener("click", () => act(() => changeClass("PUT", "/pause"
 
 for (const [pressed, next, closed] of [["close", "reopen", true], ["reopen", "large", false]]) {
   $(pressed).addEventListener("click", () => act(async () => {
-    await changeClass("PATCH", "", { closed });
+    // Closing takes a moment, because it waits for the pupils' last drafts.
+    $(pressed).disabled = true;
+    await changeClass("PATCH", "", { closed }).finally(() => { $(pressed).disabled = false; });
     $(next).focus();
   }));
 }

@@ -1,4 +1,4 @@
-//! A class of thirty on the lessons page, in the function list and on the projector.
+//! A class of thirty on the Classes page, in the function list and on the projector.
 
 use serde_json::{Value, json};
 use tests::{
@@ -86,7 +86,7 @@ fn the_teacher_sees_everyone_and_who_needs_help_first(visit: &Visit) {
         &["Grace", "Quentin", "Софія"],
     );
     assert!(browser.text("#pupils > li").contains("nmae"));
-    assert_eq!(browser.text("#need-help"), "4 need help");
+    assert_eq!(browser.text("#need-help"), "4 programs need attention");
     for selector in ["#pupils > :nth-child(30)", "#code", "#pause", "#export"] {
         assert!(browser.is_in_view(selector), "{selector}");
     }
@@ -95,7 +95,7 @@ fn the_teacher_sees_everyone_and_who_needs_help_first(visit: &Visit) {
     browser.click("#pupils h3 button");
     wait_for_texts(browser, "#pupil-work a", &["dice", "hello"]);
     assert!(browser.text("#pupil-work").contains("handler.py, line 2"));
-    browser.click("#pupil button");
+    browser.click("#pupil-close");
 }
 
 fn the_projector_names_pupils_and_hides_their_errors(visit: &Visit, class: &str) {
@@ -134,7 +134,7 @@ fn tiles_stay_under_the_pointer(visit: &Visit) {
     point_at(browser, "#pupils > li");
     deploy(visit, "oops", "anna", "print(1 / 0)");
     make_failing(visit, "oops", "anna");
-    wait_for_texts(browser, "#need-help", &["5 need help"]);
+    wait_for_texts(browser, "#need-help", &["5 programs need attention"]);
     assert_eq!(browser.text("#pupils h3"), "Ben");
     point_at(browser, "h1");
     wait_for_texts(browser, "#pupils > :first-child h3", &["Anna"]);
@@ -144,7 +144,7 @@ fn users_are_found_by_their_typed_names(visit: &Visit) {
     visit.open("/ui/people");
     visit.browser.fill("#search", "jörg");
     for list in ["#users", "#namespaces"] {
-        wait_for_texts(&visit.browser, &format!("{list} bdi"), &["Jörg (jorg)"]);
+        wait_for_texts(&visit.browser, &format!("{list} bdi"), &["Jörg, Class 7b"]);
     }
 }
 
