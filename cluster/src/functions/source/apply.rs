@@ -175,6 +175,7 @@ impl Change<'_> {
         data: BTreeMap<String, StoredFile>,
         earlier: Vec<Arc<SourceVersion>>,
     ) {
+        self.remove_drafts(name, |draft| draft.source == source);
         let function = self
             .state
             .functions
