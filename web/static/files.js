@@ -21,7 +21,7 @@ export function files({ names, tools, place }, { locked, changed, ...keys }) {
   const all = () => [...texts.keys()].sort((one, other) => isHandler(other) - isHandler(one) || (one < other ? -1 : 1));
 
   function showNames() {
-    names.replaceChildren(...all().map((each) => h("button", { type: "button", "aria-pressed": String(each === shown), onclick: () => choose(each) }, each)));
+    names.replaceChildren(...all().map((each) => h("button", { type: "button", "data-file": each, "aria-pressed": String(each === shown), onclick: () => choose(each) }, each)));
   }
 
   function choose(name) {
@@ -109,6 +109,8 @@ export function files({ names, tools, place }, { locked, changed, ...keys }) {
       reserved = taken;
     },
     naming,
+    /** Shows a file, if it exists. */
+    show: (name) => texts.has(name) && choose(name),
     mark({ file, line }, words, options) {
       if (!texts.has(file)) return;
       if (file !== shown) choose(file);

@@ -50,12 +50,16 @@ export function shelf(kind) {
 
 const texts = shelf("text");
 
-/** The code that is kept of the function that `about` names: `{ keep(text), forget(), leave(), others() }`. */
+/** The code that is kept of the function that `about` names: `{ id(), keep(text), forget(), drop(id), leave(), others() }`. */
 export function kept(about) {
   const draw = () => `${about} ${Math.random().toString(36).slice(2)}`;
+  const idOf = (name) => name.slice(about.length + 1);
   let own = draw();
 
   return {
+    /** Identifies this page's entry. */
+    id: () => idOf(own),
+    drop: (id) => texts.forget(`${about} ${id}`),
     /** Keeps this text in place of what was kept of this page; answers whether that worked. */
     keep: (text) => texts.write(own, { ...text, at: new Date().toISOString() }),
     forget: () => texts.forget(own),
@@ -63,9 +67,9 @@ export function kept(about) {
     leave() {
       own = draw();
     },
-    /** What other pages left, the newest first: `{ at, …text, forget() }`. */
+    /** What other pages left, the newest first: `{ id, at, …text, forget() }`. */
     others: () => texts.names(`${about} `).filter((name) => name !== own)
-      .map((name) => ({ ...texts.read(name), forget: () => texts.forget(name) }))
+      .map((name) => ({ ...texts.read(name), id: idOf(name), forget: () => texts.forget(name) }))
       .filter(({ at }) => at)
       .sort((one, other) => (one.at < other.at ? 1 : -1)),
   };

@@ -11,10 +11,11 @@ export const LANGUAGES = { python: "Python", javascript: "JavaScript", shell: "S
  * Fills the fields of a new function in `namespace`, and calls `chosen(source)` with the example that is chosen, also at once.
  * Answers `{ name(), another(), language(runtime), settings() }`: the second takes another name after somebody was faster, and answers
  * whether it may; the third follows code that did not come from here; the fourth returns the example's fields for a deployment.
+ * `adapt(examples)` may change the list that is offered.
  */
-export async function start(namespace, chosen) {
+export async function start(namespace, chosen, adapt = (examples) => examples) {
   const [name, language, example] = [$("name"), $("language"), $("example")];
-  const examples = await get("/ui/examples.json");
+  const examples = adapt(await get("/ui/examples.json"));
   const taken = new Set();
   const isOwn = () => "typed" in name.dataset;
   const current = () => examples.find((one) => one.source.runtime === language.value && one.name === example.value);
@@ -54,7 +55,7 @@ export async function start(namespace, chosen) {
 
   return {
     name: () => name.value,
-    settings: () => ({ envVars: current().envVars }),
+    settings: () => ({ envVars: current().envVars, annotations: current().annotations }),
     another() {
       taken.add(name.value);
       propose();

@@ -25,6 +25,8 @@ import { fitViewport } from "../viewport.js";
 
 /** Milliseconds without a key after which the text is kept in this browser. */
 const SETTLED = 300;
+/** The longest time that a pupil's typing can postpone this, so that closing the class loses nothing. */
+const MAX_UNSETTLED = 600;
 /** How many names are tried for a function to which nobody gave one. */
 const MOST_NAMES = 100;
 
@@ -32,6 +34,9 @@ const MOST_NAMES = 100;
 const fn = { name: $("code").dataset.name, namespace: $("code").dataset.namespace || HOME };
 const source = () => `/api/v1/functions/${encodeURIComponent(fn.namespace)}/${encodeURIComponent(fn.name)}/source`;
 const locked = !may("change_functions");
+/** Whether a pupil is editing their own code, whose drafts are also kept on the bramble. */
+const isPupils = "pupil" in document.body.dataset && fn.namespace === HOME && !locked;
+const isNewTask = !fn.name && may("teach") && new URLSearchParams(location.search).has("task");
 
 /** The code that this person began with: the saved one, or an example. */
 let begun;
@@ -41,7 +46,12 @@ let saving = false;
 let installing = false;
 /** The control for `handler_template`, once the function exists. */
 let style;
-let own = kept(fn.name ? `${fn.namespace}/${fn.name}` : "");
+/** Extends a store of drafts to the bramble, for a pupil. */
+let synced = (local) => local;
+const draftsOf = (name) => synced(kept(name ? `${fn.namespace}/${name}` : isNewTask ? "task/" : ""), name);
+let own = draftsOf(fn.name);
+/** The notice about a draft that was opened automatically, until the code is saved. */
+let resumed;
 
 const text = files({ names: $("names"), tools: $("tools"), place: $("text") }, {
   describedBy: "keys",
@@ -55,31 +65,49 @@ const mode = runMode();
 let opened;
 /** Who presses Run before the code is there waits for it. */
 const loaded = new Promise((resolve) => { opened = resolve; });
-const panel = invokePanel({ ...fn, example: { method: "GET" }, prepare, prepareForm: callHeaders, answered, script: { isChosen: mode.isConsole, run: runScript } });
+const panel = invokePanel({ ...fn, example: { method: "GET" }, prepare, prepareForm: callHeaders, answered: called, script: { isChosen: mode.isConsole, run: runScript } });
 const showVersions = versions($("versions"), { source, locked, takeBack });
 $("earlier").open = false;
+$("save").addEventListener("click", () => attempt(save));
 fitViewport();
+
+/** What the modules for classes and tasks use of this page. */
+const page = {
+  fn,
+  text,
+  save,
+  prepare,
+  stop: panel.stop,
+  drafted: () => own.drafted?.() ?? [],
+  /** Why the code cannot run at present, if it cannot. */
+  obstacle: "",
+};
 
 // What is not saved yet is kept in this browser, and offered to whoever comes back.
 
 const isTyped = () => JSON.stringify(text.read()) !== JSON.stringify(begun.files);
 
 let pause;
+let unsettledSince;
 function changed() {
   set($("text"), "data-typed", true);
+  unsettledSince ??= performance.now();
+  if (isPupils && performance.now() - unsettledSince > MAX_UNSETTLED - SETTLED) return;
   clearTimeout(pause);
   pause = setTimeout(settle, SETTLED);
 }
 
 function settle() {
   clearTimeout(pause);
+  unsettledSince = undefined;
   if (!begun || locked) return;
   mode.follow(text.read());
   const typed = isTyped();
-  set($("text"), "data-typed", typed);
   if (!typed) own.forget();
   const safe = !typed || own.keep({ ...begun, files: text.read() });
-  say($("state"), !safe ? t("code.not_kept") : typed ? t("code.not_saved") : fn.name ? t("code.saved") : "");
+  set($("text"), "data-typed", typed && !own.isStored?.());
+  if (typed) say($("state"), own.status?.(safe) ?? (safe ? t("code.not_saved") : t("code.not_kept")));
+  else say($("state"), fn.name ? t("code.saved") : "");
 }
 addEventListener("pagehide", settle);
 
@@ -96,27 +124,48 @@ function setAside() {
   if (!begun) return;
   settle();
   if (isTyped()) own.leave();
+  resumed = undefined;
+}
+
+const differs = (one) => JSON.stringify(one.files) !== JSON.stringify(begun.files);
+
+function take(one) {
+  setAside();
+  (one.take ?? one.forget)();
+  fresh?.language(one.runtime);
+  // With the version that it began with, so that nothing that was saved since is overwritten unseen.
+  begun = { ...begun, runtime: one.runtime, version: one.version, draftOf: one.version === begun.version ? undefined : one.version };
+  text.open(one.files);
+  settle();
+  offer();
+}
+
+/** Opens a pupil's newest draft of the current version. Drafts of older versions are only offered. */
+function resume() {
+  for (const one of own.others()) if (!differs(one)) one.forget();
+  const draft = own.others().find(({ version }) => version === begun.version);
+  if (!draft) return;
+  take(draft);
+  const showSaved = () => attempt(async () => {
+    const saved = await get(source());
+    setAside();
+    open(saved);
+    offer();
+  });
+  resumed = h("div", { id: "resumed", class: "line" }, t("drafts.resumed", { when: ago(draft.at) }),
+    Boolean(fn.name) && h("button", { type: "button", class: "quiet", onclick: showSaved }, t("drafts.show_saved")));
+  offer();
 }
 
 function offer() {
-  const others = locked ? [] : own.others().filter((one) => JSON.stringify(one.files) !== JSON.stringify(begun.files));
-  $("offers").replaceChildren(...others.map((one) => {
-    const take = () => {
-      setAside();
-      one.forget();
-      fresh?.language(one.runtime);
-      // With the version that it began with, so that nothing that was saved since is overwritten unseen.
-      begun = { ...begun, runtime: one.runtime, version: one.version, draftOf: one.version === begun.version ? undefined : one.version };
-      text.open(one.files);
-      settle();
-      offer();
-    };
+  const others = locked ? [] : own.others().filter(differs);
+  $("offers").replaceChildren(resumed ?? "", ...others.map((one) => {
     const drop = () => {
       one.forget();
       offer();
     };
     return h("p", { class: "line" }, t("code.offer", { when: ago(one.at) }),
-      h("button", { type: "button", onclick: take }, t("code.offer_open")), h("button", { type: "button", onclick: drop }, t("code.offer_delete")));
+      h("button", { type: "button", onclick: () => take(one) }, t("code.offer_open")), h("button", { type: "button", onclick: drop }, t("code.offer_delete")));
   }));
 }
 
@@ -125,6 +174,7 @@ function offer() {
 async function prepare() {
   await loaded;
   if (!begun) throw new Error($("state").textContent);
+  if (page.obstacle) throw new Error(page.obstacle);
   text.unmark();
   settle();
   await save();
@@ -141,6 +191,12 @@ async function runScript(place, page, signal) {
   const { exit, failed } = await runInConsole(place, page, begun.version, signal);
   if (exit.version) await look();
   if (failed) await answered(failed.answer, failed.body);
+}
+
+/** Also tells the teacher how a pupil's call ended. Nodes report console runs themselves. */
+function called(answer, body) {
+  if (isPupils) import("../tasks/last-run.js").then(({ reportRun }) => reportRun(fn, answer, body), () => {});
+  return answered(answer, body);
 }
 
 /** Adds any hint to the response, and marks an error at its line. */
@@ -204,6 +260,9 @@ async function store() {
   }
   begun = { ...begun, version, files: written };
   $("clash").hidden = true;
+  resumed?.remove();
+  resumed = undefined;
+  $("code").dispatchEvent(new Event("saved"));
   installing ||= installs;
   await installed();
   settle();
@@ -221,7 +280,7 @@ async function create(written) {
     try {
       await send("POST", "/system/functions", { service: name, namespace: fn.namespace, ...fresh.settings(), source: { runtime: begun.runtime, files: written } });
       own.forget();
-      own = kept(`${fn.namespace}/${name}`);
+      own = draftsOf(name);
       fn.name = name;
       history.replaceState(null, "", `${pageOf(fn)}/code`);
       document.title = document.title.replace(t("functions.new"), t("code.title", { name }));
@@ -318,18 +377,47 @@ on("activity", async (events) => {
   await look();
 });
 
+// Classes and tasks.
+
+let classroom;
+on("lessons", (lessons) => {
+  if (!lessons.some(({ pupils }) => Object.hasOwn(pupils, fn.namespace))) return;
+  classroom ??= Promise.all([import("../tasks/classroom.js"), loaded]).then(([module]) => begun && module.classroom(page));
+});
+
+async function syncDrafts() {
+  const { brambleDrafts } = await import("../drafts/sync.js");
+  const refreshed = () => {
+    settle();
+    if (begun) offer();
+  };
+  synced = await brambleDrafts(fn.namespace, { progressed: settle, refreshed });
+  own = draftsOf(fn.name);
+}
+
+/** Loads the tools for writing a task, if this function is one. */
+async function authorTools() {
+  if (!may("teach")) return undefined;
+  const isTask = fn.name ? (await get(`/api/v1/functions/${fn.namespace}/${fn.name}`)).annotations?.["bramble.task"] === "true" : isNewTask;
+  return isTask ? import("../tasks/author.js") : undefined;
+}
+
 try {
+  const [saved, author] = await Promise.all([fn.name && get(source()), authorTools().catch(() => {}), isPupils && syncDrafts()]);
   if (fn.name) {
-    open(await get(source()));
+    open(saved);
     exists();
-    goToLine(location.hash);
   } else {
     fresh = await start(fn.namespace, (example) => {
       setAside();
       open(example);
       offer();
-    });
+    }, author?.exampleTask);
   }
+  if (isPupils) resume();
+  author?.authorTools(page);
+  goToLine(location.hash);
+  $("save").disabled = locked;
   $("send").hidden = locked && !fn.name;
   if (locked) say($("state"), fn.name ? t("code.read_only") : t("code.may_not"));
 } catch (error) {

@@ -1,0 +1,178 @@
+// Keeps a pupil's drafts on the bramble as well as in this browser.
+//
+// The leader writes drafts in batches, and loses unwritten ones if it fails. Each change is therefore repeated, and its local
+// copy kept, until the bramble reports that it is stored.
+
+import { Refusal, accepted, get, request } from "../api.js";
+import { notify } from "../dom.js";
+import { t } from "../texts.js";
+
+/** @typedef {{ runtime: string, version?: number, files: Record<string, string> }} Code */
+/** @typedef {Code & { id: string, at: string, forget(): void }} LocalDraft */
+/** @typedef {{ id(): string, keep(code: Code): boolean, forget(): void, drop(id: string): void, leave(): void, others(): LocalDraft[] }} Local */
+/** @typedef {{ function: string, based_on?: number, source: { runtime: string, files: Record<string, string> } }} Draft */
+/** @typedef {Draft & { editor: string, tag: number, at: string }} Listed */
+/**
+ * A change to one editor's draft. Without `draft`, it is a removal.
+ * @typedef {{ draft?: Draft, replaces?: Record<string, number>, tag?: number, due: number, isStored?: boolean, problem?: string, stored?: () => void }} Change
+ */
+
+/** The shortest time between two changes. Closing a class waits for it (controller/src/leader/drafts.rs). */
+const SEND_MS = 1000;
+const REPEAT_MS = 3000;
+const AFTER_REFUSAL_MS = 30_000;
+const TIMEOUT_MS = 10_000;
+/** The statuses with which the bramble refuses the draft itself. */
+const REFUSED = [400, 404, 413, 507];
+
+/**
+ * Loads the drafts of `namespace`, and returns a function that extends a store from kept.js to the bramble.
+ * @param {string} namespace
+ * @param {{ progressed(): void, refreshed(): void }} page Told about this page's changes, and about those of other devices.
+ */
+export async function brambleDrafts(namespace, { progressed, refreshed }) {
+  const address = `/api/v1/drafts/${encodeURIComponent(namespace)}`;
+  /** The drafts on the bramble, by editor. @type {Map<string, Listed>} */
+  let known = new Map();
+  /** The tags of the drafts that this page has opened or discarded, by editor. @type {Map<string, number>} */
+  const gone = new Map();
+  /** This page's latest changes, by editor. @type {Map<string, Change>} */
+  const changes = new Map();
+  let [timer, lastSent, isSending] = [0, -SEND_MS, false];
+
+  const listed = () => [...known.values()].filter(({ editor, tag }) => gone.get(editor) !== tag);
+
+  async function load() {
+    /** @type {Listed[] | undefined} */
+    const all = await get(address).catch(() => undefined);
+    if (all) known = new Map(all.map((draft) => [draft.editor, draft]));
+  }
+
+  /** @type {(editor: string, change: Change, options: RequestInit) => Promise<Response>} */
+  const transmit = (editor, { draft, replaces, tag }, options) => request(`${address}/${editor}${tag ? `?tag=${tag}` : ""}`, {
+    ...options,
+    method: draft ? "PUT" : "DELETE",
+    headers: { accept: "application/json", "content-type": "application/json" },
+    body: draft && JSON.stringify({ ...draft, replaces }),
+  });
+
+  /** @type {(editor: string, change: Change) => Promise<void>} */
+  async function deliver(editor, change) {
+    lastSent = performance.now();
+    let pause = REPEAT_MS;
+    try {
+      const { stored, tag } = await (await accepted(await transmit(editor, change, { signal: AbortSignal.timeout(TIMEOUT_MS) }))).json();
+      if (change.draft) known.set(editor, { ...change.draft, editor, tag, at: new Date().toISOString() });
+      else if (!tag) known.delete(editor);
+      Object.assign(change, { isStored: stored, problem: undefined });
+      if (stored && changes.get(editor) === change) change.stored?.();
+    } catch (error) {
+      const { message } = /** @type {Error} */ (error);
+      const isRefused = error instanceof Refusal && REFUSED.includes(error.status);
+      if (isRefused && message !== change.problem) notify(message, "bad");
+      if (isRefused) pause = AFTER_REFUSAL_MS;
+      change.problem = message;
+    }
+    change.due = change.isStored ? Infinity : performance.now() + pause;
+    progressed();
+  }
+
+  function schedule() {
+    clearTimeout(timer);
+    const due = Math.min(...[...changes.values()].map((change) => change.due));
+    if (due < Infinity && !isSending) timer = setTimeout(sendDue, due - performance.now());
+  }
+
+  async function sendDue() {
+    isSending = true;
+    for (const [editor, change] of changes) if (change.due <= performance.now()) await deliver(editor, change);
+    isSending = false;
+    schedule();
+  }
+
+  /** @type {(editor: string, change: Omit<Change, "due">) => void} */
+  function enqueue(editor, change) {
+    changes.set(editor, { ...change, due: lastSent + SEND_MS, problem: changes.get(editor)?.problem });
+    schedule();
+  }
+
+  addEventListener("pagehide", () => {
+    for (const [editor, change] of changes) if (!change.isStored) transmit(editor, change, { keepalive: true }).catch(() => {});
+  });
+  addEventListener("focus", async () => {
+    await load();
+    // Another device may have taken over a draft that is still open here.
+    for (const [editor, change] of changes) {
+      if (change.isStored && !known.has(editor)) changes.delete(editor);
+    }
+    refreshed();
+  });
+  await load();
+
+  /**
+   * @param {Local} local
+   * @param {string} name The function, or an empty string for a new one.
+   */
+  return (local, name) => {
+    /** The drafts that the text in the editor continues. @type {Record<string, number>} */
+    let replaces = {};
+
+    /** Stops offering a draft, and returns its tag if the bramble has it. @param {string} editor */
+    function withdraw(editor) {
+      const tag = known.get(editor)?.tag;
+      local.drop(editor);
+      changes.delete(editor);
+      if (tag) gone.set(editor, tag);
+      return tag;
+    }
+
+    return {
+      /** @param {Code} code */
+      keep(code) {
+        const editor = local.id();
+        const draft = { function: name, based_on: code.version, source: { runtime: code.runtime, files: code.files } };
+        if (JSON.stringify(draft) !== JSON.stringify(changes.get(editor)?.draft)) enqueue(editor, { draft, replaces, stored: () => local.drop(editor) });
+        return changes.get(editor)?.isStored || local.keep(code);
+      },
+      forget() {
+        local.forget();
+        if (changes.get(local.id())?.draft) enqueue(local.id(), {});
+        for (const [editor, tag] of Object.entries(replaces)) enqueue(editor, { tag });
+        replaces = {};
+      },
+      leave() {
+        local.leave();
+        replaces = {};
+      },
+      isStored: () => changes.get(local.id())?.isStored,
+      /** Says where the draft is. @param {boolean} isLocal Whether this browser has it. */
+      status(isLocal) {
+        const change = changes.get(local.id());
+        if (change?.isStored) return t("drafts.stored");
+        if (!change?.problem) return t("drafts.sending");
+        return isLocal ? t("drafts.local") : t("code.not_kept");
+      },
+      /** The function's other drafts, newest first. Those with the same text count as one. */
+      others() {
+        const remote = listed().filter((draft) => draft.function === name && draft.editor !== local.id())
+          .map(({ editor, at, based_on: version, source }) => ({ id: editor, at, version, ...source }));
+        // An editor's local copy is never older than the bramble's.
+        const all = [...new Map([...remote, ...local.others()].map((one) => [one.id, one])).values()];
+        all.sort((one, other) => Date.parse(other.at) - Date.parse(one.at));
+        return all.flatMap((one) => {
+          const copies = all.filter(({ files }) => JSON.stringify(files) === JSON.stringify(one.files));
+          const withdrawAll = (/** @type {(editor: string, tag: number) => void} */ remove) => () => {
+            for (const { id } of copies) {
+              const tag = withdraw(id);
+              if (tag) remove(id, tag);
+            }
+          };
+          const take = withdrawAll((editor, tag) => { replaces[editor] = tag; });
+          return copies[0] === one ? [{ ...one, take, forget: withdrawAll((editor, tag) => enqueue(editor, { tag })) }] : [];
+        });
+      },
+      /** The names of the functions that have a draft on the bramble. */
+      drafted: () => listed().map((draft) => draft.function),
+    };
+  };
+}

@@ -1,0 +1,27 @@
+// What the modules for classes and tasks share: the editor page that they extend, and their styles.
+
+import { useStyles } from "../dom.js";
+
+/** @typedef {{ name: string, namespace: string }} Fn */
+/**
+ * @typedef {object} Page
+ * @property {Fn} fn Its name is empty until the function exists.
+ * @property {{ read(): Record<string, string>, write(name: string, content: string): void, show(name: string): void,
+ *   mark(place: { file: string, line: number }, words?: string, options?: { focus: boolean }): void }} text
+ * @property {() => Promise<unknown>} save
+ * @property {() => Promise<unknown>} prepare Saves the code, and waits until it can run.
+ * @property {() => Promise<unknown>} stop Ends the run in the console.
+ * @property {() => string[]} drafted The names of the pupil's functions that have a draft.
+ * @property {string} obstacle
+ */
+
+useStyles("tasks/editor.css");
+
+/** Returns an element that the page always has. @param {string} selector */
+export const part = (selector) => /** @type {HTMLElement} */ (document.querySelector(selector));
+
+/** Returns a function's address in the API. @param {Fn} fn */
+export const apiOf = ({ namespace, name }) => `/api/v1/functions/${encodeURIComponent(namespace)}/${encodeURIComponent(name)}`;
+
+/** Returns the short name in `name.namespace`. @param {string} name */
+export const shortName = (name) => name.split(".")[0];

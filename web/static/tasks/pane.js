@@ -1,0 +1,61 @@
+// Shows a task's instructions beside the editor. On a narrow screen, they take turns with the output.
+
+import { get } from "../api.js";
+import { h, say, set } from "../dom.js";
+import { t } from "../texts.js";
+import { markdown } from "./markdown.js";
+import { apiOf, part } from "./page.js";
+
+/** @typedef {{ title: string, instructions: any, checks: number, has_answer?: boolean, problem?: string }} Task */
+
+/**
+ * Creates the pane, which is hidden until `show` is called.
+ * @param {import("./page.js").Fn} fn
+ * @param {(task: Task) => void} loaded Called whenever the task has changed.
+ */
+export function taskPane(fn, loaded) {
+  const desk = part(".desk");
+  const [title, instructions] = [h("h2", { id: "task-title" }), h("div", { id: "instructions" })];
+  const element = h("section", { id: "task", "aria-label": t("task.instructions"), tabindex: 0, hidden: true }, title, instructions);
+  const tabs = Object.entries({ task: t("task.instructions"), output: t("task.output") })
+    .map(([name, words]) => h("button", { type: "button", id: `view-${name}`, onclick: () => view(name) }, words));
+  const views = h("div", { id: "task-views", class: "file-tabs", hidden: true }, tabs);
+  let shown = "";
+
+  /** @param {string} name */
+  function view(name) {
+    desk.dataset.view = name;
+    for (const tab of tabs) set(tab, "aria-pressed", String(tab.id === `view-${name}`));
+  }
+
+  async function refresh() {
+    /** @type {Task | undefined} */
+    const task = fn.name && !element.hidden ? await get(`${apiOf(fn)}/task`).catch(() => undefined) : undefined;
+    if (!task || JSON.stringify(task) === shown) return;
+    shown = JSON.stringify(task);
+    say(title, task.title);
+    instructions.replaceChildren(...markdown(task.instructions));
+    loaded(task);
+  }
+
+  desk.prepend(element);
+  part(".output").before(views);
+  view("task");
+  part("#invoke").addEventListener("submit", () => view("output"));
+  // The teacher may have changed the instructions.
+  addEventListener("focus", refresh);
+
+  return {
+    element,
+    view,
+    refresh,
+    /** @param {boolean} isShown */
+    show(isShown) {
+      element.hidden = !isShown;
+      views.hidden = !isShown;
+      set(desk, "data-task", isShown);
+      shown = "";
+      return refresh();
+    },
+  };
+}
