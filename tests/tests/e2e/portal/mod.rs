@@ -10,6 +10,7 @@ mod beginner;
 mod beginnings;
 mod browser;
 mod class;
+mod classwork;
 pub(crate) mod code;
 pub(crate) mod console;
 mod controls;

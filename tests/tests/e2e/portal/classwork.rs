@@ -1,0 +1,139 @@
+//! The editor in a class: drafts that follow a pupil, and tasks.
+
+use serde_json::{Value, json};
+use tests::browser::{Browser, Screen};
+
+use super::{
+    beginner::paste,
+    code::shows,
+    console::{STARTER, greet, start},
+    visit::Visit,
+};
+
+/// Starts a class, and returns its code.
+fn start_class(visit: &Visit) -> String {
+    let class = visit
+        .demo
+        .client()
+        .post_json("/api/v1/lessons", &json!({"title": "7b"}));
+    class.json()["code"].as_str().unwrap().to_owned()
+}
+
+/// Sends a request with the browser's session, and returns the status.
+fn send(browser: &Browser, method: &str, path: &str, body: &Value) -> Value {
+    let script = "const [method, path, body] = arguments;
+        const headers = { 'x-bramble-session-key': sessionKey() };
+        return fetch(path, { method, headers, body: JSON.stringify(body) }).then(({ status }) => status);";
+    browser.run(script, vec![json!(method), json!(path), body.clone()])
+}
+
+/// Signs Ada in on a device that has none of her work, and opens `path`.
+fn join(visit: &Visit, browser: &Browser, code: &str, path: &str) {
+    browser.open(&format!("{}/ui/join", visit.origin));
+    browser.value("localStorage.clear()");
+    let ada = json!({"code": code, "name": "Ada", "again": true});
+    assert_eq!(send(browser, "POST", "/api/v1/join", &ada), 200);
+    browser.open(&format!("{}{path}", visit.origin));
+}
+
+#[test]
+fn a_draft_follows_a_pupil_to_another_device() {
+    let visit = Visit::start();
+    let (browser, teacher, code) = (&visit.browser, visit.demo.client(), start_class(&visit));
+    let wait_for_drafts = |count: usize| {
+        visit.demo.wait("the drafts", || {
+            (teacher.get("/api/v1/drafts/ada").json().as_array()?.len() == count).then_some(())
+        });
+    };
+    join(&visit, browser, &code, "/ui/new");
+    shows(browser, STARTER);
+    assert_eq!(
+        browser.value("document.querySelector('.cm-content').innerText.trim().split('\\n').length"),
+        2
+    );
+    greet(browser);
+    paste(browser, "print('last week')");
+    wait_for_drafts(1);
+    for closed in [true, false] {
+        let change = json!({"closed": closed}).to_string();
+        assert_eq!(
+            teacher
+                .send("PATCH", &format!("/api/v1/lessons/{code}"), change)
+                .status,
+            204
+        );
+    }
+
+    join(&visit, browser, &code, "/ui/functions/ada/hello/code");
+    shows(browser, "last week");
+    browser.wait_for_text("#resumed", "unsaved draft");
+
+    // Another device has a draft of an earlier version.
+    let source = json!({"runtime": "python", "files": {"handler.py": "print('tablet')"}});
+    let draft = json!({"function": "hello", "based_on": 1, "source": source});
+    assert_eq!(send(browser, "PUT", "/api/v1/drafts/ada/tablet", &draft), 200);
+    browser.click("#save");
+    browser.wait_for_text("#state", "Saved.");
+    wait_for_drafts(1);
+    browser.reload();
+    shows(browser, "last week");
+    browser.click("#offers p button");
+    shows(browser, "tablet");
+    browser.click("#save");
+    browser.click("#clash .line > :first-child");
+    wait_for_drafts(0);
+}
+
+#[test]
+fn a_teacher_writes_a_task_and_a_pupil_solves_it() {
+    let visit = Visit::signed_in();
+    let (teacher, pupil, code) = (&visit.browser, &Browser::start(), start_class(&visit));
+    visit.open("/ui/new?task");
+    teacher.click("#add-check summary");
+    for (field, text) in [("name", "Doubles \"zero\""), ("input", "0"), ("output", "0")] {
+        teacher.fill(&format!("#check-form [name={field}]"), text);
+    }
+    teacher.click("#check-form button");
+    teacher.wait_for_text("#task-title", "Double a number");
+    teacher.click("#check-answer");
+    teacher.wait_for_text("#check-summary", "3 of 3 checks");
+    assert_eq!(teacher.barriers(), [""; 0]);
+
+    pupil.screen(Screen::phone(false));
+    join(&visit, pupil, &code, "/ui/new");
+    shows(pupil, STARTER);
+    let task = json!({"function": "double.openfaas-fn"});
+    let copied = visit
+        .demo
+        .client()
+        .post_json(&format!("/api/v1/lessons/{code}/copy"), &task);
+    assert_eq!(copied.status, 200, "{}", copied.text());
+    pupil.wait_for_text("#handout", "New task: Double a number");
+    pupil.click("#open-handout");
+    pupil.wait_for_text("#instructions", "twice");
+    assert_eq!(pupil.text("#names"), "handler.py");
+    pupil.click("#check");
+    pupil.wait_for_text("#check-summary", "1 of 3 checks");
+    let marked =
+        pupil.value("[...document.querySelectorAll('#check-list [open] mark')].map((it) => it.textContent)");
+    assert_eq!(marked, json!(["8", "4"]));
+    assert_eq!(pupil.barriers(), [""; 0]);
+
+    paste(pupil, "number = int(input())\nprint(numbr * 2)");
+    pupil.click("#check");
+    pupil.wait_for_text(".cm-line.wrong", "numbr");
+    start(pupil, "print(numbr * 2)");
+    visit.demo.wait("the run's outcome", || {
+        let progress = visit.demo.client().get("/api/v1/functions/ada/double/progress");
+        (progress.json()["last_run"]["line"] == 1).then_some(())
+    });
+    visit.open("/ui/functions/ada/double/code");
+    teacher.wait_for_text("#owner", "Ada, 7b");
+    teacher.wait_for_text(".cm-line.wrong", "numbr");
+
+    paste(pupil, "print(int(input()) * 2)");
+    pupil.click("#check");
+    pupil.wait_for_text("#check-summary", "3 of 3 checks");
+    pupil.assert_no_errors("the pupil", &[]);
+    visit.no_complaints("the teacher", &[]);
+}
