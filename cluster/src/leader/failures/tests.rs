@@ -79,7 +79,9 @@ impl Scene {
 
     fn events(&self) -> Vec<&str> {
         let texts = self.world.state.activity().map(|event| event.text.as_str());
-        texts.filter(|text| text.starts_with("Calls to")).collect()
+        texts
+            .filter(|text| text.starts_with("The function") || text.starts_with("Calls to"))
+            .collect()
     }
 }
 
