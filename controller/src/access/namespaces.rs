@@ -16,6 +16,7 @@ use cluster::{
         namespaces::Namespace,
         permissions::Permission::{ChangeNamespaces, ViewFunctions},
         shares::{self, Overview},
+        visibility::{Private, may_view_namespace},
     },
     state::{command::Expect, versions::controllers_without},
 };
@@ -63,6 +64,14 @@ pub(crate) fn existing(state: &cluster::State, name: &str) -> Result<Namespace, 
     })
 }
 
+/// Like [`existing`], but refuses a namespace that is private to someone other than `user`.
+fn visible(state: &cluster::State, user: &str, name: &str) -> Result<Namespace, ApiError> {
+    if !may_view_namespace(state, user, name) {
+        return Err(Private.into());
+    }
+    existing(state, name)
+}
+
 /// Stores a namespace for `user`.
 pub(crate) async fn save(
     bramble: &Bramble,
@@ -101,21 +110,26 @@ fn view(state: &cluster::State, overview: &Overview, name: String, found: Namesp
     }
 }
 
-async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Namespace>> {
+async fn list(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+) -> Json<Vec<v1::Namespace>> {
     let state = bramble.state();
     let (all, overview) = (state.namespaces().into_iter(), Overview::of(&state));
     Json(
-        all.map(|(name, found)| view(&state, &overview, name, (*found).clone()))
+        all.filter(|(name, _)| may_view_namespace(&state, &user, name))
+            .map(|(name, found)| view(&state, &overview, name, (*found).clone()))
             .collect(),
     )
 }
 
 async fn show(
     State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
     Path(name): Path<String>,
 ) -> Result<Json<v1::Namespace>, V1Error> {
     let state = bramble.state();
-    let found = existing(&state, &name)?;
+    let found = visible(&state, &user, &name)?;
     Ok(Json(view(&state, &Overview::of(&state), name, found)))
 }
 

@@ -11,12 +11,13 @@ use cluster::{
     access::{
         namespaces::Namespace,
         permissions::Permission::{ChangeNamespaces, ViewFunctions},
+        visibility::may_view_namespace,
     },
     state::command::Expect,
 };
 use http::StatusCode;
 
-use super::{existing, save};
+use super::{existing, save, visible};
 use crate::{
     access::Access,
     http::{ApiError, Route, SignedIn, Tag, delete, get, post, put, read_openfaas_json},
@@ -65,17 +66,20 @@ pub(crate) fn routes() -> Vec<Route<Access>> {
 }
 
 /// Lists the default namespace first, because clients preselect the first entry.
-async fn list(State(bramble): State<Bramble>) -> Json<Vec<String>> {
-    let mut names: Vec<_> = bramble.state().namespaces().into_keys().collect();
+async fn list(State(bramble): State<Bramble>, Extension(who): Extension<SignedIn>) -> Json<Vec<String>> {
+    let state = bramble.state();
+    let mut names: Vec<_> = state.namespaces().into_keys().collect();
+    names.retain(|name| may_view_namespace(&state, &who.user, name));
     names.sort_by_key(|name| name != DEFAULT_NAMESPACE);
     Json(names)
 }
 
 async fn show(
     State(bramble): State<Bramble>,
+    Extension(who): Extension<SignedIn>,
     Path(name): Path<String>,
 ) -> Result<Json<FunctionNamespace>, ApiError> {
-    let found = existing(&bramble.state(), &name)?;
+    let found = visible(&bramble.state(), &who.user, &name)?;
     let namespace = FunctionNamespace {
         name,
         annotations: found.annotations,
