@@ -28,6 +28,8 @@ const path = `/api/v1/functions/${encodeURIComponent(namespace)}/${encodeURIComp
 const DETAILS_EVERY_MS = 1000;
 
 let summary = null;
+/** Whether the function belongs to a closed class, which the live list leaves out. */
+let isClosed = false;
 /** Whether the example is still to run by itself. */
 let isDue = isFirstRun(full);
 
@@ -168,12 +170,12 @@ function fetchDetails() {
   return get(path).then((fn) => {
     if (time < answered) return;
     answered = time;
+    if (isClosed) follow({ ...fn, status: "scaled_to_zero", sentence: fn.sentences[0], ready: 0, placements: [] });
     showDetails(fn);
   }, () => {});
 }
 
-on("functions", (functions) => {
-  const now = functions.find((fn) => fn.name === name && fn.namespace === namespace);
+function follow(now) {
   const before = summary;
   summary = now;
   // The first list may be from just before it was deployed.
@@ -181,6 +183,21 @@ on("functions", (functions) => {
   if (now && !before) prefill(now).finally(known);
   showSummary(now, before);
   if (now && JSON.stringify(now) !== JSON.stringify(before)) details();
+}
+
+on("lessons", (lessons) => {
+  isClosed = lessons.some(({ closed, pupils }) => closed && namespace in pupils);
+  if (isClosed) details();
+});
+on("functions", (functions) => {
+  const now = functions.find((fn) => fn.name === name && fn.namespace === namespace);
+  if (now?.private) {
+    say($("gone").children[0], called(now));
+    say($("gone").children[1], now.sentence);
+    follow(undefined);
+  } else if (now || !isClosed) {
+    follow(now);
+  }
 });
 // Why it is as it is may change with a node alone.
 let phases = "";
