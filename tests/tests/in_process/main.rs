@@ -32,6 +32,7 @@ mod outside;
 mod overload;
 mod plugs;
 mod power;
+mod privacy;
 mod queue;
 mod recovering;
 mod replacing;

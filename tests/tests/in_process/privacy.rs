@@ -1,0 +1,321 @@
+//! Private classes and tasks: what classmates, other users and visitors can find out.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tests::{demo::Client, in_process::Nodes, table::KEY};
+
+use crate::lessons::joined;
+
+const HELLO: &str = "/api/v1/functions/ada/hello";
+
+/// What Ada and the teacher have stored. Each is planted with the prefix `marker-`.
+const MARKERS: [&str; 10] = [
+    "code", "old", "file", "variable", "secret", "key", "value", "body", "error", "answer",
+];
+
+/// The paths that stream until their user is removed.
+const STREAMS: [&str; 2] = ["/api/v1/events", "/api/v1/show"];
+
+struct School {
+    nodes: Nodes,
+    /// The code of Ada's and Ben's class.
+    code: String,
+    ada: Client,
+    ben: Client,
+    /// A pupil in another class.
+    cleo: Client,
+}
+
+fn succeed(nodes: &mut Nodes, client: &Client, method: &str, path: &str, body: &Value) -> Value {
+    let answer = nodes.answer(client, method, path, body);
+    assert!(answer.status.is_success(), "{method} {path}: {}", answer.text());
+    answer.json()
+}
+
+/// Two private classes on two nodes. Ada runs `hello` and `main`, and Ben runs `caller`.
+fn school() -> School {
+    let mut nodes = Nodes::set(2, KEY);
+    nodes.power_on_all();
+    nodes.first_visit(0);
+    nodes.wait_for_up(0, 2);
+    let [code, other] = ["7b", "8a"].map(|title| {
+        let class = nodes.ask(
+            0,
+            "POST",
+            "/api/v1/lessons",
+            &json!({"title": title, "private": true}),
+        );
+        class.json()["code"].as_str().unwrap().to_owned()
+    });
+    let [ada, ben, cleo] = [("Ada", &code), ("Ben", &code), ("Cleo", &other)].map(|(name, code)| {
+        let (visitor, join) = (nodes.visitor(1), json!({"code": code, "name": name}));
+        let answer = nodes.answer(&visitor, "POST", "/api/v1/join", &join);
+        joined(&nodes, 1, &answer)
+    });
+    for (pupil, namespace, name) in [
+        (&ada, "ada", "hello"),
+        (&ada, "ada", "main"),
+        (&ben, "ben", "caller"),
+    ] {
+        let function = json!({
+            "service": name,
+            "namespace": namespace,
+            "envVars": {"colour": if namespace == "ada" { "marker-variable" } else { "teal" }},
+            "source": {"runtime": "python", "files": {"handler.py": if namespace == "ada" { "# marker-old" } else { "pass" }}},
+        });
+        succeed(&mut nodes, pupil, "POST", "/system/functions", &function);
+        let full = format!("{name}.{namespace}");
+        nodes.wait("a replica", |nodes| nodes.invoke(1, &full).then_some(()));
+    }
+    School {
+        nodes,
+        code,
+        ada,
+        ben,
+        cleo,
+    }
+}
+
+fn user(nodes: &mut Nodes, name: &str, role: &str) -> Client {
+    let user = json!({"name": name, "password": "purple rain", "role": role});
+    nodes.change(0, "POST", "/api/v1/users", &user);
+    nodes.signed_in(1, name, "purple rain")
+}
+
+fn plant_markers(nodes: &mut Nodes, ada: &Client) {
+    let files = json!({"files": {"handler.py": "# marker-code", "marker-file.txt": ""}});
+    succeed(nodes, ada, "PUT", &format!("{HELLO}/source"), &files);
+    succeed(
+        nodes,
+        ada,
+        "PUT",
+        &format!("{HELLO}/kv/marker-key"),
+        &json!("marker-value"),
+    );
+    let secret = json!({"name": "marker-secret", "namespace": "ada", "value": "x"});
+    succeed(nodes, ada, "POST", "/system/secrets", &secret);
+    let task = json!({
+        "service": "greet",
+        "annotations": {"bramble.task": "true"},
+        "source": {"runtime": "python", "files": {"README.md": "# Greet", "handler.py": "pass", "teacher/answer.py": "# marker-answer"}},
+    });
+    nodes.change(0, "POST", "/system/functions", &task);
+    succeed(
+        nodes,
+        ada,
+        "POST",
+        "/async-function/hello.ada",
+        &json!("raise marker-body"),
+    );
+    nodes.wait("an event about the error", |nodes| {
+        nodes.answer(ada, "POST", "/function/hello.ada", &json!("raise"));
+        let events = json!(nodes.list(0, "/api/v1/activity")).to_string();
+        events.contains("marker-error").then_some(())
+    });
+}
+
+/// Returns the address of every GET route for Ada's function and for the task, and the pages about them.
+fn addresses(nodes: &mut Nodes, code: &str) -> Vec<String> {
+    let routes = nodes.ask(0, "GET", "/openapi.json", &Value::Null).json();
+    let routes = routes["paths"].as_object().unwrap().iter();
+    let paths = routes.filter(|(_, methods)| methods["get"].is_object());
+    let pages = [
+        "/ui/",
+        "/ui/functions/{namespace}/{name}",
+        "/ui/functions/{namespace}/{name}/code",
+    ];
+    let paths: Vec<&str> = paths.map(|(path, _)| path.as_str()).chain(pages).collect();
+    let call = nodes.list(0, "/api/v1/calls")[0]["number"].to_string();
+    let node = crate::name(&nodes.up(0)[0]);
+    let mut addresses = Vec::new();
+    for (namespace, name) in [("ada", "hello"), ("openfaas-fn", "greet")] {
+        let source = format!("/api/v1/functions/{namespace}/{name}/source");
+        let version = nodes.ask(0, "GET", &source, &Value::Null).json()["version"].to_string();
+        for path in &paths {
+            let name_in_path = match path {
+                _ if path.contains("/nodes/") => &node,
+                _ if path.contains("/namespace") => namespace,
+                _ => name,
+            };
+            let address = path
+                .replace("{namespace}", namespace)
+                .replace("{name}", name_in_path)
+                .replace("{code}", code)
+                .replace("{version}", &version)
+                .replace("{number}", &call)
+                .replace("{file}", "marker-file.txt")
+                .replace("{key}", "marker-key")
+                .replace(['{', '}', '*'], "");
+            addresses.push(format!(
+                "{address}?namespace={namespace}&name={name}&key=marker-key"
+            ));
+            addresses.push(address);
+        }
+    }
+    addresses.sort();
+    addresses.dedup();
+    addresses
+}
+
+/// Returns every response that a user gets, by address. Afterwards the user is removed, which ends the streams.
+fn walk(nodes: &mut Nodes, name: &str, client: &Client, addresses: &[String]) -> Vec<(String, String)> {
+    let patient = client.clone().patient(Duration::from_secs(300));
+    let streams = STREAMS.map(|path| (path, nodes.send(&patient, "GET", path, &Value::Null)));
+    let mut responses = Vec::new();
+    for address in addresses {
+        if !STREAMS.iter().any(|path| address.split('?').next() == Some(path)) {
+            let text = nodes.answer(client, "GET", address, &Value::Null).text();
+            responses.push((address.clone(), text));
+        }
+    }
+    nodes.pass(Duration::from_secs(2));
+    nodes.change(0, "DELETE", &format!("/api/v1/users/{name}"), &Value::Null);
+    for (path, stream) in streams {
+        responses.push((path.to_owned(), nodes.answer_to(stream).unwrap().text()));
+    }
+    responses
+}
+
+fn mentioning<'a>(responses: &'a [(String, String)], text: &str) -> Vec<&'a str> {
+    let found = responses.iter().filter(|(_, response)| response.contains(text));
+    found.map(|(address, _)| address.as_str()).collect()
+}
+
+#[test]
+fn no_route_shows_a_pupils_work_or_a_model_answer_to_others() {
+    let School {
+        mut nodes,
+        code,
+        ada,
+        ben,
+        cleo,
+    } = school();
+    plant_markers(&mut nodes, &ada);
+    let addresses = addresses(&mut nodes, &code);
+    let (teacher, viewer) = (
+        user(&mut nodes, "teacher", "admin"),
+        user(&mut nodes, "guest", "viewer"),
+    );
+
+    let everything = walk(&mut nodes, "teacher", &teacher, &addresses);
+    for marker in MARKERS {
+        let found = mentioning(&everything, &format!("marker-{marker}"));
+        assert!(!found.is_empty(), "the walk does not reach the {marker}");
+    }
+    assert!(mentioning(&everything, "marker-error").contains(&STREAMS[0]));
+
+    for path in ["/system/logs?name=hello&namespace=ada", "/system/logs?name=greet"] {
+        assert_eq!(nodes.answer(&ben, "GET", path, &Value::Null).status, 403);
+    }
+    let guess = format!("/api/v1/functions?lesson={code}");
+    assert_eq!(nodes.answer(&cleo, "GET", &guess, &Value::Null).status, 403);
+    assert_eq!(nodes.list(0, &guess).len(), 3);
+
+    for (name, client) in [("ben", &ben), ("cleo", &cleo), ("guest", &viewer)] {
+        let responses = walk(&mut nodes, name, client, &addresses);
+        assert_eq!(mentioning(&responses, "marker-"), [""; 0], "{name}");
+        // Classmates need names to call each other's functions. The projector shows them to the room.
+        let mut named = mentioning(&responses, "\"Ada\"");
+        named.extend(mentioning(&responses, "main.ada"));
+        named.retain(|address| *address != STREAMS[1]);
+        assert_eq!(named.contains(&STREAMS[0]), name == "ben", "{name}");
+        assert!(name == "ben" || named.is_empty(), "{name}: {named:?}");
+    }
+    for node in 0..2 {
+        assert!(!nodes.metrics(node).contains(".ada"));
+    }
+
+    let own = walk(&mut nodes, "ada", &ada, &addresses);
+    assert!(mentioning(&own, "marker-error").contains(&STREAMS[0]));
+    assert!(!mentioning(&own, "marker-code").is_empty() && mentioning(&own, "marker-answer").is_empty());
+}
+
+#[test]
+fn only_owners_receive_the_error_of_a_private_function() {
+    let School {
+        mut nodes,
+        code,
+        ada,
+        ben,
+        ..
+    } = school();
+    let raise = json!("raise");
+    let shows_error = |nodes: &mut Nodes, client: &Client, path: &str, body: &Value| {
+        let answer = nodes.answer(client, "POST", path, body);
+        let text = format!("{:?} {}", answer.headers, answer.text());
+        assert_ne!(
+            text.contains("handler.py"),
+            text.contains("only its owner"),
+            "{path}: {text}"
+        );
+        text.contains("marker-error")
+    };
+
+    let key = |nodes: &mut Nodes, client: &Client, namespace: &str| {
+        let path = format!("/api/v1/namespaces/{namespace}/error-key");
+        succeed(nodes, client, "GET", &path, &Value::Null)["key"].clone()
+    };
+    assert_eq!(key(&mut nodes, &ben, "ada"), Value::Null);
+    let keys = [
+        (key(&mut nodes, &ada, "ada"), true),
+        (key(&mut nodes, &ben, "ben"), false),
+    ];
+    for node in 0..2 {
+        let visitor = nodes.visitor(node);
+        assert!(!shows_error(&mut nodes, &visitor, "/function/hello.ada", &raise));
+        for (key, is_valid) in &keys {
+            let client = visitor.clone().with("x-bramble-error-key", key.as_str().unwrap());
+            assert_eq!(
+                shows_error(&mut nodes, &client, "/function/hello.ada", &raise),
+                *is_valid
+            );
+        }
+    }
+    assert!(
+        nodes
+            .received()
+            .iter()
+            .all(|call| !call.headers.contains_key("x-bramble-error-key"))
+    );
+
+    for (pupil, caller, is_owner) in [(&ada, "main.ada", true), (&ben, "caller.ben", false)] {
+        let items = json!(["raise"]);
+        assert_eq!(shows_error(&mut nodes, pupil, "/map/hello.ada", &items), is_owner);
+        let function = format!(
+            "/api/v1/functions/{}",
+            caller.rsplit('.').collect::<Vec<_>>().join("/")
+        );
+        let home = nodes.ask(0, "GET", &function, &Value::Null).json()["placements"][0]["node"].clone();
+        let home = nodes.up(0).into_iter().find(|node| node["name"] == home).unwrap();
+        let replica = nodes.visitor(nodes.number(&home));
+        let token = caller.split('.').next().unwrap();
+        let call = format!("/system/call/~{token}?name=hello.ada");
+        assert_eq!(shows_error(&mut nodes, &replica, &call, &raise), is_owner);
+        assert_eq!(
+            nodes.answer(&replica, "POST", &call, &json!("hi")).text(),
+            "hello"
+        );
+        let map = format!("/map/~{token}/hello.ada");
+        assert_eq!(shows_error(&mut nodes, &replica, &map, &items), is_owner);
+    }
+
+    let queuing = ben.with("x-callback-url", "http://gateway:8080/function/caller.ben/result");
+    succeed(&mut nodes, &queuing, "POST", "/async-function/hello.ada", &raise);
+    let result = nodes.wait("the callback", |nodes| {
+        nodes.received().into_iter().find(|call| call.path == "/result")
+    });
+    assert!(!format!("{result:?}").contains("handler.py"), "{result:?}");
+    assert_eq!(result.headers["x-function-status"], "500");
+
+    nodes.change(
+        0,
+        "PATCH",
+        &format!("/api/v1/lessons/{code}"),
+        &json!({"private": false}),
+    );
+    let visitor = nodes.visitor(1);
+    nodes.wait("the error to be public", |nodes| {
+        shows_error(nodes, &visitor, "/function/hello.ada", &raise).then_some(())
+    });
+}
