@@ -46,6 +46,10 @@ impl Machine for cluster::State {
         command.action.takes_space()
     }
 
+    fn erases(command: &cluster::Command) -> bool {
+        matches!(&command.action, cluster::Action::Lesson(action) if action.erases())
+    }
+
     fn apply(&mut self, command: cluster::Command) -> cluster::Outcome {
         Self::apply(self, command)
     }

@@ -26,6 +26,11 @@ pub trait Machine: Versioned + Clone + Default + Send + Sync + 'static {
         false
     }
 
+    /// Whether `command` deletes data that must not remain in earlier entries and snapshots.
+    fn erases(_command: &Self::Command) -> bool {
+        false
+    }
+
     /// Applies one committed command.
     fn apply(&mut self, command: Self::Command) -> Self::Outcome;
 }

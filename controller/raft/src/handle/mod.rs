@@ -6,6 +6,7 @@
 mod answering;
 mod attendant;
 mod config;
+mod eraser;
 mod error;
 mod lookout;
 mod members;
@@ -75,6 +76,7 @@ struct Inner<M: Machine> {
     elections: Arc<Elections<M>>,
     attendant: tokio::task::JoinHandle<()>,
     lookout: tokio::task::JoinHandle<()>,
+    eraser: tokio::task::JoinHandle<()>,
     /// Locks the directory against other processes until shutdown.
     lock: Mutex<Option<File>>,
 }
@@ -83,6 +85,7 @@ impl<M: Machine> Drop for Inner<M> {
     fn drop(&mut self) {
         self.attendant.abort();
         self.lookout.abort();
+        self.eraser.abort();
     }
 }
 
@@ -219,6 +222,7 @@ impl<M: Machine> RaftHandle<M> {
             peers: Arc::clone(&peers),
             timings,
         };
+        let eraser = tokio::spawn(eraser::run(raft.clone(), log.clone(), Arc::clone(&snapshots)));
         let lock = Mutex::new(lock);
         let inner = Inner {
             id,
@@ -236,6 +240,7 @@ impl<M: Machine> RaftHandle<M> {
             elections,
             attendant,
             lookout: tokio::spawn(lookout.run()),
+            eraser,
             lock,
         };
         Ok(Self {

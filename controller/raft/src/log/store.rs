@@ -178,6 +178,21 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
             && later.map(|(_, it)| it.bytes).sum::<u64>() <= APPEND_BYTES
     }
 
+    /// Whether the log has an entry that `matches`.
+    pub(crate) fn has_entry(&self, matches: impl Fn(&C::Entry) -> bool) -> bool {
+        self.contents().entries.values().any(|it| matches(&it.entry))
+    }
+
+    /// Continues in a new segment, so that a purge can remove all that was written before. Returns the index of the last
+    /// entry that the older segments may hold.
+    pub(crate) async fn start_segment(&self) -> io::Result<u64> {
+        // Records that are still queued would otherwise share the new segment's first batch.
+        self.write_safely(|_| Vec::new()).await?;
+        self.write_safely(|contents| vec![contents.memory.begin()])
+            .await?;
+        Ok(self.contents().memory.last.as_ref().map_or(0, |id| id.index))
+    }
+
     /// Returns whether the disk has space for commands that enlarge the state.
     pub(crate) fn has_room(&self) -> bool {
         self.shared.disk.has_room(0)
@@ -335,7 +350,14 @@ impl<C: RaftTypeConfig<Entry: Clone>> RaftLogStorage<C> for LogStore<C> {
         // There is no need to wait, because any entries that a power cut restores are also in the snapshot.
         self.write(Done::Nobody, |contents| {
             contents.entries = contents.entries.split_off(&(upto.index + 1));
-            vec![Record::Purge(upto)]
+            // The leader's snapshot replaces the whole log, and may follow a command that erased data.
+            let replaces_all = contents
+                .memory
+                .last
+                .as_ref()
+                .is_some_and(|last| last.index < upto.index);
+            let begin = replaces_all.then(|| contents.memory.begin());
+            begin.into_iter().chain([Record::Purge(upto)]).collect()
         })
     }
 }

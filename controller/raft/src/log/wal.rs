@@ -153,7 +153,7 @@ impl<C: RaftTypeConfig> Wal<C> {
     }
 
     /// Writes `records` durably, with one sync. If this succeeds, all of them survive a power cut; if it fails, all or
-    /// none may be there, and the log accepts no more writes.
+    /// none may be there, and the log accepts no more writes. A [`Record::Begin`] among them asks for a new segment.
     ///
     /// # Errors
     /// [`StoreError::Disk`] if the disk reports an error, [`StoreError::Stopped`] if it did so before.
@@ -167,8 +167,12 @@ impl<C: RaftTypeConfig> Wal<C> {
     }
 
     fn try_write(&mut self, mut records: Vec<Record<C>>) -> Result<(), StoreError> {
+        let asked = records
+            .extract_if(.., |record| matches!(record, Record::Begin(_)))
+            .count()
+            > 0;
         // On a full card, stay in this segment. It holds the reserve, and there may be no space for another.
-        let rolled = self.offset >= SEGMENT_BYTES && self.disk.has_room(0);
+        let rolled = (asked || self.offset >= SEGMENT_BYTES) && self.disk.has_room(0);
         if rolled {
             self.next_segment()?;
             records.insert(0, self.memory.begin());
@@ -194,7 +198,14 @@ impl<C: RaftTypeConfig> Wal<C> {
             purged |= matches!(record, Record::Purge(_));
             self.memory.take(record);
         }
-        if purged { self.drop_purged() } else { Ok(()) }
+        if purged {
+            self.bytes_since_purge = 0;
+        }
+        if purged || asked {
+            self.drop_purged()
+        } else {
+            Ok(())
+        }
     }
 
     /// Creates the next segment and makes it the current one.
@@ -244,7 +255,6 @@ impl<C: RaftTypeConfig> Wal<C> {
     /// Removes the segments at the front whose entries are all purged. A later segment's `Begin` repeats everything
     /// else in them.
     fn drop_purged(&mut self) -> Result<(), StoreError> {
-        self.bytes_since_purge = 0;
         let purged = self.memory.purged.as_ref().map(|id| id.index);
         let mut removed = false;
         while self.segments.len() > 1 && self.segments[0].greatest <= purged {

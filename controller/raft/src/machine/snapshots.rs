@@ -9,14 +9,17 @@
 //! Synchronous, like the disk.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
 use api::versioned::{self, Versioned};
 use openraft::{RaftTypeConfig, alias::SnapshotMetaOf};
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 
 use crate::{
     log::{
@@ -105,6 +108,10 @@ pub(crate) struct Snapshots<M: Machine, N: MemberId = api::NodeId> {
     saving: Mutex<()>,
     /// Updated before the file that it refers to is removed. The lock is never held during disk operations.
     newest: Mutex<Option<Newest<M, N>>>,
+    /// Notified when a command has erased data that the newest snapshot may still hold.
+    pub(crate) erased: Notify,
+    /// The number of entries that a snapshot must cover as soon as possible.
+    required: AtomicU64,
 }
 
 impl<M: Machine, N: MemberId> Snapshots<M, N> {
@@ -118,6 +125,8 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
             disk,
             saving: Mutex::new(()),
             newest: Mutex::new(None),
+            erased: Notify::new(),
+            required: AtomicU64::new(0),
         };
         let found = snapshots.load_newest(needed)?;
         let kept = snapshots.newest().map_or(0, |newest| newest.next_index());
@@ -167,8 +176,13 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         }
     }
 
-    /// Returns whether to write a new snapshot now. It must replace enough of the log, and the disk must have space for
-    /// both snapshots.
+    /// Makes snapshots due until one covers the entry `index`, however short the log is.
+    pub(crate) fn require(&self, index: u64) {
+        self.required.store(index + 1, Ordering::Relaxed);
+    }
+
+    /// Returns whether to write a new snapshot now. It must be required or replace enough of the log, and the disk must
+    /// have space for both snapshots.
     pub(crate) fn are_due(&self) -> bool {
         let (last, sent) = self.newest().map_or((0, None), |it| (it.bytes, it.sent));
         let names = self.disk.list().unwrap_or_default();
@@ -179,8 +193,10 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
             true => last.max(LOG_WHILE_SENDING),
             false => last / PART_OF_SNAPSHOT,
         };
+        let is_required =
+            self.newest().map_or(0, |it| it.next_index()) < self.required.load(Ordering::Relaxed);
         // The next snapshot is larger by at most a part of the log.
-        log >= enough && self.disk.has_room(last + log)
+        (is_required || log >= enough) && self.disk.has_room(last + log)
     }
 
     /// Stores `state` durably as the only snapshot, unless there is a newer one.

@@ -90,7 +90,7 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
             state,
             applied,
             members,
-            ..
+            snapshots,
         } = self;
         let mut answers = Vec::with_capacity(batch.len());
         state.send_if_modified(|state| {
@@ -101,6 +101,9 @@ impl<M: Machine, N: MemberId> MachineStore<M, N> {
                     EntryPayload::Blank => None,
                     EntryPayload::Normal(command) => {
                         changed = true;
+                        if M::erases(&command.0) {
+                            snapshots.erased.notify_one();
+                        }
                         Some(Arc::make_mut(state).apply(command.0))
                     }
                     EntryPayload::Membership(membership) => {

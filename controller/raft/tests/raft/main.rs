@@ -4,6 +4,7 @@
 
 mod alone;
 mod catching_up;
+mod erasing;
 mod members;
 #[path = "../raft_support/mod.rs"]
 mod raft_support;

@@ -67,10 +67,17 @@ impl Machine for Numbers {
         !command.ballast.is_empty()
     }
 
+    fn erases(command: &Tell) -> bool {
+        command.number == ERASE
+    }
+
     fn apply(&mut self, command: Tell) -> Told {
         self.applied += 1;
         if command.number == KEEP {
             self.ballast.push(command.ballast);
+        }
+        if command.number == ERASE {
+            self.ballast.clear();
         }
         let times = self.told.entry(command.number % KEPT).or_default();
         *times += 1;
@@ -83,6 +90,9 @@ pub(crate) const KEPT: u64 = 100_000;
 
 /// The number that marks commands whose ballast stays in the state.
 pub(crate) const KEEP: u64 = u64::MAX;
+
+/// The number of the command that erases all ballast.
+pub(crate) const ERASE: u64 = u64::MAX - 1;
 
 /// The types of a log that openraft's own suite can use, too.
 pub(crate) type Counted = Types<Numbers, u64>;
