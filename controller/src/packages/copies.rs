@@ -27,6 +27,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a file may exist without being in the state. Until then, a save that failed need not download it again.
 pub(super) const GRACE: Duration = Duration::from_secs(30 * 60);
 
+/// The same for the files of a pupil who has been removed.
+const PUPIL_GRACE: Duration = Duration::from_secs(60);
+
 /// How long a change waits for the other controllers to copy its wheels.
 const COPY_LIMIT: Duration = Duration::from_secs(60);
 
@@ -130,31 +133,48 @@ impl Packages {
         state.packages().wheels.keys().chain(data).cloned().collect()
     }
 
+    fn pupils(&self) -> BTreeSet<String> {
+        let state = self.bramble.state();
+        let pupils = state.lessons().keys().flat_map(|code| state.pupils(code));
+        pupils.map(|(namespace, _)| namespace.to_owned()).collect()
+    }
+
     /// Fetches the files that the state lists, and deletes all other files. Does not access the card while nothing
     /// changes.
     pub(super) async fn keep_files(&self) {
         let mut needed = BTreeSet::new();
+        let mut pupils = BTreeSet::new();
+        // When each unneeded file is deleted.
         let mut unneeded: BTreeMap<String, Instant> = BTreeMap::new();
         loop {
             sleep(CHECK_INTERVAL).await;
             if self.bramble.raft.leadership().borrow().leader.is_none() {
                 // The state may lack the latest wheels until there is a leader.
-                unneeded.values_mut().for_each(|since| *since = Instant::now());
+                unneeded
+                    .values_mut()
+                    .for_each(|due| *due = Instant::now() + GRACE);
                 continue;
             }
+            let earlier_pupils = std::mem::replace(&mut pupils, self.pupils());
             let (listed, renewed) = (self.listed_files(), self.store.take_renewed());
             let is_settled = listed == needed && unneeded.is_empty() && self.memory().lost.is_empty();
             if !self.store.has_changed() && is_settled {
                 continue;
+            }
+            if !earlier_pupils.is_subset(&pupils) {
+                let due = Instant::now() + PUPIL_GRACE;
+                unneeded.extend(needed.difference(&listed).map(|name| (name.clone(), due)));
             }
             needed = listed;
             let there = self.store.list();
             unneeded
                 .retain(|name, _| there.contains(name) && !needed.contains(name) && !renewed.contains(name));
             for name in there.difference(&needed) {
-                unneeded.entry(name.clone()).or_insert_with(Instant::now);
+                unneeded
+                    .entry(name.clone())
+                    .or_insert_with(|| Instant::now() + GRACE);
             }
-            let old = unneeded.iter().filter(|(_, since)| since.elapsed() >= GRACE);
+            let old = unneeded.iter().filter(|(_, due)| **due <= Instant::now());
             let old: Vec<String> = old.map(|(name, _)| name.clone()).collect();
             if !old.is_empty() {
                 self.store.remove(old).await;
