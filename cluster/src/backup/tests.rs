@@ -143,7 +143,7 @@ fn a_restore_adds_everything_and_keeps_the_existing_admin() {
     };
     assert_eq!(but_admin(&restored.state), but_admin(&full));
     assert_eq!(restored.state.users()["admin"].password_hash, "new hash");
-    assert!(restored.state.paused_lesson("zoe").is_some());
+    assert!(restored.state.lesson_of("zoe").unwrap().is_paused);
     let restored = restored.settled();
     assert_eq!(restored.spread("dice").len(), 1, "it runs");
 }

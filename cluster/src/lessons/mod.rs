@@ -143,11 +143,6 @@ impl State {
         self.lessons.get(&self.pupil(name)?.lesson).map(Arc::as_ref)
     }
 
-    /// The lesson that the namespace `name` belongs to, while it is paused.
-    pub fn paused_lesson(&self, name: &str) -> Option<&Lesson> {
-        self.lesson_of(name).filter(|lesson| lesson.is_paused)
-    }
-
     /// Whether the namespace `name` belongs to a closed class.
     pub fn is_in_closed_class(&self, name: &str) -> bool {
         self.lesson_of(name).is_some_and(|lesson| lesson.is_closed)

@@ -1,3 +1,5 @@
+mod classes;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::{Egress, Memory, Quota, Timestamp};

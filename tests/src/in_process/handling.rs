@@ -108,6 +108,11 @@ impl Nodes {
         }
     }
 
+    /// Returns the folder that stands for a node's card.
+    pub fn folder(&self, node: usize) -> PathBuf {
+        self.nodes[node].folder.clone()
+    }
+
     /// Changes what a node's card says.
     pub fn rewrite(&mut self, node: usize, change: impl FnOnce(&str) -> String) {
         self.nodes[node].card = change(&self.nodes[node].card);

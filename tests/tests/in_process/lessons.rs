@@ -1,5 +1,7 @@
 //! Lessons: pupils join with a code, and each works in a separate namespace.
 
+mod classes;
+
 use std::time::Duration;
 
 use api::NodeId;

@@ -6,6 +6,7 @@
 mod app_updates;
 mod apps;
 mod backups;
+mod classes;
 mod data_files;
 mod drafts;
 mod exclusions;

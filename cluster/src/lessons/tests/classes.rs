@@ -1,0 +1,293 @@
+//! Closing, renaming, devices and deleting.
+
+use api::{SessionId, Timestamp, ToMessage, v1::ChangeLesson};
+
+use super::{CODE, join, lesson, pause};
+use crate::{
+    AccessAction, Action, BackupAction, Command, LessonAction, QueueAction, Refusal, State,
+    access::{
+        permissions::{self, Denied, Permission, Role},
+        tokens::Token,
+    },
+    backup,
+    helpers::callee,
+    lessons::{
+        ClassChange, MAX_DEVICES,
+        requests::{Reply, Request, Requests},
+    },
+    placement::sandboxes::pools,
+    queue::QueuedCall,
+    state::versions::Release,
+    testing::{World, bramble, moment, name, refused},
+};
+
+fn changed(world: World, json: &str) -> World {
+    let request: ChangeLesson = serde_json::from_str(json).unwrap();
+    let change = ClassChange::plan(&world.state, CODE, request);
+    let code = CODE.to_owned();
+    world.does(LessonAction::ChangeClass { code, change })
+}
+
+fn open_session(user: &str) -> AccessAction {
+    let id = SessionId::from_token(user);
+    AccessAction::OpenSession {
+        id,
+        user: user.to_owned(),
+        client: None,
+    }
+}
+
+fn rename(namespace: &str, name: &str) -> LessonAction {
+    LessonAction::RenamePupil {
+        code: CODE.to_owned(),
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+    }
+}
+
+fn approve(device: &str) -> LessonAction {
+    let devices = vec![("zoe".to_owned(), SessionId::from_token(device))];
+    LessonAction::ApproveDevices {
+        code: CODE.to_owned(),
+        devices,
+    }
+}
+
+fn put_token() -> Action {
+    let token = Token {
+        user: "zoe".to_owned(),
+        name: "laptop".to_owned(),
+        created: Timestamp::default(),
+        expires: None,
+    };
+    AccessAction::PutToken {
+        id: SessionId::from_token("token"),
+        token,
+    }
+    .into()
+}
+
+fn as_json(state: &State) -> String {
+    serde_json::to_string(state).unwrap().to_lowercase()
+}
+
+#[test]
+fn closed_classes_run_nothing_and_reopen_with_their_functions_asleep() {
+    let awake = r#"clock.zoe,"labels":{"com.openfaas.scale.zero":"false"}"#;
+    let world = lesson()
+        .user("admin", Role::Admin, None)
+        .deployed("dice.zoe")
+        .deployed(awake);
+    let exempt = LessonAction::ExemptFromPause {
+        function: name("clock.zoe"),
+    };
+    let world = changed(
+        world.settled().does(pause(true)).does(exempt.clone()),
+        r#"{"closed":true}"#,
+    );
+    let world = world.does(exempt).settled().waiting("dice.zoe");
+    assert_eq!(
+        (world.state.replicas.iter().count(), world.plan().actions),
+        (0, vec![])
+    );
+    assert_eq!(pools(&world.state), []);
+    assert_eq!(world.state.exemption_for("admin", &name("dice.zoe")), None);
+    let reason = world.state.suspension(&name("dice.zoe")).unwrap().message();
+    assert_eq!(reason, "the class Class 4b is closed");
+
+    let world = changed(world.does(pause(false)), r#"{"closed":false}"#);
+    let wanted = |function| world.state.wanted(world.state.function(&name(function)).unwrap());
+    assert_eq!((wanted("dice.zoe"), wanted("clock.zoe")), (0, 1));
+    assert_eq!(world.settled().spread("dice.zoe"), [(1, 1)], "a call wakes it");
+}
+
+#[test]
+fn closing_signs_pupils_out_and_keeps_them_out() {
+    let world = lesson().user("admin", Role::Admin, None).does(put_token());
+    let world = world.does(open_session("zoe")).does(open_session("admin"));
+    let mut world = changed(world, r#"{"closed":true}"#);
+    let users: Vec<_> = world
+        .state
+        .sessions()
+        .values()
+        .map(|session| &session.user)
+        .collect();
+    assert_eq!(users, ["admin"]);
+    let closed = Refusal::ClassClosed("Class 4b".to_owned());
+    assert_eq!(refused(&mut world, open_session("zoe")), closed);
+    assert_eq!(refused(&mut world, join("ben", "Ben")), closed);
+    assert!(permissions::allows(&world.state, "zoe", Permission::ChangeFunctions, Some("zoe")).is_err());
+    assert!(!permissions::may_use_tokens(&world.state, "zoe"));
+
+    let world = changed(world, r#"{"closed":false}"#);
+    assert!(permissions::may_use_tokens(&world.state, "zoe"));
+    let world = changed(world, r#"{"private":true}"#);
+    assert!(!permissions::may_use_tokens(&world.state, "zoe"));
+    assert_eq!(
+        permissions::check(&world.state, "zoe", &put_token()),
+        Err(Denied::Token)
+    );
+}
+
+#[test]
+fn closing_joining_refuses_only_new_names() {
+    let mut world = changed(lesson(), r#"{"joining_closed":true}"#);
+    assert!(matches!(
+        refused(&mut world, join("ben", "Ben")),
+        Refusal::JoiningClosed(_)
+    ));
+    let remove = AccessAction::RemoveUser {
+        name: "zoe".to_owned(),
+    };
+    world
+        .does(open_session("zoe"))
+        .does(remove)
+        .does(join("zoe", "Zoë"));
+}
+
+#[test]
+fn calls_follow_a_new_name_and_a_later_pupil_can_take_the_old_one() {
+    let world = lesson()
+        .does(join("ben", "Ben"))
+        .deployed("dice.ben")
+        .does(rename("ben", "Benedict"));
+    assert!(!as_json(&world.state).contains("ben joined"));
+    let mut world = world.does(join("ben-2", "Ben"));
+    let find = |world: &World, written| {
+        callee::find(&world.state, written, "zoe")
+            .ok()
+            .map(|it| it.function)
+    };
+    assert_eq!(find(&world, "Benedict/dice"), Some(name("dice.ben")));
+    assert_eq!(find(&world, "Ben/dice"), None);
+    assert!(matches!(
+        refused(&mut world, rename("ben", "Ben")),
+        Refusal::AlreadyJoined(_)
+    ));
+    assert!(matches!(
+        refused(&mut world, rename("nobody", "Cy")),
+        Refusal::NoSuchPupil(_)
+    ));
+    assert_eq!(
+        find(&world.deployed("dice.ben-2"), "Ben/dice"),
+        Some(name("dice.ben-2"))
+    );
+}
+
+#[test]
+fn only_the_newest_devices_are_remembered() {
+    let world = (0..=MAX_DEVICES).fold(lesson(), |world, number| world.does(approve(&number.to_string())));
+    let devices = &world.state.pupil("zoe").unwrap().devices;
+    assert_eq!(
+        (devices.len(), devices[0]),
+        (MAX_DEVICES, SessionId::from_token("1"))
+    );
+}
+
+#[test]
+fn requests_are_bounded_and_last_until_they_are_decided_or_expire() {
+    let world = changed(lesson(), r#"{"private":true}"#);
+    let request = |device: &str| Request {
+        code: CODE.to_owned(),
+        namespace: "zoe".to_owned(),
+        device: SessionId::from_token(device),
+        client: device.to_owned(),
+        since: Timestamp::default(),
+    };
+    let mut requests = Requests::default();
+    for (ms, device) in (0..).zip(["a", "b", "c", "a", "d"]) {
+        assert_eq!(
+            requests.ask(&world.state, request(device), moment(ms)),
+            Reply::Wait
+        );
+    }
+    let listed = requests.list(&world.state, CODE, moment(5));
+    let id = |device: &str| {
+        Vec::from_iter(
+            listed
+                .iter()
+                .find(|it| it.device == device)
+                .map(|it| it.id.clone()),
+        )
+    };
+    assert_eq!((listed.len(), id("b").len()), (3, 0));
+    assert_eq!(
+        requests.devices(&world.state, "other-class", &id("a"), moment(5)),
+        []
+    );
+
+    requests.refuse(CODE, &id("c"));
+    assert_eq!(requests.devices(&world.state, CODE, &id("c"), moment(5)), []);
+    assert_eq!(
+        requests.ask(&world.state, request("c"), moment(6)),
+        Reply::Refused
+    );
+    let world = world.does(approve("a"));
+    assert_eq!(requests.list(&world.state, CODE, moment(7)).len(), 1);
+    assert_eq!(requests.list(&world.state, CODE, moment(100_000)), []);
+}
+
+#[test]
+fn deleting_a_class_leaves_no_name_in_the_state() {
+    let call = QueuedCall::new("ding".to_owned(), name("dice.zoe"));
+    let queue = QueueAction::QueueCalls {
+        file: "f".to_owned(),
+        bytes: 1,
+        calls: vec![call],
+        fired: [].into(),
+    };
+    let world = lesson()
+        .deployed("dice.zoe")
+        .deployed("env")
+        .settled()
+        .does(queue)
+        .does(put_token());
+    let world = world
+        .does(open_session("zoe"))
+        .user("zoe", Role::Deployer, Some("zoe"));
+    let namespace = (*world.state.namespace("zoe").unwrap()).clone();
+    let mut world = changed(world.namespace("zoe", namespace), r#"{"title":"Class 5b"}"#);
+    let scale = crate::PlacementAction::scale(name("env"), 2, api::Message::default());
+    world
+        .state
+        .apply(Command::by_user("zoe", Timestamp::default(), scale));
+
+    let world = world.does(LessonAction::DeleteClass {
+        code: CODE.to_owned(),
+    });
+    let json = as_json(&world.state);
+    assert!(!json.contains("zoe") && !json.contains("zoë"), "{json}");
+    assert!(json.contains("env.openfaas-fn was deployed"), "{json}");
+}
+
+#[test]
+fn removing_a_pupil_with_a_common_word_as_a_name_keeps_other_events() {
+    let world = lesson().deployed("dice.zoe");
+    let before = world.state.activity().count();
+    let remove = LessonAction::RemovePupil {
+        code: CODE.to_owned(),
+        namespace: "was".to_owned(),
+    };
+    let world = world.does(join("was", "was")).does(remove);
+    assert_eq!(world.state.activity().count(), before + 1);
+}
+
+#[test]
+fn backups_keep_a_class_in_items_that_earlier_releases_refuse() {
+    let restore = |state: &State| {
+        Action::from(BackupAction::Restore {
+            revision: state.revision(),
+            items: backup::items(state),
+        })
+    };
+    assert_eq!(restore(&lesson().state).first_release(), Release::V0_6);
+    for world in [
+        changed(lesson(), r#"{"private":true}"#),
+        lesson().does(approve("tablet")),
+    ] {
+        assert_eq!(restore(&world.state).first_release(), Release::V0_8);
+        let restored = bramble().does(restore(&world.state)).state;
+        assert_eq!(restored.lessons(), world.state.lessons());
+        assert_eq!(restored.pupil("zoe"), world.state.pupil("zoe"));
+    }
+}

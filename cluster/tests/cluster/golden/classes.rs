@@ -1,0 +1,115 @@
+//! Private and closed classes, in the state and in backups.
+
+use api::{FunctionName, Revision, SessionId, Timestamp, versioned::Versioned as _};
+use cluster::{
+    BackupAction, Command, LessonAction, State,
+    backup::items,
+    functions::secrets::SecretName,
+    lessons::{ClassChange, Lesson, Pupil, merge::Merge},
+    sealed::Sealed,
+};
+
+use super::matches_golden;
+
+const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
+
+fn code() -> String {
+    "silver-otter".to_owned()
+}
+
+fn function(name: &str, namespace: &str) -> FunctionName {
+    FunctionName::new(name, namespace).unwrap()
+}
+
+fn command(kind: &str, action: impl Into<cluster::Action>) -> Command {
+    let command = Command::by_user("admin", AT, action);
+    matches_golden(&format!("command-class-{kind}"), &command);
+    command
+}
+
+#[test]
+fn classes_keep_their_stored_form() {
+    let lesson = Lesson {
+        title: "7b".to_owned(),
+        began: AT,
+        by: "admin".to_owned(),
+        is_private: true,
+        ..Lesson::default()
+    };
+    let namespace = || "zoe".to_owned();
+    let pupil = Pupil {
+        name: "Zoe".to_owned(),
+        devices: vec![SessionId::from_token("tablet")],
+        ..Pupil::default()
+    };
+    let devices = vec![(namespace(), SessionId::from_token("laptop"))];
+    let change = ClassChange {
+        title: Some("8b".to_owned()),
+        is_closed: Some(true),
+        is_private: Some(true),
+        is_joining_closed: Some(true),
+        asleep: vec![function("dice", "zoe")],
+    };
+    let mut state = State::default();
+    for (kind, action) in [
+        ("start", LessonAction::start(code(), lesson)),
+        (
+            "join",
+            LessonAction::JoinLesson {
+                code: code(),
+                namespace: namespace(),
+                pupil,
+                session: None,
+                client: None,
+            },
+        ),
+        (
+            "approve",
+            LessonAction::ApproveDevices {
+                code: code(),
+                devices,
+            },
+        ),
+        (
+            "rename",
+            LessonAction::RenamePupil {
+                code: code(),
+                namespace: namespace(),
+                name: "Zoë".to_owned(),
+            },
+        ),
+        ("change", LessonAction::ChangeClass { code: code(), change }),
+    ] {
+        state.apply(command(kind, action)).into_result().unwrap();
+    }
+    assert_eq!(state.version(), 7);
+    matches_golden("state-class", &state);
+    command(
+        "restore",
+        BackupAction::Restore {
+            revision: Revision(42),
+            items: items(&state),
+        },
+    );
+
+    let secret = (SecretName::new("zoe", "key-2"), Sealed("c2VhbGVk".to_owned()));
+    let merge = Merge {
+        from: "zo".to_owned(),
+        into: namespace(),
+        based_on: Revision(42),
+        functions: vec![
+            (function("quiz", "zo"), None),
+            (function("dice", "zo"), Some(function("dice-2", "zoe"))),
+        ],
+        secrets: [("key".to_owned(), secret)].into(),
+    };
+    command("merge", LessonAction::MergePupil { code: code(), merge });
+    command(
+        "remove",
+        LessonAction::RemovePupil {
+            code: code(),
+            namespace: namespace(),
+        },
+    );
+    command("delete", LessonAction::DeleteClass { code: code() });
+}

@@ -1,0 +1,411 @@
+//! Classes that last a term: closing, devices, merging and deleting.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use serde_json::{Value, json};
+use tests::{
+    classroom::python,
+    demo::{Answer, Client},
+    in_process::Nodes,
+    table::KEY,
+};
+
+use super::joined;
+use crate::backup::{PASSPHRASE, back_up, fresh, restore};
+
+/// A class, by its code and its path in the API.
+struct Class {
+    code: String,
+    path: String,
+}
+
+impl Class {
+    fn start(nodes: &mut Nodes, private: bool) -> Self {
+        let started = nodes.ask(
+            0,
+            "POST",
+            "/api/v1/lessons",
+            &json!({"title": "7b", "private": private}),
+        );
+        let code = started.json()["code"].as_str().unwrap().to_owned();
+        Self {
+            path: format!("/api/v1/lessons/{code}"),
+            code,
+        }
+    }
+
+    /// Asks to join from `device`, with the `flag` set.
+    fn ask(&self, nodes: &mut Nodes, device: &Client, name: &str, flag: &str) -> Answer {
+        nodes.answer(
+            device,
+            "POST",
+            "/api/v1/join",
+            &json!({"code": self.code, "name": name, flag: true}),
+        )
+    }
+
+    /// Joins from a new device, and returns the signed-in browser.
+    fn join(&self, nodes: &mut Nodes, name: &str) -> Client {
+        let visitor = nodes.visitor(0);
+        let answer = self.ask(nodes, &visitor, name, "again");
+        joined(nodes, 0, &answer)
+    }
+
+    fn change(&self, nodes: &mut Nodes, method: &str, path: &str, body: &Value) {
+        nodes.change(0, method, &format!("{}{path}", self.path), body);
+    }
+
+    fn get(&self, nodes: &mut Nodes, path: &str) -> Value {
+        get(nodes, &format!("{}{path}", self.path))
+    }
+
+    /// Approves or refuses all requests, and returns how many there were.
+    fn decide(&self, nodes: &mut Nodes, decision: &str) -> usize {
+        let requests = self.get(nodes, "/requests");
+        let ids: Vec<_> = requests
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|request| &request["id"])
+            .collect();
+        self.change(
+            nodes,
+            "POST",
+            &format!("/requests/{decision}"),
+            &json!({"ids": ids}),
+        );
+        ids.len()
+    }
+}
+
+fn get(nodes: &mut Nodes, path: &str) -> Value {
+    nodes.ask(0, "GET", path, &Value::Null).json()
+}
+
+fn accepted(nodes: &mut Nodes, client: &Client, method: &str, path: &str, body: &Value) -> Answer {
+    let answer = nodes.answer(client, method, path, body);
+    assert!(answer.status.is_success(), "{method} {path}: {}", answer.text());
+    answer
+}
+
+/// Returns the device cookie that `answer` sets.
+fn device_cookie(answer: &Answer) -> String {
+    let cookies = answer.headers.get_all("set-cookie").iter();
+    let cookie = cookies
+        .map(|cookie| cookie.to_str().unwrap())
+        .find(|cookie| cookie.contains("_device="));
+    let (cookie, attributes) = cookie.unwrap().split_once(';').unwrap();
+    assert!(
+        attributes.contains("HttpOnly") && attributes.contains("Path=/api/v1/join;"),
+        "{attributes}"
+    );
+    cookie.to_owned()
+}
+
+fn error_id(answer: &Answer) -> (u16, Value) {
+    (answer.status.as_u16(), answer.json()["error_i18n"]["id"].clone())
+}
+
+/// Returns the files below `path` whose names or contents contain `word`.
+fn files_with(path: &Path, word: &str) -> Vec<PathBuf> {
+    if let Ok(entries) = fs::read_dir(path) {
+        return entries
+            .flatten()
+            .flat_map(|entry| files_with(&entry.path(), word))
+            .collect();
+    }
+    let contents = fs::read(path).unwrap_or_default();
+    let text = format!("{} {}", path.display(), String::from_utf8_lossy(&contents));
+    Vec::from_iter(text.contains(word).then(|| path.to_owned()))
+}
+
+#[test]
+fn a_private_class_knows_its_devices_after_closing_a_restart_and_a_restore() {
+    let mut nodes = fresh();
+    let class = Class::start(&mut nodes, true);
+    let visitor = nodes.visitor(0);
+    let first = class.ask(&mut nodes, &visitor, "Zoë", "suggest");
+    let (zoe, tablet_cookie) = (joined(&nodes, 0, &first), device_cookie(&first));
+    let tablet = visitor.clone().with("cookie", &tablet_cookie);
+    accepted(
+        &mut nodes,
+        &zoe,
+        "POST",
+        "/system/functions",
+        &python("dice", "zoe", "print(4)"),
+    );
+    let token = nodes.answer(&zoe, "POST", "/api/v1/tokens", &json!({"name": "home"}));
+    assert_eq!(error_id(&token), (403, json!("lessons.denied-token")));
+    assert_eq!(
+        class.ask(&mut nodes, &tablet, "Ben", "suggest").status,
+        200,
+        "a tablet can be shared"
+    );
+    let similar = class.ask(&mut nodes, &visitor, "Zoe", "suggest");
+    assert_eq!(
+        (similar.status.as_u16(), &similar.json()["similar"]),
+        (409, &json!(["Zoë"]))
+    );
+
+    let waiting = class.ask(&mut nodes, &visitor, "zoe\u{308}", "again");
+    assert_eq!(
+        (waiting.status.as_u16(), waiting.json()),
+        (202, json!({"waiting": true}))
+    );
+    let laptop = visitor.clone().with("cookie", &device_cookie(&waiting));
+    assert_eq!(class.decide(&mut nodes, "refuse"), 1);
+    assert_eq!(class.ask(&mut nodes, &laptop, "Zoë", "again").status, 403);
+    for (status, approved) in [(202, 2), (200, 0)] {
+        for name in ["Zoë", "Ben"] {
+            assert_eq!(class.ask(&mut nodes, &laptop, name, "again").status, status);
+        }
+        assert_eq!(class.decide(&mut nodes, "approve"), approved);
+    }
+
+    nodes.wait("the function to run", |nodes| {
+        nodes.invoke(0, "dice.zoe").then_some(())
+    });
+    class.change(
+        &mut nodes,
+        "PATCH",
+        "",
+        &json!({"closed": true, "joining_closed": true}),
+    );
+    nodes.wait("its replica to stop", |nodes| {
+        (nodes.replicas(0) == 0).then_some(())
+    });
+    assert_eq!(
+        nodes
+            .answer(&zoe, "GET", "/api/v1/functions", &Value::Null)
+            .status,
+        401
+    );
+    assert_eq!(
+        error_id(&class.ask(&mut nodes, &tablet, "Zoë", "again")),
+        (403, json!("lessons.closed"))
+    );
+    assert!(
+        nodes
+            .ask(0, "GET", &format!("{}/export", class.path), &Value::Null)
+            .text()
+            .contains("print(4)")
+    );
+    assert_eq!(
+        nodes.ask(0, "DELETE", &class.path, &Value::Null).status,
+        409,
+        "keeping would publish the work"
+    );
+    let key = tablet_cookie.split_once('=').unwrap().1;
+    assert_eq!(files_with(&nodes.folder(0), key), [] as [PathBuf; 0]);
+
+    let file = back_up(&mut nodes);
+    nodes.unplug(0);
+    nodes.power_on(0);
+    nodes.wait_for_up(0, 1);
+    let next_week = |nodes: &mut Nodes| {
+        let visitor = nodes.visitor(0);
+        let found = accepted(
+            nodes,
+            &visitor,
+            "POST",
+            "/api/v1/join/class",
+            &json!({"code": class.code}),
+        );
+        assert_eq!(
+            found.json(),
+            json!({"title": "7b", "closed": true, "joining_closed": true})
+        );
+        class.change(nodes, "PATCH", "", &json!({"closed": false}));
+        let back = class.ask(
+            nodes,
+            &visitor.clone().with("cookie", &tablet_cookie),
+            "Zoë",
+            "again",
+        );
+        assert_eq!(
+            back.json(),
+            json!({"namespace": "zoe", "title": "7b", "function": "dice"})
+        );
+        assert_eq!(class.ask(nodes, &visitor, "Zoë", "again").status, 202);
+        assert_eq!(
+            error_id(&class.ask(nodes, &visitor, "Cleo", "again")),
+            (403, json!("lessons.joining-closed"))
+        );
+        assert_eq!(nodes.replicas(0), 0);
+        nodes.wait("a call to wake the function", |nodes| {
+            nodes.invoke(0, "dice.zoe").then_some(())
+        });
+    };
+    next_week(&mut nodes);
+    drop(nodes);
+    let mut nodes = fresh();
+    let (status, restored) = restore(&mut nodes, file, PASSPHRASE, true);
+    assert_eq!(status, 200, "{restored}");
+    next_week(&mut nodes);
+}
+
+#[test]
+fn work_that_an_ended_lesson_left_behind_is_given_back() {
+    let mut nodes = fresh();
+    let old = Class::start(&mut nodes, false);
+    let ada = old.join(&mut nodes, "Ada");
+    let secret = json!({"name": "key", "namespace": "ada", "value": "s3cret"});
+    accepted(&mut nodes, &ada, "POST", "/system/secrets", &secret);
+    let mut dice = python("dice", "ada", "print('last term')");
+    dice["secrets"] = json!(["key"]);
+    accepted(&mut nodes, &ada, "POST", "/system/functions", &dice);
+    let token = accepted(
+        &mut nodes,
+        &ada,
+        "POST",
+        "/api/v1/tokens",
+        &json!({"name": "home"}),
+    )
+    .json();
+    let at_home = nodes
+        .visitor(0)
+        .signed_in("ada", token["token"].as_str().unwrap());
+    for (closed, status) in [(true, 401), (false, 200)] {
+        old.change(&mut nodes, "PATCH", "", &json!({"closed": closed}));
+        assert_eq!(
+            nodes
+                .answer(&at_home, "GET", "/api/v1/functions", &Value::Null)
+                .status,
+            status
+        );
+    }
+    old.change(&mut nodes, "DELETE", "?work=keep", &Value::Null);
+
+    let class = Class::start(&mut nodes, true);
+    let ada = class.join(&mut nodes, "Ada");
+    class.join(&mut nodes, "Ben");
+    accepted(
+        &mut nodes,
+        &ada,
+        "POST",
+        "/system/functions",
+        &python("dice", "ada-2", "print('today')"),
+    );
+    let leftovers = class.get(&mut nodes, "/leftovers");
+    assert_eq!(
+        (&leftovers[0]["namespace"], &leftovers[0]["functions"]),
+        (&json!("ada"), &json!(["dice"]))
+    );
+    let pupil = format!("{}/pupils/ada-2", class.path);
+    let mut merge = |from: &str| nodes.ask(0, "POST", &format!("{pupil}/merge"), &json!({"from": from}));
+    for from in ["openfaas-fn", "ada-2", "nobody"] {
+        assert_eq!(merge(from).status, 400, "{from}");
+    }
+    assert_eq!(merge("ada").json(), json!({"renamed": {"dice": "dice-2"}}));
+    assert_eq!(class.get(&mut nodes, "/leftovers"), json!([]));
+    let source = accepted(
+        &mut nodes,
+        &ada,
+        "GET",
+        "/api/v1/functions/ada-2/dice-2/source",
+        &Value::Null,
+    );
+    assert!(source.text().contains("last term"));
+    nodes.wait("the function to start with its secret", |nodes| {
+        nodes.invoke(0, "dice-2.ada-2").then_some(())
+    });
+
+    for (name, status) in [("BEN", 409), (" ", 400), ("Ada L.", 204)] {
+        assert_eq!(
+            nodes.ask(0, "PATCH", &pupil, &json!({"name": name})).status,
+            status,
+            "{name}"
+        );
+    }
+    class.change(&mut nodes, "DELETE", "/pupils/ben", &Value::Null);
+    assert_eq!(
+        class.get(&mut nodes, "")["pupils"],
+        json!({"ada-2": {"name": "Ada L.", "colour": 0}})
+    );
+}
+
+#[test]
+fn deleting_a_class_removes_its_names_and_work_from_the_api_and_every_card() {
+    // It matches the name and the namespace, and the pupil puts it into all of her work.
+    const TRACE: &str = "ilhelmina";
+    const FUNCTION: &str = "/api/v1/functions/wilhelmina/dice";
+    let mut nodes = Nodes::set(3, KEY);
+    nodes.power_on_all();
+    nodes.first_visit(0);
+    nodes.wait("three voters", |nodes| {
+        (nodes.up(0).iter().filter(|node| node["votes"] == true).count() == 3).then_some(())
+    });
+    let class = Class::start(&mut nodes, true);
+    let pupil = class.join(&mut nodes, "Wilhelmina");
+    let secret = json!({"name": "key", "namespace": "wilhelmina", "value": TRACE});
+    accepted(&mut nodes, &pupil, "POST", "/system/secrets", &secret);
+    accepted(
+        &mut nodes,
+        &pupil,
+        "POST",
+        "/system/functions",
+        &python("dice", "wilhelmina", TRACE),
+    );
+    accepted(
+        &mut nodes,
+        &pupil,
+        "PUT",
+        &format!("{FUNCTION}/files/diary.db"),
+        &json!(TRACE),
+    );
+    nodes.wait("the function to run", |nodes| {
+        nodes.invoke(0, "dice.wilhelmina").then_some(())
+    });
+    nodes.change(
+        0,
+        "PUT",
+        "/api/v1/namespaces/wilhelmina",
+        &json!({"quota": {"functions": 20}}),
+    );
+    class.change(&mut nodes, "PUT", "/pause", &json!({"paused": true}));
+    nodes.change(0, "POST", "/async-function/dice.wilhelmina", &json!(TRACE));
+    let on_cards =
+        |nodes: &Nodes| Vec::from_iter((0..3).flat_map(|node| files_with(&nodes.folder(node), TRACE)));
+    assert!(on_cards(&nodes).len() >= 3);
+
+    // One controller misses the deletion, and later receives a snapshot instead of the command.
+    let absent = nodes
+        .up(0)
+        .into_iter()
+        .find(|node| node["leader"] != true && nodes.number(node) != 0);
+    let absent = nodes.number(&absent.unwrap());
+    nodes.unplug(absent);
+    nodes.wait_for_up(0, 2);
+    class.change(&mut nodes, "DELETE", "?work=remove", &Value::Null);
+    nodes.wait("the first card's log to be clean", |nodes| {
+        files_with(&nodes.folder(0).join("raft"), TRACE)
+            .is_empty()
+            .then_some(())
+    });
+    nodes.power_on(absent);
+    nodes.wait_for_up(0, 3);
+    for _ in 0..20 {
+        if !on_cards(&nodes).is_empty() {
+            nodes.pass(std::time::Duration::from_secs(10));
+        }
+    }
+    assert_eq!(on_cards(&nodes), [] as [PathBuf; 0]);
+
+    let description = get(&mut nodes, "/openapi.json");
+    let paths = description["paths"].as_object().unwrap().iter();
+    let lists = paths.filter(|(path, methods)| {
+        let is_json = methods["get"]["responses"]["200"]["content"]["application/json"].is_object();
+        is_json && !path.contains('{')
+    });
+    let mut texts: Vec<_> = lists
+        .map(|(path, _)| (path.as_str(), nodes.ask(0, "GET", path, &Value::Null).text()))
+        .collect();
+    assert!(texts.iter().any(|(_, text)| text.contains("was deleted")));
+    texts.extend((0..3).map(|node| ("/metrics", nodes.metrics(node))));
+    for (path, text) in texts {
+        assert!(!text.contains(TRACE), "{path}: {text}");
+    }
+}
