@@ -43,6 +43,7 @@ pub const PAGES: &[Page] = &[
     page("function-settings", "/ui/functions/openfaas-fn/env#settings", "document.querySelector('[name=image]')?.value === 'bramble/env:latest'"),
     page("function-gone", "/ui/functions/openfaas-fn/none", "!document.querySelector('#gone').hidden"),
     page("new", "/ui/new", "document.querySelector('#send')?.checkVisibility() && !!document.querySelector('.cm-line span')"),
+    page("new-task", "/ui/new?task", "!!document.querySelector('#check-answer') && !!document.querySelector('.cm-line span')"),
     page("store", "/ui/store", "document.querySelectorAll('#cards > li').length >= 20"),
     page("deploy", "/ui/deploy", "!!document.querySelector('#spec .primary')"),
     page("deploy-from-store", "/ui/deploy?store=figlet", "document.querySelector('[name=image]')?.value === 'bramble/figlet:latest'"),
