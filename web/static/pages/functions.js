@@ -48,13 +48,15 @@ let defaultView;
 function show() {
   if (!functions) return;
   const closed = (allClasses() ?? []).filter(({ pupils }) => Object.keys(pupils).some((namespace) => inScope(namespace)))
-    .flatMap((lesson) => closedFunctions(lesson, show) ?? []);
-  const all = [...functions.filter((fn) => inScope(fn.namespace, fn.pupil) && !classOf(fn.namespace)?.closed), ...closed]
+    .flatMap((lesson) => closedFunctions(lesson, show));
+  const all = [...functions.filter((fn) => inScope(fn.namespace, fn.pupil) && !classOf(fn.namespace)?.closed), ...closed.filter(Boolean)]
     .map((fn) => ({ ...fn, owner: pupilName(fn.namespace) ?? fn.pupil?.name ?? fn.namespace }));
   const chosen = filter.get() ?? "";
   const found = all.filter(FILTERS[chosen])
     .filter((fn) => matches(fn.name, fn.owner, fn.namespace, fn.image, status(fn.status)[0], fn.sentence, fn.error ?? ""));
 
+  // The class's functions may still be on their way.
+  if (!defaultView && (allClasses() ? closed.includes(undefined) : all.length < functions.length)) return;
   if (all.length) defaultView ??= all.length > MOST_CARDS ? "table" : "cards";
   const shown = view.get() ?? defaultView;
   for (const { name, showRows, order } of views) showRows(order.arrange(name === shown ? sorted(found) : []));
