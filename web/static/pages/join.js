@@ -50,6 +50,7 @@ async function attempt(what) {
     // The class may have closed since it was looked up.
     if (error.status === 403 && !(await enterClass().catch(() => true))) return;
     show(step === "code" || [404, 429].includes(error.status) ? "code" : "name");
+    if (error.id?.id === "lessons.joining-closed") say($("news"), "");
     say($("problem"), error.message);
     if ([400, 404].includes(error.status)) set(step === "code" ? code : name, "aria-invalid", true);
   }
