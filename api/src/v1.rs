@@ -16,6 +16,7 @@ mod nodes;
 mod packages;
 mod queue;
 mod source;
+mod tasks;
 mod updates;
 mod users;
 
@@ -57,6 +58,7 @@ pub use queue::{
 pub use source::{
     FunctionSource, NewSource, SavedSource, SourceConflict, SourceInUse, SourceSaved, SourceVersion,
 };
+pub use tasks::{FunctionTask, Markup, MarkupElement, Task};
 pub use updates::{NodeVersion, StartedUpdate, UpdateAddress, UpdatePhase, Updates};
 pub use users::{
     CreatedToken, FirstVisit, NewPassword, NewToken, NewUser, OpenSession, Session, Token, User, UserChange,

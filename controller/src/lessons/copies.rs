@@ -1,17 +1,121 @@
-//! Decides which pupils get a copy of a function. Pure.
+//! Gives every pupil of a class a copy of a function.
 
 use std::sync::Arc;
 
-use api::{FunctionName, FunctionSpec};
+use api::{FunctionName, FunctionSpec, message, v1};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{self, Path},
+};
 use cluster::{
-    State,
-    functions::source::SourceVersion,
+    FunctionAction, State,
+    access::permissions::Permission::Teach,
+    functions::{data::FileChanges, source::SourceVersion},
     state::command::{Actor, Expect},
 };
+use futures_util::future::join_all;
+
+use super::{Lessons, http::no_such_lesson, tasks::http::hand_out};
+use crate::{
+    http::{ApiError, Route, SignedIn, Tag, V1Error, post, read_json},
+    leader::Bramble,
+    packages::Packages,
+};
+
+pub(super) fn routes() -> Vec<Route<Lessons>> {
+    vec![
+        post("/api/v1/lessons/{code}/copy", Teach, copy)
+            .doc(
+                Tag::Lessons,
+                "Copy a function's source code to every pupil, or hand out a task",
+            )
+            .describe(|op| op.json_body::<v1::CopyFunction>()),
+    ]
+}
+
+async fn copy(
+    extract::State(packages): extract::State<Packages>,
+    extract::State(bramble): extract::State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(code): Path<String>,
+    body: Bytes,
+) -> Result<Json<v1::Copied>, V1Error> {
+    let v1::CopyFunction {
+        function: name,
+        raise_quota,
+    } = read_json(&body)?;
+    let state = bramble.state();
+    if !state.lessons().contains_key(&code) {
+        return Err(no_such_lesson().into());
+    }
+    if state.task(&name).is_some() {
+        drop(state);
+        return Ok(Json(hand_out(&bramble, &user, &code, &name, raise_quota).await?));
+    }
+    if raise_quota {
+        return Err(ApiError::bad_request(message!(
+            "tasks.quota-for-tasks",
+            "raise_quota applies only to tasks; omit it to copy an ordinary function"
+        ))
+        .into());
+    }
+    let function = state.function(&name);
+    let function = function.ok_or_else(|| cluster::Refusal::NoSuchFunction(name.clone()))?;
+    let source = function.source.as_ref().ok_or_else(|| {
+        ApiError::bad_request(message!(
+            "lessons.copy-needs-source",
+            "{name} runs an image; only functions with source code can be copied",
+            name
+        ))
+    })?;
+    if let Some(secret) = function.spec.secrets.first() {
+        return Err(ApiError::bad_request(message!(
+            "lessons.copy-has-secret",
+            "{name} uses the secret {secret}, which pupils do not have; copy a function without secrets",
+            name,
+            secret
+        ))
+        .into());
+    }
+    let copies = copies(&state, &code, &function.spec, source);
+    let original = Arc::clone(source);
+    drop(state);
+    let (bramble, packages, user, original) = (&bramble, &packages, &user, &original);
+    let shares = copies.into_iter().map(|(pupil, share)| async move {
+        let Share::Deploy { spec, expect } = share else {
+            return (pupil, None);
+        };
+        let (name, source) = (spec.name.clone(), Arc::clone(&original.source));
+        let action = FunctionAction::DeploySource { spec, source, expect };
+        if let Err(error) = bramble.change(user, action).await {
+            return (pupil, Some(Err(error)));
+        }
+        let copied = packages
+            .change_files(user, &name, Vec::new(), |_, copy| {
+                FileChanges::for_copy(original, copy, name.namespace())
+            })
+            .await;
+        (pupil, Some(copied))
+    });
+    let mut answer = v1::Copied::default();
+    for (pupil, copied) in join_all(shares).await {
+        match copied {
+            None => answer.kept.push(pupil),
+            Some(Ok(_)) => answer.copied += 1,
+            Some(Err(error)) => {
+                let (reason, id) = error.into_parts().1.into_parts();
+                answer.refused_i18n.extend(id.map(|id| (pupil.clone(), id)));
+                answer.refused.insert(pupil, reason);
+            }
+        }
+    }
+    Ok(Json(answer))
+}
 
 /// The outcome for one pupil.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Share {
+enum Share {
     /// The function, in the pupil's namespace.
     Deploy { spec: Arc<FunctionSpec>, expect: Expect },
     /// Nothing, because the pupil has written a function of this name, or changed an earlier copy.
@@ -19,12 +123,7 @@ pub(super) enum Share {
 }
 
 /// Returns a copy of the function in `spec` and `source` for each pupil in the lesson `code`, with the pupil's name.
-pub(super) fn copies(
-    state: &State,
-    code: &str,
-    spec: &FunctionSpec,
-    source: &SourceVersion,
-) -> Vec<(String, Share)> {
+fn copies(state: &State, code: &str, spec: &FunctionSpec, source: &SourceVersion) -> Vec<(String, Share)> {
     let copy = |namespace: &str| {
         let name = FunctionName::new(spec.name.name(), namespace).expect("both are in use");
         let there = state.function(&name);

@@ -3,11 +3,11 @@
 use std::{fmt::Write as _, io};
 
 use api::{
-    Timestamp,
+    FunctionSpec, Timestamp,
     source::{Runtime, Source},
     templates::{HANDLER_TEMPLATE, TEMPLATES},
 };
-use cluster::{State, functions::Function};
+use cluster::State;
 use serde_json::{Value, json};
 use tar::{Builder, Header};
 
@@ -25,15 +25,13 @@ pub(super) fn archive(state: &State, code: &str, at: Timestamp) -> io::Result<Ve
         let functions = state.functions().iter();
         for (name, function) in functions.filter(|(name, _)| name.namespace() == namespace) {
             let source = function.source.as_ref().map(|saved| &*saved.source);
-            stack += &entry(name.name(), function, source);
+            stack += &entry(&function.spec, name.name(), source);
             for (file, text) in source.iter().flat_map(|source| &source.files) {
                 add(&format!("{folder}/{}/{file}", name.name()), text)?;
             }
         }
         if !stack.is_empty() {
-            let begin = format!("# {}\nversion: 1.0\nprovider:\n  name: openfaas\n", pupil.name);
-            let stack = format!("{}functions:\n{stack}", literal(&begin));
-            add(&format!("{folder}/stack.yaml"), &stack)?;
+            add(&format!("{folder}/stack.yaml"), &stack_file(&pupil.name, &stack))?;
         }
     }
     archive.into_inner()
@@ -74,9 +72,17 @@ fn append(archive: &mut Builder<Vec<u8>>, path: &str, contents: &[u8], at: Times
     archive.append_data(&mut header, path, contents)
 }
 
-/// A function in a stack file.
-fn entry(name: &str, function: &Function, source: Option<&Source>) -> String {
-    let spec = &function.spec;
+/// Returns a stack file with these [`entry`] texts.
+pub(super) fn stack_file(comment: &str, entries: &str) -> String {
+    format!(
+        "# {}\nversion: 1.0\nprovider:\n  name: openfaas\nfunctions:\n{entries}",
+        literal(comment)
+    )
+}
+
+/// Returns a function's entry in a stack file. Its source code, if it has any, is in `folder`.
+pub(super) fn entry(spec: &FunctionSpec, folder: &str, source: Option<&Source>) -> String {
+    let name = spec.name.name();
     let mut entry = format!("  {name}:\n");
     let mut add = |key: &str, value: Value| {
         let is_empty = match &value {
@@ -93,7 +99,7 @@ fn entry(name: &str, function: &Function, source: Option<&Source>) -> String {
     match source {
         Some(source) => {
             add("lang", json!(template(source.runtime)));
-            add("handler", json!(format!("./{name}")));
+            add("handler", json!(format!("./{folder}")));
             add("image", json!(format!("{name}:latest")));
         }
         None => {
@@ -139,7 +145,7 @@ fn literal(text: &str) -> String {
 mod tests {
     use std::{collections::BTreeMap, io::Read, sync::Arc};
 
-    use api::{FunctionSpec, openfaas::FunctionDeployment};
+    use api::openfaas::FunctionDeployment;
     use cluster::{
         Action, Command, FunctionAction, LessonAction, Outcome,
         lessons::{Lesson, Pupil},

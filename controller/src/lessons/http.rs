@@ -1,6 +1,6 @@
 //! The routes that teachers use to run lessons.
 
-use std::{io, iter, sync::Arc};
+use std::{io, iter};
 
 use api::{Cpu, Memory, Quota, Timestamp, message, v1};
 use axum::{
@@ -10,23 +10,18 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use cluster::{
-    FunctionAction, LessonAction,
+    LessonAction,
     access::permissions::Permission::Teach,
-    functions::data::FileChanges,
     lessons::{ClassChange, Lesson},
     state::versions::{Release, controllers_before},
 };
-use futures_util::{StreamExt as _, future::join_all, stream};
+use futures_util::{StreamExt as _, stream};
 use http::{StatusCode, header};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::io::AsyncReadExt as _;
 
-use super::{
-    Lessons, codes,
-    copies::{Share, copies},
-    export,
-};
+use super::{Lessons, codes, export};
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, patch, post, put, read_json},
     leader::Bramble,
@@ -63,9 +58,6 @@ pub(super) fn routes() -> Vec<Route<Lessons>> {
         put("/api/v1/lessons/{code}/pause", Teach, pause)
             .doc(Tag::Lessons, "Pause or resume a lesson")
             .describe(|op| op.json_body::<v1::PauseLesson>()),
-        post("/api/v1/lessons/{code}/copy", Teach, copy)
-            .doc(Tag::Lessons, "Copy a function's source code to every pupil")
-            .describe(|op| op.json_body::<v1::CopyFunction>()),
         get("/api/v1/lessons/{code}/export", Teach, export)
             .doc(Tag::Lessons, "Download the pupils' work as an archive")
             .describe(|op| op.returns_file("application/x-tar")),
@@ -230,71 +222,6 @@ async fn end(
     };
     bramble.change(&user, action).await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-async fn copy(
-    State(packages): State<Packages>,
-    State(bramble): State<Bramble>,
-    Extension(SignedIn { user }): Extension<SignedIn>,
-    Path(code): Path<String>,
-    body: Bytes,
-) -> Result<Json<v1::Copied>, V1Error> {
-    let v1::CopyFunction { function: name, .. } = read_json(&body)?;
-    let state = bramble.state();
-    if !state.lessons().contains_key(&code) {
-        return Err(no_such_lesson().into());
-    }
-    let function = state.function(&name);
-    let function = function.ok_or_else(|| cluster::Refusal::NoSuchFunction(name.clone()))?;
-    let source = function.source.as_ref().ok_or_else(|| {
-        ApiError::bad_request(message!(
-            "lessons.copy-needs-source",
-            "{name} runs an image; only functions with source code can be copied",
-            name
-        ))
-    })?;
-    if let Some(secret) = function.spec.secrets.first() {
-        return Err(ApiError::bad_request(message!(
-            "lessons.copy-has-secret",
-            "{name} uses the secret {secret}, which pupils do not have; copy a function without secrets",
-            name,
-            secret
-        ))
-        .into());
-    }
-    let copies = copies(&state, &code, &function.spec, source);
-    let original = Arc::clone(source);
-    drop(state);
-    let (bramble, packages, user, original) = (&bramble, &packages, &user, &original);
-    let shares = copies.into_iter().map(|(pupil, share)| async move {
-        let Share::Deploy { spec, expect } = share else {
-            return (pupil, None);
-        };
-        let (name, source) = (spec.name.clone(), Arc::clone(&original.source));
-        let action = FunctionAction::DeploySource { spec, source, expect };
-        if let Err(error) = bramble.change(user, action).await {
-            return (pupil, Some(Err(error)));
-        }
-        let copied = packages
-            .change_files(user, &name, Vec::new(), |_, copy| {
-                FileChanges::for_copy(original, copy, name.namespace())
-            })
-            .await;
-        (pupil, Some(copied))
-    });
-    let mut answer = v1::Copied::default();
-    for (pupil, copied) in join_all(shares).await {
-        match copied {
-            None => answer.kept.push(pupil),
-            Some(Ok(_)) => answer.copied += 1,
-            Some(Err(error)) => {
-                let (reason, id) = error.into_parts().1.into_parts();
-                answer.refused_i18n.extend(id.map(|id| (pupil.clone(), id)));
-                answer.refused.insert(pupil, reason);
-            }
-        }
-    }
-    Ok(Json(answer))
 }
 
 async fn export(

@@ -2,10 +2,12 @@
 //!
 //! - [`http`], [`pupils`]: the teacher's routes; [`join`], [`drafts`]: the pupils' routes
 //! - [`devices`]: approving a new device; [`names`]: reading and comparing pupils' names
-//! - [`codes`], [`seats`], [`copies`], [`export`]: pure logic for lesson codes, pupils' namespaces, copying a function and exporting work
+//! - [`codes`], [`seats`]: pure logic for lesson codes and pupils' namespaces
+//! - [`tasks`], [`copies`]: handing out a task or another function; [`export`], [`archive`]: downloading work
 //!
 //! `cluster` enforces what pupils may change and use.
 
+mod archive;
 mod codes;
 mod copies;
 mod devices;
@@ -16,11 +18,14 @@ mod join;
 mod names;
 mod pupils;
 mod seats;
+mod tasks;
+
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     access::{CodeRateLimiter, auth::Auth},
     http::{Route, bind, provides},
-    leader::{Bramble, Vault},
+    leader::{Bramble, Vault, run_while_leading},
     packages::Packages,
 };
 use devices::Waiting;
@@ -65,6 +70,11 @@ impl Lessons {
         }
     }
 
+    /// Gives pupils the tasks that they have missed, until `stop` is cancelled.
+    pub(crate) async fn run(&self, stop: &CancellationToken) {
+        run_while_leading(&self.bramble, stop, tasks::Latecomers::new(&self.bramble)).await;
+    }
+
     /// Returns the feature's management API routes.
     pub(crate) fn routes(&self) -> Vec<Route> {
         bind(
@@ -75,6 +85,8 @@ impl Lessons {
                 pupils::routes(),
                 devices::routes(),
                 drafts::routes(),
+                copies::routes(),
+                tasks::http::routes(),
             ],
         )
     }

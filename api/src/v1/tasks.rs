@@ -1,0 +1,60 @@
+//! Tasks: `/api/v1/tasks`, and the task that belongs to a function.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{MessageId, ids::FunctionName};
+
+/// One task in GET `/api/v1/tasks`, and the response to an import.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Task {
+    /// The teacher's function, as `name.namespace`.
+    pub function: FunctionName,
+    /// The first heading of the instructions, or else the function's name.
+    pub title: String,
+    /// The number of checks.
+    pub checks: usize,
+    /// Whether it has a model answer.
+    pub has_answer: bool,
+    /// The reason why it cannot be handed out. Pupils never get it, because it may quote a check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+    /// The message id of `problem`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_i18n: Option<MessageId>,
+}
+
+/// Response to GET `/api/v1/functions/{namespace}/{name}/task`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FunctionTask {
+    /// The task.
+    #[serde(flatten)]
+    pub task: Task,
+    /// The instructions, without the title.
+    pub instructions: Vec<Markup>,
+}
+
+/// A part of a formatted text.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+pub enum Markup {
+    /// Plain text.
+    Text(String),
+    /// An element.
+    Element(MarkupElement),
+}
+
+/// An element of a formatted text.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MarkupElement {
+    /// The name of an HTML element, such as `p`.
+    pub tag: String,
+    /// The address of a link.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub href: Option<String>,
+    /// The first number of a numbered list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start: Option<u64>,
+    /// Its contents.
+    pub children: Vec<Markup>,
+}

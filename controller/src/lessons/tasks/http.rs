@@ -1,0 +1,238 @@
+//! The routes for tasks. A task is handed out by copying it (`copies`).
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use api::{FunctionName, FunctionSpec, Message, ToMessage, message, source::DataFile, tasks, v1};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, Query, State},
+    response::Response,
+};
+use cluster::{
+    Action, FunctionAction,
+    access::permissions::Permission::{Teach, ViewFunctions},
+    functions::data::FileChanges,
+    lessons::tasks::{Task, TaskAction, plan},
+    state::command::Expect,
+};
+use http::StatusCode;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use tokio::task::spawn_blocking;
+
+use super::{
+    folder::{self, Files, MAX_UNPACKED_BYTES, Unpacked},
+    markup,
+};
+use crate::{
+    http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, post},
+    leader::Bramble,
+    lessons::{Lessons, archive::ZIP, http::no_such_lesson},
+    packages::Packages,
+};
+
+pub(in crate::lessons) fn routes() -> Vec<Route<Lessons>> {
+    vec![
+        get("/api/v1/tasks", Teach, list).doc(Tag::Lessons, "List all tasks"),
+        post("/api/v1/tasks/import", Teach, import)
+            .max_body(MAX_UNPACKED_BYTES + (1 << 20))
+            .doc(Tag::Lessons, "Import a task from a ZIP archive")
+            .describe(|op| op.file_body(ZIP).status(StatusCode::CREATED)),
+        get("/api/v1/tasks/{namespace}/{name}/export", Teach, export)
+            .doc(Tag::Lessons, "Download a task as a ZIP archive")
+            .describe(|op| op.returns_file(ZIP)),
+        get("/api/v1/functions/{namespace}/{name}/task", ViewFunctions, show).doc(
+            Tag::Lessons,
+            "Get the instructions for a task or a pupil's copy of it",
+        ),
+        delete("/api/v1/lessons/{code}/tasks/{name}", Teach, withdraw).doc(
+            Tag::Lessons,
+            "Withdraw a task from a class; the pupils keep their copies",
+        ),
+    ]
+}
+
+fn no_such_task(name: &str) -> ApiError {
+    ApiError::not_found(message!("tasks.not-found", "there is no task for {name}", name))
+}
+
+fn function_name(namespace: &str, name: &str) -> Result<FunctionName, ApiError> {
+    FunctionName::new(name, namespace).map_err(|_| no_such_task(name))
+}
+
+fn view(task: Task<'_>) -> v1::FunctionTask {
+    let source = &task.source.source;
+    let instructions = markup::read(tasks::instructions(source));
+    let (problem, problem_i18n) = task.problem().map(Message::into_parts).unzip();
+    v1::FunctionTask {
+        task: v1::Task {
+            function: task.name.clone(),
+            title: instructions.title.unwrap_or_else(|| task.name.name().to_owned()),
+            checks: tasks::checks(source).map_or(0, |checks| checks.len()),
+            has_answer: tasks::answer(source).is_some(),
+            problem,
+            problem_i18n: problem_i18n.flatten(),
+        },
+        instructions: instructions.body,
+    }
+}
+
+async fn list(State(bramble): State<Bramble>) -> Json<Vec<v1::Task>> {
+    let state = bramble.state();
+    let tasks = state.functions().keys().filter_map(|name| state.task(name));
+    Json(tasks.map(|task| view(task).task).collect())
+}
+
+async fn show(
+    State(bramble): State<Bramble>,
+    Path((namespace, name)): Path<(String, String)>,
+) -> Result<Json<v1::FunctionTask>, V1Error> {
+    let (state, function) = (bramble.state(), function_name(&namespace, &name)?);
+    let task = state.function(&function).and(state.task_of(&function));
+    let mut shown = view(task.ok_or_else(|| no_such_task(&name))?);
+    if shown.task.function != function {
+        (shown.task.problem, shown.task.problem_i18n) = (None, None);
+    }
+    Ok(Json(shown))
+}
+
+/// Hands out the task `name` with one command, and reports what became of each pupil's copy.
+pub(in crate::lessons) async fn hand_out(
+    bramble: &Bramble,
+    user: &str,
+    code: &str,
+    name: &FunctionName,
+    raise_quota: bool,
+) -> Result<v1::Copied, ApiError> {
+    let state = bramble.state();
+    let task = state.task(name).ok_or_else(|| no_such_task(name.name()))?;
+    if let Some(problem) = task.problem() {
+        return Err(ApiError::bad_request(message!(
+            "tasks.needs-fixing",
+            "{name} cannot be handed out yet: {problem}",
+            name = name.name(),
+            problem
+        )));
+    }
+    let (action, report) = plan::hand_out(&state, code, task, raise_quota)?;
+    drop(state);
+    bramble.change(user, action).await?;
+    Ok(report)
+}
+
+/// `name` is the task's name, with or without its namespace.
+async fn withdraw(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path((code, name)): Path<(String, String)>,
+) -> Result<StatusCode, V1Error> {
+    let lesson = bramble.state().lessons().get(&code).cloned();
+    let lesson = lesson.ok_or_else(no_such_lesson)?;
+    let task = lesson
+        .tasks
+        .iter()
+        .find(|task| task.name() == name || task.to_string() == name);
+    let task = task.ok_or_else(|| no_such_task(&name))?.clone();
+    bramble
+        .change(&user, TaskAction::WithdrawTask { code, task })
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn export(
+    State(bramble): State<Bramble>,
+    State(packages): State<Packages>,
+    Path((namespace, name)): Path<(String, String)>,
+) -> Result<Response, V1Error> {
+    let state = bramble.state();
+    let task = state.task(&function_name(&namespace, &name)?);
+    let archive = folder::pack(task.ok_or_else(|| no_such_task(&name))?);
+    Ok(archive.download(&name, packages, &bramble.clock.local(&state)))
+}
+
+/// The query of POST `/api/v1/tasks/import`.
+#[derive(Debug, Deserialize, JsonSchema)]
+struct Importing {
+    /// The name of the new function, as `name` or `name.namespace`. The default is the name in the archive.
+    #[serde(default)]
+    name: String,
+}
+
+/// Creates a task from an archive. Responds with 409 if a function with its name exists.
+async fn import(
+    State(bramble): State<Bramble>,
+    State(packages): State<Packages>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Query(Importing { name }): Query<Importing>,
+    body: Bytes,
+) -> Result<(StatusCode, Json<v1::Task>), V1Error> {
+    let unpacked = spawn_blocking(move || folder::unpack(&body)).await;
+    let unpacked = unpacked.unwrap_or_else(|error| Err(folder::unreadable(error)));
+    let Unpacked { mut deployment, data } = unpacked.map_err(ApiError::bad_request)?;
+    let name = new_name(
+        &bramble.state(),
+        if name.is_empty() {
+            &deployment.service
+        } else {
+            &name
+        },
+    )?;
+    name.name().clone_into(&mut deployment.service);
+    let spec = FunctionSpec::check(&deployment, name.namespace());
+    let action = Action::from(FunctionAction::DeploySource {
+        spec: Arc::new(spec.map_err(|error| ApiError::bad_request(error.message()))?),
+        source: Arc::new(deployment.source.expect("an unpacked task has source code")),
+        expect: Expect::Absent,
+    });
+    packages.prepare(&user, &action).await?;
+    bramble.change(&user, action).await?;
+    if let Err(error) = add_data(&packages, &user, &name, data).await {
+        // Half a task would look complete, and would block another attempt.
+        _ = bramble
+            .change(&user, FunctionAction::RemoveFunction { name })
+            .await;
+        return Err(error.into());
+    }
+    let state = bramble.state();
+    let task = state.task(&name).ok_or_else(|| no_such_task(name.name()))?;
+    Ok((StatusCode::CREATED, Json(view(task).task)))
+}
+
+fn new_name(state: &cluster::State, name: &str) -> Result<FunctionName, ApiError> {
+    let parsed = name.parse::<FunctionName>().ok();
+    let parsed = parsed.filter(|parsed| state.pupil(parsed.namespace()).is_none());
+    let name = parsed.ok_or_else(|| {
+        ApiError::bad_request(message!(
+            "tasks.import-needs-name",
+            "choose a name for the task, using lower-case letters, digits and hyphens"
+        ))
+    })?;
+    if state.function(&name).is_some() {
+        return Err(ApiError::conflict(message!(
+            "tasks.import-name-taken",
+            "a function named {name} already exists; choose another name for the task",
+            name = name.name()
+        )));
+    }
+    Ok(name)
+}
+
+async fn add_data(packages: &Packages, user: &str, name: &FunctionName, data: Files) -> Result<(), ApiError> {
+    let (mut files, mut contents) = (BTreeMap::new(), Vec::new());
+    for (path, bytes) in data {
+        let mut incoming = packages.begin_file().await?;
+        incoming.add(&bytes).await?;
+        let (sha256, bytes) = (incoming.sha256(), bytes.len() as u64);
+        files.insert(path, Some(DataFile { sha256, bytes }));
+        contents.push(incoming);
+    }
+    let changes = FileChanges {
+        data: files,
+        ..FileChanges::default()
+    };
+    packages
+        .change_files(user, name, contents, |_, _| changes.clone())
+        .await
+        .map(drop)
+}

@@ -1,0 +1,193 @@
+//! Turns a task's Markdown instructions into a tree of plain elements, because the portal never inserts HTML. Pure.
+
+use api::v1::{Markup, MarkupElement};
+use pulldown_cmark::{Event, HeadingLevel, Options, Parser, Tag};
+
+/// Elements that are nested more deeply lose their formatting, so that the tree can be processed recursively.
+const MAX_DEPTH: usize = 12;
+
+/// The maximum length of a title, in characters.
+const MAX_TITLE: usize = 100;
+
+/// A task's instructions.
+#[derive(Debug)]
+pub(super) struct Instructions {
+    /// The text of the first heading.
+    pub(super) title: Option<String>,
+    /// Everything else.
+    pub(super) body: Vec<Markup>,
+}
+
+/// Reads Markdown. Raw HTML stays text, a picture becomes its description, and only links to web pages are kept.
+pub(super) fn read(markdown: &str) -> Instructions {
+    let mut tree = Tree::default();
+    for event in Parser::new_ext(markdown, Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH) {
+        match event {
+            Event::Start(tag) => {
+                let element = tree.element(&tag);
+                tree.open(element);
+            }
+            Event::End(_) => tree.close(),
+            Event::Code(text) => {
+                tree.open(named("code"));
+                tree.add_text(&text);
+                tree.close();
+            }
+            Event::Text(text) | Event::Html(text) | Event::InlineHtml(text) => tree.add_text(&text),
+            Event::SoftBreak => tree.add_text(" "),
+            Event::HardBreak => tree.children().push(Markup::Element(named("br"))),
+            Event::Rule => tree.children().push(Markup::Element(named("hr"))),
+            _ => {}
+        }
+    }
+    let mut body = tree.top;
+    let heading = body.iter().position(
+        |part| matches!(part, Markup::Element(element) if ["h3", "h4"].contains(&element.tag.as_str())),
+    );
+    let title = heading.map(|index| {
+        text_of(&body.remove(index))
+            .trim()
+            .chars()
+            .take(MAX_TITLE)
+            .collect()
+    });
+    Instructions {
+        title: title.filter(|title: &String| !title.is_empty()),
+        body,
+    }
+}
+
+#[derive(Default)]
+struct Tree {
+    top: Vec<Markup>,
+    /// The unfinished elements, outermost first.
+    open: Vec<MarkupElement>,
+    /// The number of open elements beyond [`MAX_DEPTH`].
+    skipped: usize,
+    /// Whether the current row of a table is its head.
+    is_in_head: bool,
+}
+
+impl Tree {
+    fn element(&mut self, tag: &Tag<'_>) -> MarkupElement {
+        named(match tag {
+            Tag::Link { dest_url, .. } if is_web_page(dest_url) => {
+                let href = Some(dest_url.to_string());
+                return MarkupElement { href, ..named("a") };
+            }
+            Tag::List(start @ Some(_)) => {
+                return MarkupElement {
+                    start: *start,
+                    ..named("ol")
+                };
+            }
+            Tag::List(None) => "ul",
+            Tag::Item => "li",
+            Tag::Paragraph => "p",
+            // The page has the first two levels.
+            Tag::Heading { level, .. } if *level <= HeadingLevel::H2 => "h3",
+            Tag::Heading { .. } => "h4",
+            Tag::BlockQuote(_) => "blockquote",
+            Tag::CodeBlock(_) | Tag::HtmlBlock => "pre",
+            Tag::Emphasis => "em",
+            Tag::Strong => "strong",
+            Tag::Strikethrough => "del",
+            Tag::Table(_) => "table",
+            Tag::TableHead | Tag::TableRow => {
+                self.is_in_head = *tag == Tag::TableHead;
+                "tr"
+            }
+            Tag::TableCell if self.is_in_head => "th",
+            Tag::TableCell => "td",
+            _ => "span",
+        })
+    }
+
+    fn children(&mut self) -> &mut Vec<Markup> {
+        self.open
+            .last_mut()
+            .map_or(&mut self.top, |element| &mut element.children)
+    }
+
+    fn open(&mut self, element: MarkupElement) {
+        if self.open.len() < MAX_DEPTH {
+            self.open.push(element);
+        } else {
+            self.skipped += 1;
+        }
+    }
+
+    fn close(&mut self) {
+        if self.skipped > 0 {
+            self.skipped -= 1;
+        } else if let Some(element) = self.open.pop() {
+            self.children().push(Markup::Element(element));
+        }
+    }
+
+    fn add_text(&mut self, text: &str) {
+        let children = self.children();
+        match children.last_mut() {
+            Some(Markup::Text(before)) => before.push_str(text),
+            _ => children.push(Markup::Text(text.to_owned())),
+        }
+    }
+}
+
+fn named(tag: &str) -> MarkupElement {
+    MarkupElement {
+        tag: tag.to_owned(),
+        ..MarkupElement::default()
+    }
+}
+
+fn is_web_page(address: &str) -> bool {
+    ["https://", "http://", "/"]
+        .iter()
+        .any(|start| address.starts_with(start))
+}
+
+fn text_of(part: &Markup) -> String {
+    match part {
+        Markup::Text(text) => text.clone(),
+        Markup::Element(element) => element.children.iter().map(text_of).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_first_heading_is_the_title() {
+        let instructions = read("# Say `hello`\r\n\r\n3. Use **print**\r\n\r\n## Hint\r\n");
+        assert_eq!(instructions.title.as_deref(), Some("Say hello"));
+        let item = json!({"tag": "li", "children": ["Use ", {"tag": "strong", "children": ["print"]}]});
+        assert_eq!(
+            json!(instructions.body),
+            json!([{"tag": "ol", "start": 3, "children": [item]}, {"tag": "h3", "children": ["Hint"]}])
+        );
+        assert_eq!(read("No heading").title, None);
+    }
+
+    #[test]
+    fn html_stays_text_and_only_web_links_are_kept() {
+        let body = read("Use <b>x</b> [a](javascript:x)![b](http://c/d.png)[c](/ui/help)").body;
+        let children = json!([
+            "Use <b>x</b> ",
+            {"tag": "span", "children": ["a"]},
+            {"tag": "span", "children": ["b"]},
+            {"tag": "a", "href": "/ui/help", "children": ["c"]},
+        ]);
+        assert_eq!(json!(body), json!([{"tag": "p", "children": children}]));
+    }
+
+    #[test]
+    fn deep_nesting_is_flattened() {
+        let body = read(&format!("{} deep", ">".repeat(50_000))).body;
+        assert_eq!(text_of(&body[0]), "deep");
+        assert_eq!(json!(body).to_string().matches("blockquote").count(), MAX_DEPTH);
+    }
+}

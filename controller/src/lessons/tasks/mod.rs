@@ -1,0 +1,55 @@
+//! Tasks (docs/teaching/tasks.md). `cluster::lessons::tasks` decides who gets a copy.
+//!
+//! - [`http`]: the routes; [`Latecomers`]: the loop that gives pupils the tasks that they have missed
+//! - [`markup`], [`folder`]: pure logic for instructions, and for exporting and importing a task
+
+mod folder;
+pub(super) mod http;
+mod markup;
+
+use std::time::Duration;
+
+use api::Revision;
+use cluster::{lessons::tasks::plan, state::versions::controllers_without};
+
+use crate::leader::{Bramble, LeaderTask};
+
+/// Gives tasks to pupils who joined after they were handed out, or who had no room for them at the time.
+#[derive(Debug)]
+pub(super) struct Latecomers {
+    bramble: Bramble,
+    /// The revision at which there was last nothing to deliver.
+    settled: Option<Revision>,
+}
+
+impl Latecomers {
+    pub(super) fn new(bramble: &Bramble) -> Self {
+        Self {
+            bramble: bramble.clone(),
+            settled: None,
+        }
+    }
+}
+
+impl LeaderTask for Latecomers {
+    /// Pupils who join within this time share one command.
+    const INTERVAL: Duration = Duration::from_secs(1);
+
+    async fn pass(&mut self) -> Option<Duration> {
+        let state = self.bramble.state();
+        if self.settled == Some(state.revision()) {
+            return None;
+        }
+        let Some(action) = plan::owed(&state) else {
+            self.settled = Some(state.revision());
+            return None;
+        };
+        let action = action.into();
+        let is_readable = controllers_without(&state, &action).is_empty();
+        drop(state);
+        if is_readable {
+            self.bramble.propose_and_log(action).await;
+        }
+        None
+    }
+}
