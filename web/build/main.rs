@@ -6,6 +6,7 @@
     reason = "cargo reads instructions from standard output"
 )]
 
+mod course;
 mod help;
 mod markdown;
 mod pack;
@@ -55,8 +56,10 @@ fn main() {
     fs::write(out.join("texts.rs"), texts.to_rust()).expect("OUT_DIR can be written");
     let [english, translations] = ["../docs/teaching/plans", "plans"].map(|folder| here.join(folder));
     fs::write(out.join("plans.rs"), plans::to_rust(&english, &translations)).expect("OUT_DIR can be written");
+    let course = here.join("course");
+    fs::write(out.join("course.rs"), course::to_rust(&course)).expect("OUT_DIR can be written");
     // Watch whole folders, but never a file that this script writes, which would trigger a rebuild every time.
-    let folders = [root, languages, lights, english, translations];
+    let folders = [root, languages, lights, english, translations, course];
     for path in folders.into_iter().chain(help.sources) {
         println!("cargo::rerun-if-changed={}", path.display());
     }

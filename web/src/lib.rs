@@ -2,7 +2,7 @@
 //!
 //! Pages (`pages`) are empty askama templates. Their scripts (`assets`) fill them from the public management API and keep them up
 //! to date through its event stream. The other modules cover permissions (`rights`), the content security policy (`policy`),
-//! `compression`, signing in (`session`, `first_visit`), `apps`, lessons (`join`, `qr`, `plans`), the projector (`show`, `race`),
+//! `compression`, signing in (`session`, `first_visit`), `apps`, lessons (`join`, `qr`, `plans`, `course`), the projector (`show`, `race`),
 //! languages (`texts`), the guides (`help`), templates for new functions (`examples`), the frame for HTML responses (`preview`) and the
 //! pages of a node without a controller (`meanwhile`).
 //!
@@ -12,6 +12,7 @@
 mod apps;
 mod assets;
 mod compression;
+mod course;
 mod examples;
 mod first_visit;
 mod help;
@@ -76,6 +77,7 @@ pub fn router(controller: Controller) -> Router {
         .layer(from_fn(policy::guard))
         .layer(from_fn(compression::compress_pages))
         .route("/ui/static/{version}/{*file}", get(assets::serve))
+        .route("/ui/course.json", get(course::list))
         .route("/ui/examples.json", get(examples::list))
         .route("/ui/preview", get(preview::frame))
         .route("/ui/qr.svg", get(qr::picture))

@@ -1,0 +1,34 @@
+//! Embeds the built-in course. It holds model answers, so it is kept apart from the static files.
+
+use std::{fmt::Write as _, path::Path};
+
+use crate::{below, files_below, read};
+
+/// Lines that start like this are meant for the repository's linters.
+const DIRECTIVES: [&str; 2] = ["# mypy:", "# ruff:"];
+
+/// Returns the code that `src/course.rs` includes. `course` has the files as `LANGUAGE/NN-name/PATH`.
+pub(crate) fn to_rust(course: &Path) -> String {
+    let mut rust = String::from("&[\n");
+    for file in files_below(course) {
+        let place = below(course, &file);
+        let parts: Vec<&str> = place.splitn(3, '/').collect();
+        let [language, folder, path] = parts[..] else {
+            continue;
+        };
+        if path.split('/').any(|part| part.starts_with(['.', '_'])) {
+            continue;
+        }
+        let text = read(&file);
+        let lines = text.split_inclusive('\n');
+        let text: String = lines
+            .filter(|line| !DIRECTIVES.iter().any(|start| line.starts_with(start)))
+            .collect();
+        writeln!(
+            rust,
+            "File {{ language: {language:?}, folder: {folder:?}, path: {path:?}, text: {text:?} }},"
+        )
+        .expect("writing to a String cannot fail");
+    }
+    rust + "]\n"
+}
