@@ -16,6 +16,7 @@ mod app;
 mod backup;
 mod calls;
 mod change;
+mod class;
 mod clock;
 mod connect;
 mod deploy;
@@ -170,6 +171,9 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     /// Manage namespaces and their quotas
     #[command(subcommand, visible_alias = "ns")]
     Namespace(namespace::NamespaceCommand),
+    /// Manage classes and their tasks
+    #[command(subcommand)]
+    Class(class::ClassCommand),
     /// Manage the images stored on the bramble
     #[command(subcommand)]
     Image(image::ImageCommand),
@@ -241,6 +245,7 @@ async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result
         Command::App(command) => app::run(command, out).await,
         Command::Secret(command) => secret::run(command, out).await,
         Command::Namespace(command) => namespace::run(command, out).await,
+        Command::Class(command) => class::run(command, out).await,
         Command::Image(command) => image::run(command, out).await,
         Command::Package(command) => package::run(command, out).await,
         Command::Backup(args) => backup::backup(args, out).await,
