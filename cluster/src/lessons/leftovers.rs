@@ -40,7 +40,7 @@ pub fn is_leftover(state: &State, name: &str) -> bool {
 }
 
 /// A lesson sets all four limits of the quota, and neither labels nor annotations.
-fn looks_like_a_pupils(namespace: &Namespace) -> bool {
+pub(crate) fn looks_like_a_pupils(namespace: &Namespace) -> bool {
     let quota = &namespace.quota;
     namespace.pupil.is_none()
         && namespace.labels.is_empty()

@@ -14,7 +14,7 @@ use serde::Serialize;
 use crate::{
     functions::Function,
     leader::{memory::LeaderMemory, usage},
-    lessons::view::owner,
+    lessons::{leftovers::looks_like_a_pupils, view::owner},
     placement::Replica,
     state::State,
     time::Moment,
@@ -229,8 +229,10 @@ impl<'a> Scene<'a> {
     }
 }
 
+/// Whether a function may be a pupil's, which includes work that was kept when its class was deleted.
 fn is_pupils(state: &State, name: &FunctionName) -> bool {
-    state.is_in_lesson(name.namespace())
+    let namespace = state.namespaces.get(name.namespace());
+    namespace.is_some_and(|namespace| namespace.pupil.is_some() || looks_like_a_pupils(namespace))
 }
 
 /// Returns the function that "Send traffic" calls, if it has had traffic lately.
@@ -278,7 +280,7 @@ fn shown_function<'a>(
 ) -> ShownFunction<'a> {
     let pupil = owner(state, name.namespace());
     let replicas = || state.replicas_of(name).map(|(_, replica)| replica);
-    let (failing, ready, wanted) = if pupil.is_some() {
+    let (failing, ready, wanted) = if is_pupils(state, name) {
         let placed = replicas().filter(|replica| !replica.is_draining()).count();
         (false, placed, placed)
     } else {
