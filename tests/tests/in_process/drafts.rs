@@ -68,8 +68,9 @@ fn drafts_are_private_and_survive_a_power_cut_straight_after_closing() {
     assert_eq!(nodes.answer_to(closing).unwrap().status, 204);
     nodes.unplug(0);
     nodes.power_on(0);
-    nodes.wait_for_up(0, 1);
-    assert_eq!(texts(&mut nodes, 0), ["one", "two"]);
+    nodes.wait("both drafts", |nodes| {
+        (texts(nodes, 0) == ["one", "two"]).then_some(())
+    });
 }
 
 #[test]
@@ -81,8 +82,7 @@ fn a_planned_stop_writes_the_drafts() {
     assert!(!put(&mut nodes, &ada, "laptop", "one"));
     nodes.end(0);
     nodes.power_on(0);
-    nodes.wait_for_up(0, 1);
-    assert_eq!(texts(&mut nodes, 0), ["one"]);
+    nodes.wait("the draft", |nodes| (texts(nodes, 0) == ["one"]).then_some(()));
 }
 
 #[test]
