@@ -11,8 +11,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Bramble, LeaderTask, run_while_leading};
 
-/// The longest time that an editor waits before it sends a keystroke (web/static/drafts/sync.js).
-const EDITOR_DELAY: Duration = Duration::from_secs(2);
+/// The time for a keystroke to arrive. An editor waits up to 1.6 s before sending it (web/static/drafts/sync.js).
+const EDITOR_DELAY: Duration = Duration::from_secs(3);
 
 /// The drafts that this controller has accepted. Clones share them.
 #[derive(Clone, Debug, Default)]
