@@ -74,6 +74,7 @@ export function authorTools(page) {
     h("p", { class: "line" }, checkButton("check-starter", t("task.check_starter"), "starter"), checkButton("check-answer", t("task.check_answer"), "answer")),
     h("p", { class: "hint" }, withCode(t("task.files"))),
     checkForm(page), problem, count));
+  if (!page.fn.name) say(part("#title"), t("task.new"));
   part("#code").classList.add("authoring");
   part("#code").addEventListener("saved", pane.refresh);
   pane.show(true);
