@@ -14,6 +14,8 @@ const LONGEST_BODY: usize = 8000;
 pub(super) struct Console {
     socket: OsString,
     pub(super) arguments: Vec<String>,
+    /// Whether the run is one of a task's checks.
+    pub(super) is_check: bool,
 }
 
 impl Console {
@@ -23,6 +25,7 @@ impl Console {
         Some(Self {
             socket: env::var_os("BRAMBLE_CONSOLE")?,
             arguments: serde_json::from_str(&arguments).unwrap_or_default(),
+            is_check: env::var_os("BRAMBLE_CONSOLE_CHECK").is_some(),
         })
     }
 

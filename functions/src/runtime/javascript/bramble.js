@@ -123,6 +123,7 @@ function callError(reply, name) {
  * @param {string} method @param {string} service @param {string} rest @param {host.Content} body
  */
 async function ask(method, service, rest, body = "") {
+  if (host.terminal?.isCheck) return service === "/kv" ? require("./console/store.js").ask(method, rest, String(body)) : "";
   const reply = await send(method, service, rest, [body]);
   if (reply.status === 404 && method === "GET") return undefined;
   if (reply.status >= 400) throw refusal(reply);

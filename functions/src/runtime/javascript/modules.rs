@@ -36,6 +36,7 @@ const FILES: &[(&str, &str)] = files![
     "console/keyboard.js",
     "console/keys.js",
     "console/run.js",
+    "console/store.js",
     "console/streams.js",
     "explain.js",
     "intl/collator.js",

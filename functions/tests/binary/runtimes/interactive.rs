@@ -138,6 +138,24 @@ fn programs_hold_a_conversation_and_end_while_their_input_is_open() {
 }
 
 #[test]
+fn a_javascript_check_has_no_prompts_and_a_store_of_its_own() {
+    let code = "const { kv } = require('bramble');
+        await kv.set('a b', prompt('A? '));
+        alert(await require('readline').createInterface(process.stdin, process.stdout).question('B? '));
+        alert([await kv.get('a b'), await kv.add('n', 2), await kv.keys('a'), await kv.get('c', 0)]);
+        input('C? ')";
+    let mut run = Run::start_with("javascript", code, |programs| {
+        let mut command = programs.functions();
+        command.env("BRAMBLE_CONSOLE_CHECK", "unused");
+        command
+    });
+    run.child.stdin.take().unwrap().write_all(b"x\ny\n").unwrap();
+    let (code, output) = run.finish();
+    assert!(code == 1 && output.starts_with("y\nx,2,a b,0\n"), "{output}");
+    assert!(output.contains("more input than this check gives"), "{output}");
+}
+
+#[test]
 fn javascript_reads_piped_input_to_its_end() {
     for code in [
         "for (let line; (line = prompt()) !== null; ) alert(line)",

@@ -1,7 +1,7 @@
 //! Supervises one run, with a thread for each stream. All of them block, so a run that waits uses no CPU.
 
 use std::env;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -31,6 +31,9 @@ const STOP_GRACE: Duration = Duration::from_secs(1);
 /// The socket for events, and the number of the program's processes that may be connected to it at once.
 const SOCKET: &str = "events";
 const MAX_CONNECTIONS: usize = 8;
+
+/// The file with the assertions of a check.
+const CHECK_FILE: &str = "check";
 
 struct Supervisor {
     link: Link,
@@ -71,7 +74,8 @@ impl Supervisor {
         runtime: impl Iterator<Item = String>,
     ) -> io::Result<u64> {
         let start = String::from_utf8(self.link.receive()?.1).unwrap_or_default();
-        let Some((size, arguments)) = start.trim_start_matches("start ").split_once('\n') else {
+        let mut lines = start.trim_start_matches("start ").splitn(5, '\n');
+        let (Some(size), Some(arguments), check) = (lines.next(), lines.next(), lines.next()) else {
             return Err(io::ErrorKind::InvalidData.into());
         };
         let folder = WorkingFolder::create(source, home)?;
@@ -84,6 +88,14 @@ impl Supervisor {
             .arg(&folder.path)
             .env("BRAMBLE_CONSOLE", format!("/proc/{}/cwd/{SOCKET}", process::id()))
             .env("BRAMBLE_CONSOLE_ARGS", arguments);
+        if let Some(assertions) = check {
+            // The runtime removes this file before the program starts. A variable would stay readable.
+            fs::write(home.join(CHECK_FILE), assertions)?;
+            command.env("BRAMBLE_CONSOLE_CHECK", home.join(CHECK_FILE));
+        }
+        if let (Some(name), Some(text)) = (lines.next(), lines.next()) {
+            fs::write(folder.path.join(name), text)?;
+        }
         let (streams, rate) = match size {
             "" => (Streams::pipes(&mut command)?, PIPE_RATE),
             size => (Streams::terminal(&mut command, size)?, TERMINAL_RATE),
@@ -112,7 +124,9 @@ impl Supervisor {
         readers.into_iter().for_each(|reader| _ = reader.join());
         self.link.control("exit", code.to_string())?;
         let version = folder.version;
-        folder.send_changes(&self.link)?;
+        if check.is_none() {
+            folder.send_changes(&self.link)?;
+        }
         Ok(version)
     }
 

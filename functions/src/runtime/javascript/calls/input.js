@@ -1,6 +1,7 @@
 // The part of the request's body that a script has not read yet.
 const { asText } = require("../node/bytes.js");
 const hooks = require("../node/hooks.js");
+const host = require("../node/host.js");
 
 /**
  * A source of lines. Only the console's (console/keyboard.js) has to be waited for.
@@ -39,7 +40,7 @@ function addGlobals(prompt) {
     prompt,
     input(/** @type {unknown} */ question = "") {
       const line = prompt(question);
-      if (line === null) throw new (require("./mistake.js").Mistake)("no-input");
+      if (line === null) throw new (require("./mistake.js").Mistake)(host.terminal?.isCheck ? "check-no-input" : "no-input");
       return line;
     },
     alert: (/** @type {unknown} */ message = "") => hooks.write(`${message}\n`, false),

@@ -57,6 +57,7 @@ module.exports = {
   "request-json": "the request has a JSON content type, but its body is not valid JSON: {detail}.",
   "request-form": "a field name in the request's form is nested more than 32 levels deep.",
   "no-input": "`input()` has no more lines to read. Send one line of input for each `input()`.",
+  "check-no-input": "the program asks for more input than this check gives it. Count how often it calls `input()`.",
   "no-answer": "there is no line left to answer this question. Send one line of input for each question.",
   "input-in-handler": "`{name}()` only works in a script. In a handler, read the request from `event.body`.",
   "exit-code": "the script exited with code {code}.",

@@ -1,6 +1,7 @@
 // The modules `readline` and `readline/promises`.
 const { asBytes, concat } = require("../node/bytes.js");
 const EventEmitter = require("../node/events.js");
+const host = require("../node/host.js");
 const { lazy } = /** @type {any} */ (require("../node/registry.js"));
 const { setImmediate } = require("../node/timers.js");
 const input = require("./input.js");
@@ -21,7 +22,8 @@ class Interface extends EventEmitter {
     super();
     const { input: stream, output, prompt = "> " } = first.on ? { input: first, output: second } : first;
     this.#stream = stream;
-    this.#output = output;
+    // A check ignores prompts.
+    this.#output = host.terminal?.isCheck ? undefined : output;
     this.#prompt = prompt;
     this.on("newListener", () => this.resume());
     if (stream.fd === 0) {

@@ -79,7 +79,7 @@ hooks.input = () => keyboard.rest();
 hooks.callNumber = () => 1;
 input.standard = keyboard;
 input.addGlobals((question = "") => {
-  host.write(String(question), false);
+  if (!terminal.isCheck) host.write(String(question), false);
   return keyboard.line();
 });
 process.argv.push(...terminal.args);

@@ -19,6 +19,7 @@ use crate::runtime::console::Console;
 pub(super) fn add_to(host: &Object<'_>, tasks: Rc<Tasks>, console: Console) -> Result<(), Error> {
     let terminal = Object::new(host.ctx().clone())?;
     terminal.set("args", console.arguments.clone())?;
+    terminal.set("isCheck", console.is_check)?;
     terminal.set("isTTY", io::stdout().is_terminal())?;
     terminal.set("read", Func::from(read))?;
     terminal.set("setRawMode", Func::from(|is_raw| set_raw_mode(is_raw).is_ok()))?;

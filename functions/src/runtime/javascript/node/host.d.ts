@@ -53,6 +53,8 @@ export function domainToUnicode(domain: string): string;
 /** Only exists in the console. */
 export const terminal: {
   args: string[];
+  /** Whether the run is one of a task's checks. */
+  isCheck: boolean;
   isTTY: boolean;
   /** Blocks until there is input. The result is empty at its end. */
   read(): Uint8Array<ArrayBuffer>;

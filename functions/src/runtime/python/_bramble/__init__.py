@@ -1,6 +1,7 @@
 """The Python runtime. This file imports the modules that python.rs lists, and sets up the module search path.
 
-`main` chooses between `threads`, which serves a handler, `processes`, which serves a script, and `console`, which runs a program once.
+`main` chooses between `threads`, which serves a handler, `processes`, which serves a script, `console`, which runs a program once, and
+`check`, which tests it.
 An idle replica must stay small, so the modules that it needs import only what is part of the interpreter, and everything else is
 imported when a call needs it.
 """
@@ -87,6 +88,7 @@ class Importer:
 
 
 in_console = bool(setting("BRAMBLE_CONSOLE"))
+in_check = bool(setting("BRAMBLE_CONSOLE_CHECK"))
 template = setting("handler_template")
 # Whether Flask's conventions apply.
 like_flask = template in ("python3-http", "python3-flask")

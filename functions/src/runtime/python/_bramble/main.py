@@ -3,7 +3,7 @@
 import posix
 import sys
 
-from _bramble import Mistake, folder, in_console, like_openfaas, template
+from _bramble import Mistake, folder, in_check, in_console, like_openfaas, template
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -68,6 +68,10 @@ def arrange_files() -> None:
 def main() -> None:
     global handle_is_subroutine
     sys.argv = [FILE]
+    if in_check:
+        from _bramble import check
+
+        return check.run()
     if in_console:
         from _bramble import console
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from gpiozero.exc import BadPinFactory
 
-from _bramble import Mistake, in_console
+from _bramble import Mistake, in_check, in_console
 from _bramble.kit import Explained
 
 # The number of seconds to wait for a pin that another call is using.
@@ -63,8 +63,12 @@ class TakingTurns:
 def mock_factory() -> Any:
     from gpiozero.pins.mock import MockFactory, MockPWMPin
 
-    panel = None
-    if in_console:
+    panel: Any = None
+    if in_check:
+        from _bramble.check.pins import Recorder
+
+        panel = Recorder()
+    elif in_console:
         from _bramble.console.pins import Panel
 
         panel = Panel()
@@ -102,7 +106,7 @@ def mock_factory() -> Any:
 def factory() -> Any:
     """Returns the pin factory, or None if the function has chosen one of gpiozero's own."""
     chosen = os.environ.get("GPIOZERO_PIN_FACTORY", "").lower()
-    if chosen == "mock":
+    if chosen == "mock" or in_check:
         return mock_factory()
     # Programs for Raspberry Pi OS often name a local backend that the kit lacks.
     if chosen not in ("", "lgpio", "native", "rpigpio"):

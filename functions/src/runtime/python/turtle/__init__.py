@@ -1,6 +1,6 @@
 """Turtle graphics as an SVG picture, which is the response to a call or is shown live in the console."""
 
-from _bramble import in_console
+from _bramble import in_check, in_console
 
 from ._drawing import Terminator, TurtleGraphicsError, current, take_picture
 from ._navigator import Navigator, Vec2D
@@ -23,7 +23,7 @@ Pen, RawPen, _Screen = Turtle, RawTurtle, TurtleScreen
 # The runtime calls this at the end of each call.
 _take_picture = take_picture
 
-if in_console:
+if in_console and not in_check:
     from ._window import window as _live
 
     _live.watch(Navigator, Turtle, TurtleScreen)

@@ -1,6 +1,6 @@
 """The screen, and the shapes that can be registered with it."""
 
-from _bramble import in_console
+from _bramble import in_check, in_console
 
 from . import _drawing
 from ._drawing import Refusal, TurtleGraphicsError, choice, current, finite
@@ -204,8 +204,8 @@ class TurtleScreen:
     def onclick(self, fun: object, btn: int = 1, add: object = None) -> None:
         bind("click", None, fun, btn, add)
 
-    if not in_console:
-        # A call ignores these, whatever their arguments are.
+    if in_check or not in_console:
+        # Calls and checks ignore these, whatever their arguments are.
         update = mainloop = exitonclick = bye = ontimer = onkey = onkeypress = onclick = listen  # noqa: F811
 
     done, onkeyrelease, onscreenclick = mainloop, onkey, onclick

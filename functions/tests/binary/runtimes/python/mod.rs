@@ -1,6 +1,7 @@
 //! Tests the Python runtime. Most tests exchange the watchdog's messages with it directly, which lets them read its log.
 
 mod byte_code;
+mod checks;
 mod console;
 mod console_kit;
 mod handlers;

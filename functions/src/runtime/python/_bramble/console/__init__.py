@@ -88,8 +88,12 @@ def report(error: BaseException) -> None:
         sys.stderr.write(body.decode())
     else:
         print_traceback(error)
+    events.publish("failure", lambda: [failure_event(head, body)])
+
+
+def failure_event(head: str, body: bytes) -> dict[str, object]:
     headers = dict(line.partition(": ")[::2] for line in head.split("\n")[1:])
-    events.publish("failure", lambda: [{"type": "failure", "headers": headers, "body": body.decode()[:10_000]}])
+    return {"type": "failure", "headers": headers, "body": body.decode()[:10_000]}
 
 
 def print_traceback(error: BaseException) -> None:

@@ -4,7 +4,7 @@ import functools
 import os
 import pickle
 
-from _bramble import Mistake, jobs
+from _bramble import Mistake, in_check, jobs
 from _bramble.jobs import explained, notice, settings, task, values
 from _bramble.jobs.fingerprint import DEFINITIONS
 from _bramble.jobs.packer import Packer, TooLarge
@@ -23,7 +23,8 @@ OLD_FIELDS = {"task": f"{task.VERSION} {task.to_text(pickle.dumps(None, 3))}", "
 
 
 def is_nested() -> bool:
-    return jobs.is_worker or "Http_X_Bramble_Job" in os.environ
+    """Returns whether items must run in this process. Those of a check do, so that it starts no workers."""
+    return jobs.is_worker or in_check or "Http_X_Bramble_Job" in os.environ
 
 
 class Program:

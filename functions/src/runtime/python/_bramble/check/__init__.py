@@ -1,0 +1,181 @@
+"""Runs handler.py for one of a task's checks (docs/teaching/tasks.md).
+
+The controller compares the output. Assertions run here, after the program, and count only if their proof is sent back.
+"""
+
+import _socket
+import builtins
+import io
+import json
+import posix
+import sys
+
+from _bramble import Mistake, calls, console, main, setting
+from _bramble.check import clock, store
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any, NoReturn
+
+# `signal` would import `enum`.
+signal = __import__("_signal")
+
+MAX_CPU_S = 10
+# The exit code after that time, which the controller knows.
+OUT_OF_TIME = 124
+# The controller's limit for the output.
+MAX_OUTPUT_BYTES = 64 << 10
+HARDWARE = ("/dev/gpio", "/dev/i2c", "/dev/spi")
+
+printed = bytearray()
+read_line = input
+# A program that retries after every error would ask for input until it is stopped. It may find none this many times.
+MAX_ATTEMPTS = 100
+attempts_left = MAX_ATTEMPTS
+# The program may replace built-in functions, but neither the assertions nor this module must notice.
+live_builtins = vars(builtins)
+original_builtins = live_builtins.copy()
+
+
+class Output(io.RawIOBase):
+    """Keeps a copy of what is printed. Only the program's own output is passed on, not that caused by assertions."""
+
+    def __init__(self, is_passed_on: bool) -> None:
+        self.is_passed_on, self.name = is_passed_on, "<stdout>"
+
+    def writable(self) -> bool:
+        return True
+
+    def fileno(self) -> int:
+        return 1
+
+    def write(self, data: "Any") -> int:
+        rest = data = bytes(memoryview(data))
+        printed.extend(data[: MAX_OUTPUT_BYTES - len(printed)])
+        while rest and self.is_passed_on:
+            rest = rest[posix.write(1, rest) :]
+        return len(data)
+
+    def install(self) -> None:
+        stream = io.TextIOWrapper(self, "utf-8", "replace", write_through=True)
+        vars(sys).update(stdout=stream, __stdout__=stream)
+
+
+def ask(prompt: object = "", /) -> str:
+    """Replaces `input`, and leaves out its prompt."""
+    global attempts_left
+    try:
+        return read_line()
+    except EOFError:
+        from _bramble.outline import is_final_pause
+
+        caller = sys._getframe(1)
+        if (caller.f_code.co_filename, caller.f_code.co_name) == (main.FILE, "<module>") and is_final_pause(caller.f_lineno):
+            return ""
+        attempts_left -= 1
+        if not attempts_left:
+            abort(Mistake("check-no-input"))
+        raise
+
+
+def guard_hardware(event: str, arguments: "tuple[Any, ...]") -> None:
+    if (event == "open" and str(arguments[0]).startswith(HARDWARE)) or (event == "import" and arguments[0] == "gpiod"):
+        abort(Mistake("check-hardware"))
+
+
+def send(event: "dict[str, object]") -> None:
+    connection = _socket.socket(_socket.AF_UNIX)
+    connection.connect(setting("BRAMBLE_CONSOLE"))
+    connection.sendall(json.dumps(event).encode() + b"\n")
+    connection.close()
+
+
+def fail(response: tuple[str, bytes], status: int = 1) -> "NoReturn":
+    """Sends an explanation and exits, without raising anything that the program could catch."""
+    calls.flush()
+    send(console.failure_event(*response))
+    posix._exit(status)
+
+
+def abort(reason: "Mistake | str", status: int = 1) -> "NoReturn":
+    """Ends the check. The explanation names the program's current line, if it is running."""
+    live_builtins.update(original_builtins)
+    from _bramble.failure import explained, is_own
+
+    frame = sys._getframe().f_back
+    while frame and not is_own(frame):
+        frame = frame.f_back
+    fail(explained(500, (frame.f_code.co_filename, frame.f_lineno) if frame else None, reason), status)
+
+
+def crash(error: BaseException, handle: object = None) -> "NoReturn":
+    """Ends the check after an error in the program."""
+    live_builtins.update(original_builtins)
+    if isinstance(error, MemoryError):
+        main.release_memory(error)
+    from _bramble.failure import failed
+
+    if isinstance(error, EOFError) and attempts_left < MAX_ATTEMPTS:
+        error = Mistake("check-no-input").with_traceback(error.__traceback__)
+    fail(failed(error, handle, is_logged=False))
+
+
+def prepare() -> "dict[str, str] | None":
+    """Returns the assertions and their proof, if the check has any."""
+    path = posix.environ.pop(b"BRAMBLE_CONSOLE_CHECK")
+    with open(path, "rb") as file:
+        assertions: dict[str, str] | None = json.load(file)
+    posix.unlink(path)
+    console.prepare()
+    clock.install()
+    store.install()
+    Output(is_passed_on=True).install()
+    live_builtins["input"] = ask
+    original_builtins.update(live_builtins)
+    sys.addaudithook(guard_hardware)
+    # Processor time does not depend on how many other pupils are checking.
+    signal.signal(signal.SIGPROF, lambda *_: abort(Mistake("timeout", limit=f"{MAX_CPU_S} s"), OUT_OF_TIME))
+    signal.setitimer(signal.ITIMER_PROF, MAX_CPU_S)
+    return assertions
+
+
+def execute() -> None:
+    try:
+        code = main.compile_file()
+        main.arrange_files()
+        main.run(code, "__main__")
+    except SystemExit as error:
+        if error.code is not None and error.code != 0:
+            is_status = isinstance(error.code, int)
+            mistake = Mistake("exit-status", status=error.code) if is_status else Mistake("exit-message", message=error.code)
+            crash(mistake.with_traceback(error.__traceback__))
+    except BaseException as error:
+        crash(error)
+
+
+def run() -> None:
+    """Runs the program and then the assertions."""
+    assertions = prepare()
+    test = None
+    if assertions:
+        from _bramble.check.assertions import prepared
+
+        test = prepared(assertions["python"])
+
+    def conclude() -> "NoReturn":
+        live_builtins.update(original_builtins)
+        calls.flush()
+        if assertions and test:
+            clock.restart(lambda: abort(Mistake("check-endless")))
+            Output(is_passed_on=False).install()
+            test()
+            send({"type": "checked", "proof": assertions["proof"]})
+        posix._exit(0)
+
+    clock.restart(conclude)
+    execute()
+    # Without assertions, the interpreter exits as usual.
+    if assertions:
+        for thread in clock.other_threads():
+            thread.join()
+        conclude()
