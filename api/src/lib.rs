@@ -48,6 +48,7 @@ pub mod openfaas;
 pub mod packages;
 pub mod portal;
 pub mod power;
+pub mod progress;
 pub mod proxy;
 pub mod runs;
 pub mod sandboxes;

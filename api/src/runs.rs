@@ -3,6 +3,8 @@
 //! The replica's node owns a run, so it survives a change of leader. Controllers authorise clients and pass their
 //! requests on as a [`NodeRequest`]. The node sends the leader a [`Report`] every second, and gets a [`Verdict`].
 
+mod outcome;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +15,8 @@ use crate::{
     streams::{Exit, TerminalSize},
     versioned::Versioned,
 };
+
+pub use outcome::{FailureEvent, RunError, RunOutcome};
 
 /// The path on the node-to-node port that takes a [`NodeRequest`].
 pub const NODE_PATH: &str = "/v1/runs/request";
@@ -62,6 +66,30 @@ pub struct NewRun {
     pub args: Vec<String>,
     /// The oldest version of the source code that may run. A run always uses the newest one.
     pub version: Option<u64>,
+}
+
+/// Makes a run one of a task's checks: it shows no prompts, uses no real pins, and keeps no files.
+///
+/// It never includes the expected output, which only the controller knows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckRun {
+    /// All of the program's input.
+    pub input: String,
+    /// The assertions that follow the program.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assertions: Option<Assertions>,
+    /// The name and text of a file that is replaced for this run only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replacement: Option<(String, String)>,
+}
+
+/// Python statements that test a program's variables.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Assertions {
+    /// The statements.
+    pub python: String,
+    /// A random text. The runtime returns it in an event once the last statement has finished.
+    pub proof: String,
 }
 
 /// A run that has started.
@@ -124,6 +152,9 @@ pub enum Operation {
         run: NewRun,
         /// The admin's limits.
         limits: RunLimits,
+        /// What makes it a check, if it is one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        check: Option<Box<CheckRun>>,
     },
     /// Upgrade the connection, and send the output.
     Follow {
@@ -148,6 +179,9 @@ pub struct Report {
     pub replica: ReplicaId,
     /// Whether it has ended.
     pub ended: bool,
+    /// How it ended, unless it was a check, was stopped or lost its replica.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<RunOutcome>,
 }
 
 impl Versioned for Report {
@@ -165,6 +199,14 @@ pub struct Verdict {
 impl Versioned for Verdict {
     const NAME: &'static str = "console verdict";
     const VERSION: u32 = 1;
+}
+
+/// Returns the error for a program that was killed although nobody stopped it.
+pub fn killed() -> Message {
+    message!(
+        "runs.killed",
+        "the program was killed, probably because it ran out of memory"
+    )
 }
 
 /// Returns the error for a run that its node does not know.

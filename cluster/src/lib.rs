@@ -69,6 +69,7 @@ pub use leader::LeaderAction;
 pub use leader::memory::LeaderMemory;
 pub use lessons::LessonAction;
 pub use lessons::drafts::DraftAction;
+pub use lessons::progress::ProgressAction;
 pub use lessons::tasks::TaskAction;
 pub use nodes::NodeAction;
 pub use nodes::apply::recovering::Recovery;

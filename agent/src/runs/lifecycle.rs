@@ -4,7 +4,10 @@ use std::{future::pending, sync::Arc, time::Duration};
 
 use api::{
     Message, ReplicaId, ToMessage as _, message,
-    runs::{NewRun, REPORT_PATH, Report, RunExit, RunKey, RunLimits, Verdict},
+    runs::{
+        CheckRun, NewRun, REPORT_PATH, Report, RunError, RunExit, RunKey, RunLimits, RunOutcome, Verdict,
+        killed,
+    },
     source::RunFiles,
     streams::Exit,
     versioned::{decode, encode},
@@ -39,7 +42,7 @@ const WATCHDOG_PATIENCE: Duration = Duration::from_secs(60);
 
 /// The exit codes of a program that Ctrl+C has interrupted, and of one that was killed.
 const INTERRUPTED: u16 = 130;
-const KILLED: u16 = 137;
+const KILLED: u16 = RunError::KILLED;
 
 pub(super) struct Lifecycle {
     pub(super) host: Arc<Host>,
@@ -48,6 +51,7 @@ pub(super) struct Lifecycle {
     pub(super) replica: ReplicaId,
     pub(super) request: NewRun,
     pub(super) limits: RunLimits,
+    pub(super) check: Option<Box<CheckRun>>,
 }
 
 impl Lifecycle {
@@ -63,7 +67,7 @@ impl Lifecycle {
         let work = async {
             let _ended = ended.drop_guard_ref();
             let send = async {
-                _ = session::send(&self.run, &self.request, input, writer).await;
+                _ = session::send(&self.run, &self.request, self.check.as_deref(), input, writer).await;
                 pending().await
             };
             let give_up = async {
@@ -81,11 +85,48 @@ impl Lifecycle {
                 never = send => never,
                 () = give_up => Err(session::lost()),
             };
-            self.conclude(ending, frames, call).await
+            if self.check.is_some() {
+                return (None, self.conclude_check(ending, frames, call).await);
+            }
+            let outcome = ending.as_ref().ok().and_then(|ending| self.outcome(ending));
+            (outcome, self.conclude(ending, frames, call).await)
         };
-        let (exit, ()) = tokio::join!(work, self.monitor(&ended));
+        let ((outcome, exit), ()) = tokio::join!(work, self.monitor(&ended));
+        self.report(true, outcome).await;
         // The user's share is free by now, so the client can start another run at once.
         self.run.state.send_modify(|state| state.exit = Some(exit));
+    }
+
+    /// Returns how the program ended, unless it was stopped.
+    fn outcome(&self, Ending { code, failure }: &Ending) -> Option<RunOutcome> {
+        let is_stopped = self.run.stopping.is_cancelled() || *code == INTERRUPTED;
+        (!is_stopped).then(|| RunError::of_exit(*code, failure.as_ref()).into())
+    }
+
+    /// Returns the result of a check. It has an error only if the program is not to blame.
+    async fn conclude_check(
+        &self,
+        ending: Result<Ending, Message>,
+        mut frames: Frames<impl AsyncRead + Unpin>,
+        call: RunCall,
+    ) -> RunExit {
+        let stopped = self.run.stopping.is_cancelled();
+        let reason = self.run.state.borrow().stop_reason.clone();
+        let exit = match ending {
+            Ok(Ending { code, .. }) => {
+                // The working folder, which may hold the model answer, is removed before the last frame.
+                _ = timeout(WATCHDOG_PATIENCE, session::collect(&mut frames)).await;
+                let error = reason.map(Into::into);
+                Exit { code, error }
+            }
+            Err(problem) => Exit::failed(KILLED, reason.unwrap_or(problem)),
+        };
+        call.finish(None);
+        RunExit {
+            exit,
+            stopped,
+            version: None,
+        }
     }
 
     /// Keeps the program's files, and returns its result.
@@ -100,10 +141,7 @@ impl Lifecycle {
         let (code, failure, version) = match ending {
             Ok(Ending { code, failure }) => {
                 if code == KILLED && !stopped {
-                    problems.push(message!(
-                        "runs.killed",
-                        "the program was killed, probably because it ran out of memory"
-                    ));
+                    problems.push(killed());
                 }
                 (code, failure, self.keep_files(frames, code, &mut problems).await)
             }
@@ -113,7 +151,9 @@ impl Lifecycle {
             }
         };
         let has_failed = !stopped && code != 0 && code != INTERRUPTED;
-        call.finish(has_failed.then(|| failure.unwrap_or_default()));
+        let failure = failure.unwrap_or_default();
+        let headers = (&failure.headers).try_into().unwrap_or_default();
+        call.finish(has_failed.then_some((headers, failure.body)));
         let error = problems
             .into_iter()
             .reduce(|first, next| Message::join("; ", [first, next]));
@@ -172,17 +212,16 @@ impl Lifecycle {
     async fn monitor(&self, ended: &CancellationToken) {
         let began = Instant::now();
         while ended.run_until_cancelled(sleep(REPORT_INTERVAL)).await.is_some() {
-            let order = self.report(false).await;
+            let order = self.report(false, None).await;
             let silence = self.run.state.borrow().last_contact.elapsed();
             if let Some(reason) = order.or_else(|| expiry(self.limits, began.elapsed(), silence)) {
                 self.run.stop(Some(reason));
             }
         }
-        self.report(true).await;
     }
 
     /// Returns the leader's reason to stop the run, if it has one.
-    async fn report(&self, ended: bool) -> Option<Message> {
+    async fn report(&self, ended: bool, outcome: Option<RunOutcome>) -> Option<Message> {
         let leader = {
             let routes = self.host.gateway.routes();
             let id = routes.leader?;
@@ -195,6 +234,7 @@ impl Lifecycle {
             key: self.key.clone(),
             replica: self.replica,
             ended,
+            outcome,
         });
         let exchange = async {
             let request = Request::post(REPORT_PATH).body(Bytes::from(report).into()).ok()?;

@@ -22,7 +22,7 @@ use api::{
     Message, ReplicaId,
     apps::sync::Reason,
     message,
-    runs::{MAX_REQUEST_BYTES, NewRun, NodeRequest, Operation, RunKey, RunLimits, not_found},
+    runs::{CheckRun, MAX_REQUEST_BYTES, NewRun, NodeRequest, Operation, RunKey, RunLimits, not_found},
     versioned::decode,
 };
 use bytes::Bytes;
@@ -111,7 +111,12 @@ impl Runs {
             .cloned()
             .ok_or_else(|| (StatusCode::NOT_FOUND, not_found()));
         match operation {
-            Operation::Start { replica, run, limits } => self.start(key, replica, run, limits).await?,
+            Operation::Start {
+                replica,
+                run,
+                limits,
+                check,
+            } => self.start(key, replica, run, limits, check).await?,
             Operation::Input { sequence } => found?.input(sequence, input).await?,
             Operation::Stop => found?.stop(None),
             Operation::Follow { from } => {
@@ -133,6 +138,7 @@ impl Runs {
         replica: ReplicaId,
         request: NewRun,
         limits: RunLimits,
+        check: Option<Box<CheckRun>>,
     ) -> Result<(), Refusal> {
         // The controller tries again after this status.
         let not_ready = || (StatusCode::TOO_EARLY, Message::default());
@@ -159,6 +165,7 @@ impl Runs {
                 replica,
                 request,
                 limits,
+                check,
             };
             Box::pin(lifecycle.execute(watchdog, call, input)).await;
             drop(lifecycle);

@@ -4,22 +4,22 @@
 //!
 //! | Sender | Frame | Meaning |
 //! | --- | --- | --- |
-//! | Node | `start` | The terminal's size and the arguments follow, on one line each. |
+//! | Node | `start` | The terminal's size and the arguments follow, on one line each. A check adds a line with its assertions, and then the name and text of any file that it replaces. |
 //! | Node | `resize ROWS COLUMNS`, `stop` | |
 //! | Watchdog | `read` | A chunk of input has been passed on. |
 //! | Watchdog | `exit CODE` | All processes have ended. The changed files follow. |
 //! | Watchdog | `file NAME`, `data BYTES`, `deleted NAME`, `skipped NAME` | |
 //! | Watchdog | `done VERSION`, `failed REASON` | The last frame |
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    io,
-};
+use std::{collections::BTreeMap, io};
 
-use api::{Message, message, runs::NewRun, source::MAX_DATA_BYTES, streams::Kind};
+use api::{
+    Message, message,
+    runs::{CheckRun, FailureEvent, NewRun},
+    source::MAX_DATA_BYTES,
+    streams::Kind,
+};
 use futures_util::StreamExt as _;
-use http::HeaderMap;
-use serde::Deserialize;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     sync::{Semaphore, SemaphorePermit, mpsc},
@@ -34,17 +34,10 @@ const MAX_CHANGES: usize = 1000;
 /// Limits how many runs hold their files in memory at once.
 static COLLECTING: Semaphore = Semaphore::const_new(3);
 
-/// The event with which a runtime explains an uncaught error.
-#[derive(Deserialize)]
-struct FailureEvent {
-    headers: HashMap<String, String>,
-    body: String,
-}
-
 /// How a program ended.
 pub(super) struct Ending {
     pub(super) code: u16,
-    pub(super) failure: Option<(HeaderMap, String)>,
+    pub(super) failure: Option<FailureEvent>,
 }
 
 /// The changes to a working folder.
@@ -76,6 +69,7 @@ fn text(bytes: &[u8]) -> String {
 pub(super) async fn send(
     run: &Run,
     request: &NewRun,
+    check: Option<&CheckRun>,
     mut input: mpsc::Receiver<Batch>,
     mut watchdog: impl AsyncWrite + Unpin,
 ) -> io::Result<()> {
@@ -83,8 +77,21 @@ pub(super) async fn send(
         .terminal
         .map(|size| format!("{} {}", size.rows, size.columns));
     let size = size.unwrap_or_default();
-    let start = format!("start {size}\n{}", serde_json::to_string(&request.args)?);
-    frames::write(&mut watchdog, Kind::Control, start.as_bytes()).await?;
+    let mut lines = vec![format!("start {size}"), serde_json::to_string(&request.args)?];
+    if let Some(check) = check {
+        lines.push(serde_json::to_string(&check.assertions)?);
+        lines.extend(
+            check
+                .replacement
+                .iter()
+                .map(|(name, text)| format!("{name}\n{text}")),
+        );
+    }
+    frames::write(&mut watchdog, Kind::Control, lines.join("\n").as_bytes()).await?;
+    if let Some(check) = check {
+        frames::write(&mut watchdog, Kind::Input, check.input.as_bytes()).await?;
+        frames::write(&mut watchdog, Kind::InputEnd, &[]).await?;
+    }
     while let Some(Some(batch)) = run.stopping.run_until_cancelled(input.recv()).await {
         for (kind, payload) in batch {
             frames::write(&mut watchdog, kind, &payload).await?;
@@ -101,9 +108,9 @@ pub(super) async fn receive(
     let mut failure = None;
     while let Some(Ok((kind, payload))) = watchdog.next().await {
         if kind == Kind::Event
-            && let Ok(FailureEvent { headers, body }) = serde_json::from_slice(&payload)
+            && let Ok(event) = serde_json::from_slice(&payload)
         {
-            failure = Some(((&headers).try_into().unwrap_or_default(), body));
+            failure = Some(event);
         }
         match kind {
             Kind::Output | Kind::Errors | Kind::Event => {

@@ -2,7 +2,10 @@
 
 use api::{
     ReplicaId,
-    runs::{NewRun, NodeRequest, Operation, Report, RunKey, RunLimits, Verdict, not_found},
+    runs::{
+        Assertions, CheckRun, NewRun, NodeRequest, Operation, Report, RunError, RunKey, RunLimits, Verdict,
+        killed, not_found,
+    },
     streams::TerminalSize,
 };
 
@@ -24,8 +27,23 @@ fn messages_for_console_runs_match_their_golden_files() {
         version: Some(9),
     };
     let (replica, limits) = (ReplicaId(7), RunLimits::default());
+    let start = |check| Operation::Start {
+        replica,
+        run: run.clone(),
+        limits,
+        check,
+    };
+    let check = CheckRun {
+        input: "Ada\n".to_owned(),
+        assertions: Some(Assertions {
+            python: "assert double(2) == 4".to_owned(),
+            proof: "0123".to_owned(),
+        }),
+        replacement: Some(("handler.py".to_owned(), "print(1)".to_owned())),
+    };
     for (file, operation) in [
-        ("run-start", Operation::Start { replica, run, limits }),
+        ("run-start", start(None)),
+        ("run-start-check", start(Some(Box::new(check)))),
         ("run-follow", Operation::Follow { from: 3 }),
         ("run-input", Operation::Input { sequence: Some(1) }),
         ("run-stop", Operation::Stop),
@@ -41,9 +59,24 @@ fn messages_for_console_runs_match_their_golden_files() {
     matches_golden(
         "run-report",
         &Report {
-            key,
+            key: key.clone(),
             replica,
             ended: false,
+            outcome: None,
+        },
+    );
+    let error = RunError {
+        file: Some("handler.py".to_owned()),
+        line: Some(3),
+        ..killed().into()
+    };
+    matches_golden(
+        "run-report-outcome",
+        &Report {
+            key,
+            replica,
+            ended: true,
+            outcome: Some(Some(error).into()),
         },
     );
     matches_golden(

@@ -112,6 +112,7 @@ impl Change<'_> {
         self.state.functions.remove(name);
         self.state.totals.remove(name);
         self.state.kv.remove(name);
+        self.forget_progress(name);
         self.forget_task(name);
         self.remove_drafts(name, |_| true);
         let queue = &self.state.queue;

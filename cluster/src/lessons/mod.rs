@@ -2,6 +2,7 @@
 
 mod action;
 pub(crate) mod apply;
+pub mod checks;
 pub mod drafts;
 mod erase;
 pub mod leftovers;

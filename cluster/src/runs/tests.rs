@@ -23,7 +23,12 @@ fn key(user: &str, number: usize) -> RunKey {
 
 fn report(state: &State, key: RunKey, ended: bool) -> Report {
     let (replica, _) = choose(state, &key.function).unwrap().unwrap();
-    Report { key, replica, ended }
+    Report {
+        key,
+        replica,
+        ended,
+        outcome: None,
+    }
 }
 
 #[test]

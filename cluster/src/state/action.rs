@@ -7,7 +7,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
     AccessAction, AppAction, BackupAction, DraftAction, FunctionAction, KvAction, LeaderAction, LessonAction,
-    NodeAction, PackageAction, PlacementAction, QueueAction, SettingsAction, TaskAction, UpdateAction,
+    NodeAction, PackageAction, PlacementAction, ProgressAction, QueueAction, SettingsAction, TaskAction,
+    UpdateAction,
     roles::Requirement,
     state::{
         State,
@@ -118,6 +119,7 @@ actions! {
     Node(NodeAction),
     Package(PackageAction),
     Placement(PlacementAction),
+    Progress(ProgressAction),
     Queue(QueueAction),
     Settings(SettingsAction),
     Task(TaskAction),

@@ -109,6 +109,7 @@ impl Backups {
     /// Creates a backup encrypted with `key`. Returns its file name without the extension, and its content.
     pub(super) async fn back_up(&self, key: &Key, mut apps: Selection) -> Result<(String, Body), VaultError> {
         self.bramble.flush_drafts().await;
+        self.bramble.flush_progress().await;
         let state = self.bramble.state();
         let items = backup::items(&state);
         let (name, at, has_apps) = (self.name(), self.bramble.clock.wall(), !apps.is_empty());

@@ -10,7 +10,7 @@ use std::{
 use api::NodeId;
 use cluster::{
     Action, Command, LeaderMemory, Moment, Outcome, State,
-    lessons::drafts::PendingDrafts,
+    lessons::{drafts::PendingDrafts, progress::UnsavedProgress},
     nodes::{Node, standstill::unheard},
     placement::autoscale,
 };
@@ -20,7 +20,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use transport::Peer;
 
-use super::{Clock, claims::PendingClaims, drafts::DraftBuffer, standstill::StandstillMonitor};
+use super::{
+    Clock, claims::PendingClaims, drafts::DraftBuffer, progress::ProgressBuffer,
+    standstill::StandstillMonitor,
+};
 
 /// This controller's view of the bramble: the replicated state, the leadership and the leader's memory. Clones share everything.
 ///
@@ -41,6 +44,7 @@ pub(crate) struct Bramble {
     pub(super) urgent: watch::Sender<()>,
     pub(super) claims: PendingClaims,
     pub(super) drafts: DraftBuffer,
+    pub(super) progress: ProgressBuffer,
     /// Each change by a user holds this for reading until it has been applied.
     pub(super) user_changes: Arc<tokio::sync::RwLock<()>>,
     state: watch::Receiver<Arc<State>>,
@@ -61,6 +65,7 @@ impl Bramble {
             urgent: watch::Sender::default(),
             claims: PendingClaims::default(),
             drafts: DraftBuffer::default(),
+            progress: ProgressBuffer::default(),
             user_changes: Arc::default(),
             state,
             leadership: raft.leadership(),
@@ -146,6 +151,7 @@ impl Bramble {
     pub(crate) fn reset_memory(&self) {
         self.memory().renew(&self.state.borrow(), self.clock.now());
         *self.pending_drafts() = PendingDrafts::default();
+        *self.unsaved_progress() = UnsavedProgress::default();
     }
 
     /// Proposes one of the bramble's own decisions and logs the outcome. Returns early during a standstill. A refusal is not an

@@ -2,7 +2,7 @@
 //!
 //! - [`bramble`], [`change`]: the [`Bramble`] handle, which reads the state and proposes changes
 //! - [`reconciler`]: the loop that plans replicas; [`periodic`]: the driver for other features' leader loops
-//! - [`drafts`]: collects pupils' drafts, and writes them in batches
+//! - [`drafts`], [`progress`]: collect pupils' drafts and results, and write them in batches
 //! - [`sync_server`]: receives agents' reports and returns their orders
 //! - [`vault`], [`key`]: encryption of secrets, and distribution of the key
 
@@ -15,6 +15,7 @@ mod errors;
 mod http;
 mod key;
 mod periodic;
+mod progress;
 mod reconciler;
 mod standstill;
 pub(crate) mod sync_server;
@@ -74,11 +75,12 @@ impl Leader {
         ]
     }
 
-    /// Runs the reconciler, writes drafts and fetches the encryption key if necessary, until `stop` is cancelled.
+    /// Runs the reconciler, writes drafts and results, and fetches the encryption key if necessary, until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
         tokio::join!(
             Box::pin(reconciler::run(&self.bramble, stop)),
             Box::pin(drafts::run(&self.bramble, stop)),
+            Box::pin(progress::run(&self.bramble, stop)),
             Box::pin(key::fetch_if_missing(
                 &self.bramble,
                 &self.vault,

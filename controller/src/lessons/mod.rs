@@ -1,6 +1,6 @@
 //! Lessons: a class joins with a code, and each pupil gets a namespace (docs/teaching/lessons.md).
 //!
-//! - [`http`], [`pupils`]: the teacher's routes; [`join`], [`drafts`]: the pupils' routes
+//! - [`http`], [`pupils`]: the teacher's routes; [`join`], [`drafts`]: the pupils' routes; [`progress`]: their results
 //! - [`devices`]: approving a new device; [`names`]: reading and comparing pupils' names
 //! - [`codes`], [`seats`]: pure logic for lesson codes and pupils' namespaces
 //! - [`tasks`], [`copies`]: handing out a task or another function; [`export`], [`archive`]: downloading work
@@ -16,6 +16,7 @@ mod export;
 mod http;
 mod join;
 mod names;
+mod progress;
 mod pupils;
 mod seats;
 mod tasks;
@@ -85,6 +86,7 @@ impl Lessons {
                 pupils::routes(),
                 devices::routes(),
                 drafts::routes(),
+                progress::routes(),
                 copies::routes(),
                 tasks::http::routes(),
             ],

@@ -96,6 +96,7 @@ async fn merge(
 ) -> Result<Json<v1::Merged>, V1Error> {
     let v1::MergePupil { from } = read_json(&body)?;
     bramble.flush_drafts().await;
+    bramble.flush_progress().await;
     let state = bramble.state();
     state.check_pupil(&code, &into)?;
     if from == into || !(state.is_pupil_of(&code, &from) || leftovers::is_leftover(&state, &from)) {

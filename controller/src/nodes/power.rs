@@ -83,6 +83,7 @@ async fn order_power_action(
     let v1::Power { action } = read_json(body)?;
     // The leader may be the last controller to stop, and then has no majority.
     bramble.flush_drafts().await;
+    bramble.flush_progress().await;
     let deadline = Instant::now() + PATIENCE;
     let ordered = loop {
         // Only a leader has heard from the nodes.

@@ -69,7 +69,7 @@ async fn start(
     body: Bytes,
 ) -> Result<(StatusCode, Json<StartedRun>), V1Error> {
     let function = FunctionName::new(&name, &namespace).map_err(|_| no_script(&name, &namespace))?;
-    let started = runs.start(&user, &function, read_json(&body)?).await?;
+    let started = runs.start(&user, &function, read_json(&body)?, None).await?;
     Ok((StatusCode::CREATED, Json(started)))
 }
 

@@ -1,6 +1,8 @@
 //! Authorises console runs, and passes requests on to their nodes. `cluster::runs` decides, and `agent::runs` executes.
 
+mod checks;
 mod http;
+mod observe;
 mod start;
 
 use std::{
@@ -28,6 +30,8 @@ use crate::{
     leader::Bramble,
 };
 
+pub(crate) use start::no_script;
+
 /// The size limit for a node's report or error.
 const MAX_MESSAGE_BYTES: usize = 16 << 10;
 
@@ -53,7 +57,7 @@ impl Runs {
     }
 
     pub(crate) fn routes(&self) -> Vec<Route> {
-        bind(self, [http::routes()])
+        bind(self, [http::routes(), checks::routes()])
     }
 
     pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
@@ -142,6 +146,12 @@ async fn report(runs: Runs, request: NodeRequest) -> Result<Vec<u8>, StatusCode>
         return Err(StatusCode::FORBIDDEN);
     }
     let (state, now) = (runs.bramble.state(), runs.bramble.clock.now());
+    if let Some(outcome) = report.outcome.clone() {
+        let (RunKey { user, function, .. }, at) = (&report.key, runs.bramble.clock.wall());
+        runs.bramble
+            .unsaved_progress()
+            .record_run(&state, user, function, outcome, at);
+    }
     let stop = runs.active().report(&state, &report, now).map(Into::into);
     Ok(encode(&Verdict { stop }))
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{
     FunctionName, NodeId, ReplicaId, message,
-    runs::{NewRun, Operation, RunKey, StartedRun},
+    runs::{CheckRun, NewRun, Operation, RunKey, StartedRun},
 };
 use cluster::{
     runs::{check_access, choose},
@@ -13,7 +13,7 @@ use cluster::{
 use http::StatusCode;
 use tokio::time::{sleep, timeout};
 
-use super::Runs;
+use super::{Runs, observe};
 use crate::http::ApiError;
 
 /// How long a run waits for a replica.
@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// The shortest and longest pause between attempts.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(250));
 
-pub(super) fn no_script(name: &str, namespace: &str) -> ApiError {
+pub(crate) fn no_script(name: &str, namespace: &str) -> ApiError {
     ApiError::not_found(message!(
         "runs.no-source",
         "there is no function {name}.{namespace} with source code; check the name, or call the function if it runs an image",
@@ -37,6 +37,7 @@ impl Runs {
         user: &str,
         function: &FunctionName,
         run: NewRun,
+        check: Option<&CheckRun>,
     ) -> Result<StartedRun, ApiError> {
         let attempts = async {
             let (mut demand, mut pause) = (None, PAUSES.0);
@@ -44,7 +45,7 @@ impl Runs {
                 let run = self.check(user, function, &run)?;
                 if let Some(place) = self.place(function)? {
                     match self
-                        .start_at(place, user, function, run)
+                        .start_at(place, user, function, run, check)
                         .await
                         .map_err(ApiError::into_parts)
                     {
@@ -112,6 +113,7 @@ impl Runs {
         user: &str,
         function: &FunctionName,
         run: NewRun,
+        check: Option<&CheckRun>,
     ) -> Result<StartedRun, ApiError> {
         let key = RunKey {
             id: format!("{node}-{:016x}", fastrand::u64(..)),
@@ -121,9 +123,19 @@ impl Runs {
         self.active()
             .admit(&self.bramble.state(), &key, self.bramble.clock.now())
             .map_err(|refusal| ApiError::with_status(StatusCode::TOO_MANY_REQUESTS, refusal))?;
-        let limits = self.bramble.state().run_limits();
+        let limits = check.map_or_else(|| self.bramble.state().run_limits(), |_| observe::NODE_LIMITS);
+        let check = check.cloned().map(Box::new);
         let started = self
-            .relay(key.clone(), Operation::Start { replica, run, limits }, &[])
+            .relay(
+                key.clone(),
+                Operation::Start {
+                    replica,
+                    run,
+                    limits,
+                    check,
+                },
+                &[],
+            )
             .await;
         started.inspect_err(|_| self.active().release(&key))?;
         let node = self.bramble.state().node_name(node);

@@ -13,6 +13,7 @@ mod exclusions;
 mod helpers;
 mod packages;
 mod people;
+mod progress;
 mod settings;
 mod shares;
 mod states;

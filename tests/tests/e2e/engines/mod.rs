@@ -2,6 +2,7 @@
 
 mod call_limits;
 mod callbacks;
+mod checks;
 mod console;
 pub(crate) mod contract;
 mod demo_command;

@@ -1,0 +1,86 @@
+//! The results of a task's checks, and pupils' progress.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Timestamp,
+    runs::{RunError, RunOutcome},
+};
+
+/// A request to run a task's checks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct NewCheck {
+    /// Whether to check the model answer instead of the saved code. Only a task itself has one.
+    pub answer: bool,
+}
+
+/// The results of all of a task's checks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CheckResults {
+    /// The number of checks that passed.
+    pub passed: usize,
+    /// The number of checks.
+    pub total: usize,
+    /// Each check, in the task's order.
+    pub checks: Vec<CheckResult>,
+}
+
+/// The result of one check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct CheckResult {
+    /// The check's name.
+    pub name: String,
+    /// Whether it passed.
+    pub passed: bool,
+    /// The lines that the program was given.
+    pub input: String,
+    /// The expected output, if the check has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected: Option<String>,
+    /// What the program printed, without prompts, trailing spaces and trailing blank lines.
+    pub actual: String,
+    /// The program's error, or the assertion that failed. A difference in the output has none.
+    #[serde(flatten)]
+    pub error: Option<RunError>,
+}
+
+/// The latest results of a pupil's function.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Progress {
+    /// When a result last changed, in milliseconds since 1970. It is missing if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<u64>")]
+    pub at: Option<Timestamp>,
+    /// The pupil's last run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_run: Option<LastRun>,
+    /// The last score.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checks: Option<Score>,
+}
+
+/// The last run that a pupil started and did not stop.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LastRun {
+    /// When this code first had this outcome, in milliseconds since 1970.
+    #[schemars(with = "u64")]
+    pub at: Timestamp,
+    /// How it ended.
+    #[serde(flatten)]
+    pub outcome: RunOutcome,
+    /// Whether the code has changed since.
+    pub outdated: bool,
+}
+
+/// How many of a task's checks passed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Score {
+    /// The number of checks that passed.
+    pub passed: usize,
+    /// The number of checks.
+    pub total: usize,
+    /// Whether the code or the checks have changed since.
+    pub outdated: bool,
+}

@@ -1,0 +1,165 @@
+//! How a program ended. Programs and browsers supply these texts, so their size is limited.
+
+use std::collections::HashMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{Message, MessageId, message, message::Argument};
+
+/// The most characters of an error, and the most bytes of its message id and of its file's name.
+const MAX_ERROR_CHARS: usize = 400;
+const MAX_ID_BYTES: usize = 1024;
+const MAX_FILE_BYTES: usize = 200;
+
+/// The outcome of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RunOutcome {
+    /// Whether the program ended without an error.
+    pub ok: bool,
+    /// Its error.
+    #[serde(flatten)]
+    pub error: Option<RunError>,
+}
+
+impl From<Option<RunError>> for RunOutcome {
+    fn from(error: Option<RunError>) -> Self {
+        let ok = error.is_none();
+        Self { ok, error }
+    }
+}
+
+/// A program's error.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RunError {
+    /// The explanation, in one line.
+    pub error: String,
+    /// The message id of `error`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_i18n: Option<MessageId>,
+    /// The file in which it occurred.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
+    /// The line in that file, counting from 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub line: Option<u32>,
+}
+
+impl From<Message> for RunError {
+    fn from(message: Message) -> Self {
+        let (error, error_i18n) = message.into_parts();
+        Self {
+            error,
+            error_i18n,
+            ..Self::default()
+        }
+    }
+}
+
+/// The event with which a runtime explains an uncaught error. It has the headers and body of a failed call.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct FailureEvent {
+    /// The headers, with their names in lower case.
+    pub headers: HashMap<String, String>,
+    /// The explanation, which starts with the file and line if they are known.
+    pub body: String,
+}
+
+impl RunError {
+    /// The exit code of a program that was killed.
+    pub const KILLED: u16 = 137;
+
+    /// Returns the error of a program that exited with `code`, unless it succeeded.
+    pub fn of_exit(code: u16, failure: Option<&FailureEvent>) -> Option<Self> {
+        match (code, failure) {
+            (0, _) => None,
+            (Self::KILLED, _) => Some(super::killed().into()),
+            (_, Some(failure)) => Some(Self::explained(failure)),
+            (_, None) => {
+                Some(message!("runs.exit-code", "the program exited with status {code}", code).into())
+            }
+        }
+    }
+
+    fn explained(FailureEvent { headers, body }: &FailureEvent) -> Self {
+        let place = headers.get("x-function-error");
+        let place = place.and_then(|place| place.rsplit_once(':'));
+        let rest = place.and_then(|(file, line)| body.strip_prefix(&format!("{file}, line {line}: ")));
+        let id = headers.get("x-function-error-i18n");
+        let error = Self {
+            error: rest.unwrap_or(body).to_owned(),
+            error_i18n: id.and_then(|id| MessageId::from_header(id.as_bytes())),
+            file: place.map(|(file, _)| file.to_owned()),
+            line: place.and_then(|(_, line)| line.parse().ok()),
+        };
+        error.shortened()
+    }
+
+    /// Reduces the error to one short line. A message id that is large or nested is dropped.
+    #[must_use]
+    pub fn shortened(self) -> Self {
+        let line = self.error.trim().lines().next().unwrap_or_default();
+        let line: String = line.chars().take(MAX_ERROR_CHARS).collect();
+        let is_small = |id: &MessageId| {
+            id.args.values().all(|value| matches!(value, Argument::Text(_)))
+                && id.to_header().is_some_and(|json| json.len() <= MAX_ID_BYTES)
+        };
+        Self {
+            error: line.replace(char::is_control, " "),
+            error_i18n: self.error_i18n.filter(is_small),
+            file: self.file.filter(|file| file.len() <= MAX_FILE_BYTES),
+            line: self.line,
+        }
+    }
+
+    /// Turns an explanation into a sentence. A language's own error, which has no id, stays as it is.
+    #[must_use]
+    pub fn sentence(self) -> Self {
+        if self.error_i18n.is_none() {
+            return self;
+        }
+        let message = Message::from_parts(self.error, self.error_i18n);
+        let (error, error_i18n) = message.sentence().into_parts();
+        Self {
+            error,
+            error_i18n,
+            ..self
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failure(id: &str, body: &str) -> FailureEvent {
+        let headers = [("x-function-error", "dice.py:3"), ("x-function-error-i18n", id)];
+        FailureEvent {
+            headers: headers.map(|(name, value)| (name.into(), value.into())).into(),
+            body: body.to_owned(),
+        }
+    }
+
+    #[test]
+    fn an_error_is_separated_from_its_file_and_line() {
+        let event = failure(r#"{"id": "python.memory"}"#, "dice.py, line 3: no memory.\n");
+        assert_eq!(RunError::of_exit(0, Some(&event)), None);
+        let error = RunError::of_exit(1, Some(&event)).unwrap();
+        assert_eq!((error.file.as_deref(), error.line), (Some("dice.py"), Some(3)));
+        assert_eq!(error.error_i18n.as_ref().unwrap().id, "python.memory");
+        assert_eq!(error.sentence().error, "No memory.");
+    }
+
+    #[test]
+    fn a_program_cannot_make_its_error_large() {
+        let long = "ü".repeat(5000);
+        for id in [
+            format!(r#"{{"id": "{long}"}}"#),
+            r#"{"id": "a", "args": {"b": {"id": "c"}}}"#.to_owned(),
+        ] {
+            let error = RunError::of_exit(1, Some(&failure(&id, &long))).unwrap();
+            assert_eq!(error.error.chars().count(), MAX_ERROR_CHARS);
+            assert_eq!(error.error_i18n, None);
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Decides what a check runs, and whether it has passed (docs/teaching/tasks.md).
+//!
+//! A check is a console run. The expected output stays on the controller. Assertions run inside the program's process,
+//! so they count only if the runtime returns their random proof.
+
+#[cfg(test)]
+mod tests;
+
+use api::{
+    message,
+    progress::CheckResult,
+    runs::{Assertions, CheckRun, FailureEvent, RunError},
+    tasks::Check,
+};
+use serde::Deserialize;
+
+/// The size limit for a program's output.
+const MAX_OUTPUT_BYTES: usize = 64 << 10;
+
+/// How much of the output is shown once it has exceeded that limit.
+const EXCERPT_BYTES: usize = 1 << 10;
+
+/// The exit code of a Python program that has used up its processor time.
+const OUT_OF_TIME: u16 = 124;
+
+/// The number of checks that may run out of time before the rest are skipped.
+pub const MAX_TIMEOUTS: usize = 2;
+
+/// Returns the run for `check`. `replacement` has the handler's name and the model answer.
+pub fn prepare(check: &Check, replacement: Option<(String, String)>, proof: String) -> CheckRun {
+    let mut input = check.input.clone();
+    if !input.is_empty() && !input.ends_with('\n') {
+        input.push('\n');
+    }
+    CheckRun {
+        input,
+        assertions: check.python.clone().map(|python| Assertions { python, proof }),
+        replacement,
+    }
+}
+
+/// What a program did during a check.
+#[derive(Clone, Debug, Default)]
+pub struct Observation {
+    /// The start of its standard output.
+    pub output: Vec<u8>,
+    /// The explanation of its error, or of an assertion that failed.
+    pub failure: Option<FailureEvent>,
+    /// The proof that it returned.
+    pub proof: Option<String>,
+    /// Its exit code.
+    pub code: u16,
+    /// Whether it was stopped at the time limit.
+    pub is_overdue: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+enum Event {
+    Failure(FailureEvent),
+    Checked { proof: String },
+}
+
+impl Observation {
+    /// Adds output. Anything beyond the limit is discarded.
+    pub fn add_output(&mut self, bytes: &[u8]) {
+        let room = (MAX_OUTPUT_BYTES + 1).saturating_sub(self.output.len());
+        self.output.extend(bytes.iter().take(room));
+    }
+
+    /// Adds an event. Pictures and other events of the console are ignored.
+    pub fn add_event(&mut self, json: &[u8]) {
+        match serde_json::from_slice(json) {
+            Ok(Event::Failure(failure)) => self.failure = Some(failure),
+            Ok(Event::Checked { proof }) => self.proof = Some(proof),
+            Err(_) => {}
+        }
+    }
+
+    /// Whether the program has printed more than a check allows.
+    pub fn has_too_much_output(&self) -> bool {
+        self.output.len() > MAX_OUTPUT_BYTES
+    }
+
+    /// Whether the program ran out of time.
+    pub fn has_timed_out(&self) -> bool {
+        self.is_overdue || self.code == OUT_OF_TIME
+    }
+
+    fn error(&self, run: &CheckRun) -> Option<RunError> {
+        let proof = run.assertions.as_ref().map(|assertions| &assertions.proof);
+        let problem = if self.has_too_much_output() {
+            message!(
+                "checks.too-much-output",
+                "the program printed too much and was stopped; look for a loop that never ends"
+            )
+        } else if self.is_overdue {
+            message!(
+                "checks.too-slow",
+                "the program took too long and was stopped; look for a loop that never ends"
+            )
+        } else if self.code == 0 && proof.is_some() && proof != self.proof.as_ref() {
+            message!(
+                "checks.unfinished",
+                "the program ended before the check could test it; use Python, and let the program run to its last line"
+            )
+        } else {
+            return RunError::of_exit(self.code, self.failure.as_ref());
+        };
+        Some(problem.into())
+    }
+}
+
+/// Removes the differences that do not count: line endings, trailing spaces and trailing blank lines.
+fn normalise(output: &str) -> String {
+    let lines: Vec<&str> = output.trim_end().lines().map(str::trim_end).collect();
+    lines.join("\n")
+}
+
+fn result(check: &Check, actual: String, error: Option<RunError>) -> CheckResult {
+    let expected = check.output.as_deref().map(normalise);
+    CheckResult {
+        name: check.name.clone(),
+        passed: error.is_none() && expected.as_ref().is_none_or(|expected| *expected == actual),
+        input: check.input.clone(),
+        expected,
+        actual,
+        error: error.map(RunError::sentence),
+    }
+}
+
+/// Returns the result of `check`, given its `run` and what the program did.
+pub fn judge(check: &Check, run: &CheckRun, observation: &Observation) -> CheckResult {
+    let mut output = observation.output.as_slice();
+    if observation.has_too_much_output() {
+        output = &output[..EXCERPT_BYTES];
+    }
+    let actual = normalise(&String::from_utf8_lossy(output));
+    result(check, actual, observation.error(run))
+}
+
+/// Returns the result of a check that was not run, because [`MAX_TIMEOUTS`] earlier ones ran out of time.
+pub fn skip(check: &Check) -> CheckResult {
+    let reason = message!(
+        "checks.skipped",
+        "this check was skipped because the program took too long in earlier checks"
+    );
+    result(check, String::new(), Some(reason.into()))
+}

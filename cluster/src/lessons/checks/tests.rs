@@ -1,0 +1,90 @@
+use super::*;
+
+fn expecting(output: &str) -> Check {
+    Check {
+        output: Some(output.to_owned()),
+        ..Check::default()
+    }
+}
+
+fn printing(output: &str) -> Observation {
+    let mut observation = Observation::default();
+    observation.add_output(output.as_bytes());
+    observation
+}
+
+fn judged(check: &Check, observation: &Observation) -> CheckResult {
+    judge(check, &prepare(check, None, "secret".to_owned()), observation)
+}
+
+#[test]
+fn only_line_endings_and_trailing_white_space_are_ignored() {
+    let check = expecting("Hello, Ada! \r\n\r\n  Bye\n");
+    for (output, passes) in [
+        ("Hello, Ada!\n\n  Bye", true),
+        ("Hello, Ada!\t \r\n \r\n  Bye \n\n\n", true),
+        ("hello, Ada!\n\n  Bye", false),
+        ("Hello, Ada!\n  Bye", false),
+        ("Hello, Ada!\n\nBye", false),
+        ("\nHello, Ada!\n\n  Bye", false),
+        ("", false),
+    ] {
+        let result = judged(&check, &printing(output));
+        assert_eq!((result.passed, result.error), (passes, None), "{output:?}");
+    }
+}
+
+#[test]
+fn the_replica_gets_whole_lines_of_input_but_not_the_expected_output() {
+    let check = Check {
+        input: "Ada".to_owned(),
+        ..expecting("Hello")
+    };
+    let json = serde_json::to_string(&prepare(&check, None, "secret".to_owned())).unwrap();
+    assert_eq!(json, r#"{"input":"Ada\n"}"#);
+}
+
+#[test]
+fn the_right_output_does_not_excuse_a_crash_or_a_timeout() {
+    for (code, is_overdue, words) in [
+        (1, false, "status 1"),
+        (137, false, "memory"),
+        (0, true, "too long"),
+    ] {
+        let observation = Observation {
+            code,
+            is_overdue,
+            ..printing("42")
+        };
+        let result = judged(&expecting("42"), &observation);
+        assert!(!result.passed && result.error.unwrap().error.contains(words));
+    }
+}
+
+#[test]
+fn assertions_pass_only_with_their_own_proof() {
+    let check = Check {
+        python: Some("assert True".to_owned()),
+        ..Check::default()
+    };
+    for (event, passes) in [
+        ("", false),
+        (r#"{"type": "checked"}"#, false),
+        (r#"{"type": "checked", "proof": "guess"}"#, false),
+        (r#"{"type": "checked", "proof": "secret"}"#, true),
+    ] {
+        let mut observation = printing("secret");
+        observation.add_event(event.as_bytes());
+        assert_eq!(judged(&check, &observation).passed, passes, "{event}");
+    }
+}
+
+#[test]
+fn endless_output_is_cut_short() {
+    let mut observation = printing("42");
+    for _ in 0..3 {
+        observation.add_output(&vec![b'\n'; MAX_OUTPUT_BYTES]);
+    }
+    assert_eq!(observation.output.len(), MAX_OUTPUT_BYTES + 1);
+    assert!(!judged(&expecting("42"), &observation).passed);
+}

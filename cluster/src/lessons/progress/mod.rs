@@ -1,0 +1,212 @@
+//! The latest results of pupils' programs.
+//!
+//! The leader collects results in [`UnsavedProgress`], where the teacher sees them at once, and stores them in batches.
+
+mod action;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use api::{
+    FunctionName, Timestamp, progress as view,
+    runs::{RunError, RunOutcome},
+    source::Source,
+    tasks::CHECKS_FILE,
+};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+pub use action::ProgressAction;
+
+use crate::state::State;
+
+/// The most functions in one batch.
+const MAX_BATCH: usize = 400;
+
+/// The latest results of one function.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// When a result last changed.
+    pub at: Timestamp,
+    /// The pupil's last run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_run: Option<LastRun>,
+    /// The last score.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub score: Option<Score>,
+}
+
+/// The last run that a pupil started and did not stop.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastRun {
+    /// When this code first had this outcome.
+    pub at: Timestamp,
+    /// How it ended.
+    pub outcome: RunOutcome,
+    /// Identifies the code.
+    pub code: Fingerprint,
+}
+
+/// How many of a task's checks passed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Score {
+    /// The number of checks that passed.
+    pub passed: usize,
+    /// The number of checks.
+    pub total: usize,
+    /// Identifies the code and the checks.
+    pub subject: Fingerprint,
+}
+
+/// A short hash. Unlike a version number, it survives a restore, and matches again after a change is undone.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Fingerprint(u32);
+
+impl Fingerprint {
+    fn of(source: &Source, checks: &str) -> Self {
+        let mut hash = Sha256::new();
+        let texts = source.files.iter().flat_map(|(name, text)| [name, text]);
+        for text in texts.map(String::as_str).chain([checks]) {
+            hash.update(text);
+            hash.update([0]);
+        }
+        let hash = hash.finalize();
+        Self(u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
+    }
+
+    fn of_code(state: &State, name: &FunctionName) -> Option<Self> {
+        Some(Self::of(&state.function(name)?.source.as_ref()?.source, ""))
+    }
+
+    /// Returns the fingerprint of a function's code together with its task's checks.
+    pub fn of_code_and_checks(state: &State, name: &FunctionName) -> Option<Self> {
+        let checks = state.task_of(name)?.source.source.files.get(CHECKS_FILE)?;
+        Some(Self::of(&state.function(name)?.source.as_ref()?.source, checks))
+    }
+}
+
+/// The results that the leader has not stored yet. There is at most one entry for each function of a pupil.
+#[derive(Clone, Debug, Default)]
+pub struct UnsavedProgress(BTreeMap<FunctionName, Entry>);
+
+#[derive(Clone, Debug)]
+struct Entry {
+    /// When the function was created. A later function with the same name does not inherit its results.
+    created: Timestamp,
+    progress: Progress,
+}
+
+impl Entry {
+    fn is_current(&self, state: &State, name: &FunctionName) -> bool {
+        let created = state.function(name).map(|function| function.created);
+        created == Some(self.created) && state.pupil(name.namespace()).is_some()
+    }
+}
+
+fn stored<'a>(state: &'a State, name: &FunctionName) -> Option<&'a Progress> {
+    state
+        .pupil(name.namespace())?
+        .progress
+        .get(name.name())
+        .map(AsRef::as_ref)
+}
+
+impl UnsavedProgress {
+    /// Records the outcome of a run, if `user` is the pupil who owns the function.
+    pub fn record_run(
+        &mut self,
+        state: &State,
+        user: &str,
+        name: &FunctionName,
+        outcome: RunOutcome,
+        at: Timestamp,
+    ) {
+        let Some(code) = Fingerprint::of_code(state, name).filter(|_| user == name.namespace()) else {
+            return;
+        };
+        let error = outcome.error.filter(|_| !outcome.ok);
+        let outcome = RunOutcome {
+            ok: outcome.ok,
+            error: error.map(RunError::shortened),
+        };
+        let mut progress = self.latest(state, name).cloned().unwrap_or_default();
+        let is_same = |last: &LastRun| last.outcome == outcome && last.code == code;
+        if !progress.last_run.as_ref().is_some_and(is_same) {
+            progress.last_run = Some(LastRun { at, outcome, code });
+            self.insert(state, name, Progress { at, ..progress });
+        }
+    }
+
+    /// Records a score, if the function belongs to a pupil.
+    pub fn record_score(&mut self, state: &State, name: &FunctionName, score: Score, at: Timestamp) {
+        let mut progress = self.latest(state, name).cloned().unwrap_or_default();
+        if progress.score.replace(score) != Some(score) {
+            self.insert(state, name, Progress { at, ..progress });
+        }
+    }
+
+    fn insert(&mut self, state: &State, name: &FunctionName, progress: Progress) {
+        if let (Some(function), Some(_)) = (state.function(name), state.pupil(name.namespace())) {
+            let created = function.created;
+            self.0.insert(name.clone(), Entry { created, progress });
+        }
+    }
+
+    fn latest<'a>(&'a self, state: &'a State, name: &FunctionName) -> Option<&'a Progress> {
+        let entry = self.0.get(name).filter(|entry| entry.is_current(state, name));
+        entry.map(|entry| &entry.progress).or_else(|| stored(state, name))
+    }
+
+    /// Forgets the results that `state` already has or no longer needs, and returns the action that stores the rest.
+    pub fn batch(&mut self, state: &State) -> Option<ProgressAction> {
+        self.0.retain(|name, entry| {
+            entry.is_current(state, name) && stored(state, name) != Some(&entry.progress)
+        });
+        let entries = self.0.iter().take(MAX_BATCH);
+        let functions = entries.map(|(name, entry)| (name.clone(), entry.progress.clone()));
+        (!self.0.is_empty()).then(|| ProgressAction::RecordProgress {
+            functions: functions.collect(),
+        })
+    }
+
+    /// Returns a function's latest results, whether or not they have been stored.
+    pub fn of_function(&self, state: &State, name: &FunctionName) -> Option<view::Progress> {
+        let progress = self.latest(state, name)?;
+        let last_run = progress.last_run.as_ref().map(|run| view::LastRun {
+            at: run.at,
+            outcome: RunOutcome {
+                ok: run.outcome.ok,
+                error: run.outcome.error.clone().map(RunError::sentence),
+            },
+            outdated: Fingerprint::of_code(state, name) != Some(run.code),
+        });
+        let checks = progress.score.map(|score| view::Score {
+            passed: score.passed,
+            total: score.total,
+            outdated: Fingerprint::of_code_and_checks(state, name) != Some(score.subject),
+        });
+        Some(view::Progress {
+            at: Some(progress.at),
+            last_run,
+            checks,
+        })
+    }
+
+    /// Returns the latest results of a class, by namespace and then by the function's short name.
+    pub fn of_class(&self, state: &State, code: &str) -> BTreeMap<String, BTreeMap<String, view::Progress>> {
+        let pupils = state.pupils(code);
+        let mut class: BTreeMap<_, _> = pupils
+            .map(|(namespace, _)| (namespace.to_owned(), BTreeMap::new()))
+            .collect();
+        for name in state.functions().keys() {
+            if let Some(functions) = class.get_mut(name.namespace())
+                && let Some(progress) = self.of_function(state, name)
+            {
+                functions.insert(name.name().to_owned(), progress);
+            }
+        }
+        class
+    }
+}

@@ -1,0 +1,63 @@
+//! Writes pupils' results to the cards in batches. `cluster::lessons::progress` decides what a batch contains.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use cluster::{lessons::progress::UnsavedProgress, state::versions::Release};
+use tokio_util::sync::CancellationToken;
+
+use super::{Bramble, LeaderTask, run_while_leading};
+
+/// The results that this controller has accepted. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ProgressBuffer {
+    unsaved: Arc<Mutex<UnsavedProgress>>,
+    /// Held while writing, so that an older batch never overtakes a newer one.
+    writing: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Bramble {
+    /// Locks the results that are not written yet. Hold the guard briefly, and never across an `await`.
+    pub(crate) fn unsaved_progress(&self) -> MutexGuard<'_, UnsavedProgress> {
+        self.progress
+            .unsaved
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Writes any new results now. Those that cannot be written wait for the next batch.
+    pub(crate) async fn flush_progress(&self) {
+        let _writing = self.progress.writing.lock().await;
+        let batch = self.unsaved_progress().batch(&self.state());
+        if let Some(batch) = batch
+            && self.is_followed()
+            && self.all_controllers_have(Release::V0_8)
+        {
+            self.propose_and_log(batch.into()).await;
+        }
+    }
+}
+
+struct Writer<'a>(&'a Bramble);
+
+impl LeaderTask for Writer<'_> {
+    /// Each batch costs one sync of every controller's card.
+    const INTERVAL: Duration = Duration::from_secs(5);
+
+    async fn pass(&mut self) -> Option<Duration> {
+        self.0.flush_progress().await;
+        None
+    }
+
+    fn reset(&mut self) {
+        *self.0.unsaved_progress() = UnsavedProgress::default();
+    }
+}
+
+/// Writes batches until `stop` is cancelled, and then the last one.
+pub(super) async fn run(bramble: &Bramble, stop: &CancellationToken) {
+    run_while_leading(bramble, stop, Writer(bramble)).await;
+    bramble.flush_progress().await;
+}

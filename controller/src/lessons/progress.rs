@@ -1,0 +1,107 @@
+//! The routes for pupils' results. [`crate::leader`] writes them in batches.
+
+use std::collections::BTreeMap;
+
+use api::{FunctionName, message, progress::Progress, runs::RunOutcome};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, State},
+};
+use cluster::access::{
+    permissions::Permission::{ChangeFunctions, Teach, ViewFunctions},
+    visibility::looks_after,
+};
+use http::StatusCode;
+
+use super::{Lessons, http::no_such_lesson};
+use crate::{
+    http::{ApiError, Route, SignedIn, Tag, V1Error, get, put, read_json},
+    leader::Bramble,
+};
+
+/// The size limit for the report of a run.
+const MAX_REPORT_BYTES: usize = 16 << 10;
+
+/// Returns the routes for pupils' results.
+pub(super) fn routes() -> Vec<Route<Lessons>> {
+    vec![
+        get("/api/v1/lessons/{code}/progress", Teach, of_class)
+            .doc(Tag::Lessons, "Get the results of a class"),
+        get(
+            "/api/v1/functions/{namespace}/{name}/progress",
+            ViewFunctions,
+            of_function,
+        )
+        .doc(Tag::Lessons, "Get the results of a pupil's function"),
+        put(
+            "/api/v1/functions/{namespace}/{name}/progress/last-run",
+            ChangeFunctions,
+            report_run,
+        )
+        .max_body(MAX_REPORT_BYTES)
+        .doc(
+            Tag::Lessons,
+            "Report how a pupil's own call to their function ended",
+        )
+        .describe(|op| op.json_body::<RunOutcome>()),
+    ]
+}
+
+async fn of_class(
+    State(bramble): State<Bramble>,
+    Path(code): Path<String>,
+) -> Result<Json<BTreeMap<String, BTreeMap<String, Progress>>>, V1Error> {
+    // The state is read second, so that it has any results that have just left the memory.
+    let unsaved = bramble.unsaved_progress().clone();
+    let state = bramble.state();
+    if !state.lessons().contains_key(&code) {
+        return Err(no_such_lesson().into());
+    }
+    Ok(Json(unsaved.of_class(&state, &code)))
+}
+
+/// Returns the function's name, if `user` may see its results. Classmates never may.
+fn own_function(
+    state: &cluster::State,
+    user: &str,
+    (namespace, name): &(String, String),
+) -> Result<FunctionName, ApiError> {
+    if !looks_after(state, user, namespace) {
+        return Err(ApiError::forbidden(message!(
+            "checks.results-private",
+            "only the pupil and the teacher can see these results"
+        )));
+    }
+    let function = FunctionName::new(name, namespace).ok();
+    let function = function.filter(|function| state.function(function).is_some());
+    function.ok_or_else(|| crate::runs::no_script(name, namespace))
+}
+
+async fn of_function(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(path): Path<(String, String)>,
+) -> Result<Json<Progress>, V1Error> {
+    let unsaved = bramble.unsaved_progress().clone();
+    let state = bramble.state();
+    let name = own_function(&state, &user, &path)?;
+    Ok(Json(unsaved.of_function(&state, &name).unwrap_or_default()))
+}
+
+async fn report_run(
+    State(bramble): State<Bramble>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path(path): Path<(String, String)>,
+    body: Bytes,
+) -> Result<StatusCode, V1Error> {
+    if !bramble.is_leader() {
+        return Err(ApiError::from(raft::ProposeError::NoLeader).into());
+    }
+    let (state, at) = (bramble.state(), bramble.clock.wall());
+    let (name, outcome) = (own_function(&state, &user, &path)?, read_json(&body)?);
+    bramble
+        .unsaved_progress()
+        .record_run(&state, &user, &name, outcome, at);
+    Ok(StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,157 @@
+//! Runs a task's checks, one after another. `cluster::lessons::checks` judges them.
+
+use std::time::Duration;
+
+use api::{
+    FunctionName, message,
+    progress::{CheckResults, NewCheck},
+    runs::{CheckRun, MAX_REQUEST_BYTES},
+    tasks::{self, Check},
+};
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, State},
+};
+use cluster::{
+    access::permissions::Permission::ChangeFunctions,
+    lessons::{
+        checks::{MAX_TIMEOUTS, judge, prepare, skip},
+        progress::{Fingerprint, Score},
+    },
+    runs::check_access,
+};
+use tokio::time::Instant;
+
+use super::Runs;
+use crate::http::{ApiError, Route, SignedIn, Tag, V1Error, post, read_json};
+
+/// The time after which a request starts no more checks.
+const PATIENCE: Duration = Duration::from_secs(180);
+
+pub(super) fn routes() -> Vec<Route<Runs>> {
+    let route = post(
+        "/api/v1/functions/{namespace}/{name}/check",
+        ChangeFunctions,
+        check,
+    )
+    .doc(Tag::Lessons, "Run a task's checks")
+    .describe(|op| op.json_body::<NewCheck>().optional_body());
+    vec![route]
+}
+
+fn no_task() -> ApiError {
+    ApiError::not_found(message!(
+        "checks.no-task",
+        "this function has no checks, because it is neither a task nor a copy of a task that is handed out"
+    ))
+}
+
+/// The runs that a request needs, and what they test.
+struct Plan {
+    checks: Vec<(Check, CheckRun)>,
+    subject: Option<Fingerprint>,
+}
+
+fn plan(state: &cluster::State, user: &str, name: &FunctionName, answer: bool) -> Result<Plan, ApiError> {
+    check_access(state, user, name).map_err(ApiError::forbidden)?;
+    let task = state.task_of(name).ok_or_else(no_task)?;
+    let source = &task.source.source;
+    let model = tasks::answer(source).filter(|_| answer && task.name == name);
+    if answer && model.is_none() {
+        return Err(ApiError::bad_request(message!(
+            "checks.no-answer",
+            "this function has no model answer to check; only the teacher's own task can have one"
+        )));
+    }
+    let mut checks = Vec::new();
+    for check in tasks::checks(source).map_err(ApiError::conflict)? {
+        let replacement = model.map(|text| (source.runtime.handler().to_owned(), text.to_owned()));
+        let run = prepare(&check, replacement, proof()?);
+        if serde_json::to_vec(&run).is_ok_and(|json| json.len() > MAX_REQUEST_BYTES) {
+            return Err(ApiError::conflict(message!(
+                "checks.too-large",
+                "the check “{name}” and the model answer are larger than {limit} KiB together; shorten them",
+                name = check.name,
+                limit = MAX_REQUEST_BYTES >> 10
+            )));
+        }
+        checks.push((check, run));
+    }
+    let subject = Fingerprint::of_code_and_checks(state, name);
+    Ok(Plan { checks, subject })
+}
+
+fn proof() -> Result<String, ApiError> {
+    let number = getrandom::u64().map_err(|error| ApiError::unavailable(error.to_string()))?;
+    Ok(format!("{number:016x}"))
+}
+
+async fn check(
+    State(runs): State<Runs>,
+    Extension(SignedIn { user }): Extension<SignedIn>,
+    Path((namespace, name)): Path<(String, String)>,
+    body: Bytes,
+) -> Result<Json<CheckResults>, V1Error> {
+    let name = FunctionName::new(&name, &namespace).map_err(|_| no_task())?;
+    let NewCheck { answer } = if body.is_empty() {
+        NewCheck::default()
+    } else {
+        read_json(&body)?
+    };
+    let plan = plan(&runs.bramble.state(), &user, &name, answer)?;
+    // If the client disconnects, the current run is still ended and the score still counts.
+    let work = tokio::spawn(async move { runs.run_checks(&user, &name, plan).await });
+    Ok(Json(work.await.map_err(|_| too_busy())??))
+}
+
+fn too_busy() -> ApiError {
+    ApiError::unavailable(message!(
+        "checks.too-busy",
+        "the checks could not be finished in time; try again when the Pis are less busy"
+    ))
+}
+
+impl Runs {
+    async fn run_checks(
+        &self,
+        user: &str,
+        name: &FunctionName,
+        plan: Plan,
+    ) -> Result<CheckResults, ApiError> {
+        let (began, mut timeouts, mut checks) = (Instant::now(), 0, Vec::new());
+        for (check, run) in &plan.checks {
+            if timeouts >= MAX_TIMEOUTS {
+                checks.push(skip(check));
+                continue;
+            }
+            if began.elapsed() > PATIENCE {
+                return Err(too_busy());
+            }
+            let observation = Box::pin(self.observe(user, name, run)).await?;
+            timeouts += usize::from(observation.has_timed_out());
+            checks.push(judge(check, run, &observation));
+        }
+        let (passed, total) = (checks.iter().filter(|check| check.passed).count(), checks.len());
+        if let Some(subject) = plan.subject.filter(|_| total > 0) {
+            // Only the leader can store the score.
+            if !self.bramble.is_leader() {
+                return Err(raft::ProposeError::NoLeader.into());
+            }
+            let (state, at) = (self.bramble.state(), self.bramble.clock.wall());
+            let score = Score {
+                passed,
+                total,
+                subject,
+            };
+            self.bramble
+                .unsaved_progress()
+                .record_score(&state, name, score, at);
+        }
+        Ok(CheckResults {
+            passed,
+            total,
+            checks,
+        })
+    }
+}

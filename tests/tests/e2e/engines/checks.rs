@@ -1,0 +1,141 @@
+//! A task's checks and a pupil's progress, with real runs.
+
+use serde_json::{Value, json};
+use tests::{
+    classroom::{change, python},
+    console::Console,
+    demo::{Client, Demo, PATIENCE},
+};
+
+const TASK: &str = "/api/v1/functions/openfaas-fn/greet";
+const COPY: &str = "/api/v1/functions/ada/greet";
+
+const CHECKS: &str = r#"
+[[check]]
+name = "Greets Ada"
+input = "Ada"
+output = "Hello, Ada!"
+
+[[check]]
+name = "double(2) is 4"
+input = "Ben"
+python = "assert double(2) == 4"
+"#;
+
+const GREETING: &str = "name = input('Name? ')\nprint(f'Hello, {name}! ')\n";
+const DOUBLE: &str = "def double(n):\n    return 2 * n\n";
+
+fn save(client: &Client, function: &str, file: &str, text: &str) {
+    let path = format!("{function}/source");
+    let mut files = client.get(&path).json()["files"].take();
+    files[file] = text.into();
+    change(client, "PUT", &path, &json!({"files": files}));
+}
+
+fn check(client: &Client, function: &str, request: &Value) -> Value {
+    let client = client.clone().patient(3 * PATIENCE);
+    let response = client.post_json(&format!("{function}/check"), request);
+    assert_eq!(response.status, 200, "{}", response.text());
+    response.json()
+}
+
+/// Hands out the task, and returns the class's path and Ada's client.
+fn class(demo: &Demo) -> (String, Client) {
+    let mut task = python("greet", "openfaas-fn", "print('Hello')");
+    task["annotations"] = json!({"bramble.task": "true"});
+    let files = &mut task["source"]["files"];
+    files["README.md"] = "# Greet".into();
+    files["teacher/checks.toml"] = CHECKS.into();
+    files["teacher/answer.py"] = format!("{GREETING}{DOUBLE}").into();
+    change(&demo.client(), "POST", "/system/functions", &task);
+    let (class, _) = demo.open_lesson(0);
+    let join = json!({"code": class.rsplit('/').next(), "name": "Ada"});
+    let joined = Client::new(&demo.portal).post_json("/api/v1/join", &join);
+    let cookies = joined.headers.get_all("set-cookie").iter();
+    let cookies: Vec<_> = cookies
+        .filter_map(|cookie| cookie.to_str().unwrap().split(';').next())
+        .collect();
+    let ada = Client::new(&demo.portal)
+        .with("cookie", &cookies.join("; "))
+        .with("sec-fetch-site", "same-origin");
+    let copy = json!({"function": "greet.openfaas-fn"});
+    change(&demo.client(), "POST", &format!("{class}/copy"), &copy);
+    (class, ada)
+}
+
+#[test]
+fn checks_judge_real_runs_and_the_teacher_sees_the_results_after_a_restart() {
+    let data = tempfile::tempdir().unwrap();
+    let start = || Demo::builder().nodes(1).data(data.path()).start();
+    let demo = start();
+    let (teacher, (class, ada)) = (demo.client(), class(&demo));
+
+    assert_eq!(check(&teacher, TASK, &json!({"answer": true}))["passed"], 2);
+    let starter = check(&teacher, TASK, &json!({}));
+    let expected = json!({"name": "Greets Ada", "passed": false, "input": "Ada", "expected": "Hello, Ada!", "actual": "Hello"});
+    assert_eq!(
+        (&starter["passed"], &starter["checks"][0]),
+        (&json!(0), &expected)
+    );
+    for (function, status) in [(TASK, 403), (COPY, 400)] {
+        let response = ada.post_json(&format!("{function}/check"), &json!({"answer": true}));
+        assert_eq!(response.status, status);
+    }
+
+    for (ending, passed, words) in [
+        ("import os; os._exit(0)", 1, "ended before the check"),
+        ("exit()", 1, "needs `double`"),
+        ("double = abs", 1, "`double(2)` should be `4`, but it is `2`."),
+        (&format!("{DOUBLE}1 / 0"), 0, "divided by zero"),
+        ("input(); input()", 0, "more input"),
+        ("while True: print('x' * 999)", 0, "printed too much"),
+        (
+            &format!("{DOUBLE}open('note.txt', 'x').write('once')\nexit()"),
+            2,
+            "",
+        ),
+    ] {
+        save(&ada, COPY, "handler.py", &format!("{GREETING}{ending}"));
+        let results = check(&ada, COPY, &json!({}));
+        let error = results["checks"][1]["error"].as_str().unwrap_or_default();
+        assert!(results["passed"] == passed && error.contains(words), "{results}");
+    }
+    let progress = |teacher: &Client| teacher.get(&format!("{class}/progress")).json()["ada"]["greet"].take();
+    let shown = progress(&teacher);
+    assert_eq!(
+        shown["checks"],
+        json!({"passed": 2, "total": 2, "outdated": false})
+    );
+    assert_eq!(shown["last_run"], Value::Null);
+    save(&teacher, TASK, "teacher/checks.toml", &CHECKS.replace('4', "5"));
+    assert_eq!(progress(&teacher)["checks"]["outdated"], true);
+
+    change(
+        &ada,
+        "PUT",
+        &format!("{COPY}/progress/last-run"),
+        &json!({"ok": true}),
+    );
+    assert_eq!(progress(&teacher)["last_run"]["ok"], true);
+    save(&ada, COPY, "handler.py", "if input('?') == 'x':\n    prnt()");
+    for (client, typed) in [(&ada, Some("x\n")), (&teacher, Some("y\n")), (&ada, None)] {
+        let mut console = Console::start(client, "ada/greet");
+        console.expect("?");
+        match typed {
+            Some(text) => console.type_in(text),
+            None => drop(console.stop()),
+        }
+        console.finish();
+    }
+    let shown = progress(&teacher);
+    let run = &shown["last_run"];
+    assert_eq!(
+        json!([run["ok"], run["file"], run["line"]]),
+        json!([false, "handler.py", 2])
+    );
+    assert_eq!(run["error"], "`prnt` is not defined. Did you mean `print`?");
+    assert_eq!(ada.get(&format!("{COPY}/progress")).json(), shown);
+
+    demo.end();
+    assert_eq!(progress(&start().client()), shown);
+}
