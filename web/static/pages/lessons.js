@@ -94,6 +94,18 @@ function show() {
   showClass(lesson, own, results, task);
   showSettings(lesson, own.length);
   offer();
+  showTasks(lesson);
+}
+
+let tasksPanel;
+/** The class and tasks that the panel shows. */
+let shownTasks;
+function showTasks({ code, tasks = [] }) {
+  const now = String([code, ...tasks]);
+  if (now === shownTasks) return;
+  shownTasks = now;
+  if (tasksPanel) tasksPanel.then(({ refresh }) => refresh());
+  else tasksPanel = import("../tasks/list.js").then(({ taskList }) => taskList($("task-list"), shownClass));
 }
 
 let polls = 0;
