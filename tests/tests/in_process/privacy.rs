@@ -10,12 +10,11 @@ use crate::lessons::joined;
 const HELLO: &str = "/api/v1/functions/ada/hello";
 
 /// What Ada and the teacher have stored. Each is planted with the prefix `marker-`.
-const MARKERS: [&str; 10] = [
-    "code", "old", "file", "variable", "secret", "key", "value", "body", "error", "answer",
+const MARKERS: [&str; 11] = [
+    "code", "old", "file", "variable", "secret", "key", "value", "body", "error", "answer", "draft",
 ];
 
-/// The paths that stream until their user is removed.
-const STREAMS: [&str; 2] = ["/api/v1/events", "/api/v1/show"];
+const EVENTS: &str = "/api/v1/events";
 
 struct School {
     nodes: Nodes,
@@ -61,6 +60,7 @@ fn school() -> School {
         let function = json!({
             "service": name,
             "namespace": namespace,
+            "annotations": {"com.openfaas.retry.attempts": "1"},
             "envVars": {"colour": if namespace == "ada" { "marker-variable" } else { "teal" }},
             "source": {"runtime": "python", "files": {"handler.py": if namespace == "ada" { "# marker-old" } else { "pass" }}},
         });
@@ -93,6 +93,8 @@ fn plant_markers(nodes: &mut Nodes, ada: &Client) {
         &format!("{HELLO}/kv/marker-key"),
         &json!("marker-value"),
     );
+    let draft = json!({"source": {"runtime": "python", "files": {"handler.py": "# marker-draft"}}});
+    succeed(nodes, ada, "PUT", "/api/v1/drafts/ada/laptop", &draft);
     let secret = json!({"name": "marker-secret", "namespace": "ada", "value": "x"});
     succeed(nodes, ada, "POST", "/system/secrets", &secret);
     let task = json!({
@@ -161,18 +163,20 @@ fn addresses(nodes: &mut Nodes, code: &str) -> Vec<String> {
 /// Returns every response that a user gets, by address. Afterwards the user is removed, which ends the streams.
 fn walk(nodes: &mut Nodes, name: &str, client: &Client, addresses: &[String]) -> Vec<(String, String)> {
     let patient = client.clone().patient(Duration::from_secs(300));
-    let streams = STREAMS.map(|path| (path, nodes.send(&patient, "GET", path, &Value::Null)));
-    let mut responses = Vec::new();
+    let (mut responses, mut streams) = (Vec::new(), Vec::new());
     for address in addresses {
-        if !STREAMS.iter().any(|path| address.split('?').next() == Some(path)) {
+        let path = address.split('?').next().unwrap();
+        if path == EVENTS || path.ends_with("/show") {
+            streams.push((address, nodes.send(&patient, "GET", address, &Value::Null)));
+        } else {
             let text = nodes.answer(client, "GET", address, &Value::Null).text();
             responses.push((address.clone(), text));
         }
     }
     nodes.pass(Duration::from_secs(2));
     nodes.change(0, "DELETE", &format!("/api/v1/users/{name}"), &Value::Null);
-    for (path, stream) in streams {
-        responses.push((path.to_owned(), nodes.answer_to(stream).unwrap().text()));
+    for (address, stream) in streams {
+        responses.push((address.clone(), nodes.answer_to(stream).unwrap().text()));
     }
     responses
 }
@@ -203,7 +207,7 @@ fn no_route_shows_a_pupils_work_or_a_model_answer_to_others() {
         let found = mentioning(&everything, &format!("marker-{marker}"));
         assert!(!found.is_empty(), "the walk does not reach the {marker}");
     }
-    assert!(mentioning(&everything, "marker-error").contains(&STREAMS[0]));
+    assert!(mentioning(&everything, "marker-error").contains(&EVENTS));
 
     for path in ["/system/logs?name=hello&namespace=ada", "/system/logs?name=greet"] {
         assert_eq!(nodes.answer(&ben, "GET", path, &Value::Null).status, 403);
@@ -215,11 +219,10 @@ fn no_route_shows_a_pupils_work_or_a_model_answer_to_others() {
     for (name, client) in [("ben", &ben), ("cleo", &cleo), ("guest", &viewer)] {
         let responses = walk(&mut nodes, name, client, &addresses);
         assert_eq!(mentioning(&responses, "marker-"), [""; 0], "{name}");
-        // Classmates need names to call each other's functions. The projector shows them to the room.
+        // Classmates need names to call each other's functions.
         let mut named = mentioning(&responses, "\"Ada\"");
         named.extend(mentioning(&responses, "main.ada"));
-        named.retain(|address| *address != STREAMS[1]);
-        assert_eq!(named.contains(&STREAMS[0]), name == "ben", "{name}");
+        assert_eq!(named.contains(&EVENTS), name == "ben", "{name}");
         assert!(name == "ben" || named.is_empty(), "{name}: {named:?}");
     }
     for node in 0..2 {
@@ -227,7 +230,7 @@ fn no_route_shows_a_pupils_work_or_a_model_answer_to_others() {
     }
 
     let own = walk(&mut nodes, "ada", &ada, &addresses);
-    assert!(mentioning(&own, "marker-error").contains(&STREAMS[0]));
+    assert!(mentioning(&own, "marker-error").contains(&EVENTS));
     assert!(!mentioning(&own, "marker-code").is_empty() && mentioning(&own, "marker-answer").is_empty());
 }
 
