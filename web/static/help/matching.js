@@ -45,7 +45,9 @@ export function rank(sections, words) {
       const count = (text) => text.match(word)?.length ?? 0;
       return (count(heading) && headingWeight) + (count(section.title) && 2) + Math.log2(1 + count(section.text));
     });
-    return scores.includes(0) ? [] : [{ section, score: scores.reduce((sum, score) => sum + score, 0) }];
+    // Reference pages have short headings, but guides answer most questions better.
+    const weight = /\/(reference|watchdog)\b/.test(section.address) ? 0.6 : 1;
+    return scores.includes(0) ? [] : [{ section, score: weight * scores.reduce((sum, score) => sum + score, 0) }];
   });
   // The changelog mentions everything, but explains little.
   const isHistory = (/** @type {Section} */ { address }) => Number(address.includes("/changelog#"));
