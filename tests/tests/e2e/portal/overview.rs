@@ -47,7 +47,7 @@ fn four_pis_and_a_class_fit_on_a_laptop_and_each_pi_reports_its_own_load() {
     );
     browser.wait(
         "the closed class to leave the list",
-        "!document.querySelector('#legend > li')",
+        "!document.querySelector('#legend').textContent.includes('hello')",
     );
 
     dangerous_actions_come_last_and_fields_look_enabled(&visit);
