@@ -1,4 +1,4 @@
-//! Reads a process's CPU time and memory, for benchmarks.
+//! Reads a process's CPU time, memory and writes, for benchmarks.
 
 use std::fs;
 
@@ -24,4 +24,13 @@ pub fn resident(pid: i32, key: &str) -> f64 {
             .ok()
     });
     kib.expect("the status has this field") / 1024.0
+}
+
+/// Returns the bytes that `pid` has caused to be written to disks.
+pub fn written(pid: i32) -> u64 {
+    let counters = fs::read_to_string(format!("/proc/{pid}/io")).expect("the process is running");
+    let bytes = counters
+        .lines()
+        .find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok());
+    bytes.expect("the kernel counts writes")
 }
