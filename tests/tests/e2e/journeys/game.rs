@@ -3,7 +3,11 @@
 use serde_json::json;
 use tests::browser::{Browser, Screen};
 
-use super::{homelab::wait_for_all_nodes, target::Target, teacher::join};
+use super::{
+    class::{Classroom, wait_for_editor},
+    homelab::wait_for_all_nodes,
+    target::Target,
+};
 use crate::portal::{
     code::shows,
     console::{answer, ends, prints, start},
@@ -25,14 +29,18 @@ with open("score.txt", "w") as file:
 print(guess, "is right")
 "#;
 
-/// Joins the lesson again on another tablet, and opens the editor.
-fn take_tablet(target: &Target, code: &str) -> Browser {
+/// Joins the class again on another tablet, and opens the editor.
+fn take_tablet(target: &Target, room: &Classroom, code: &str) -> Browser {
     let tablet = target.browser();
     tablet.screen(Screen::TABLET);
-    target.open(&tablet, &format!("/join?code={code}"));
-    join(&tablet, "Zoë B.");
+    room.scan(&tablet, code, "Zoë B.");
     tablet.click("#yes");
-    tablet.wait("the editor", "!!document.querySelector('.cm-line span')");
+    let requests = format!("/api/v1/lessons/{code}/requests");
+    let id = target.wait("the request", || {
+        Some(target.get(&requests).get(0)?["id"].clone())
+    });
+    target.send("POST", &format!("{requests}/approve"), &json!({"ids": [id]}));
+    wait_for_editor(&tablet);
     target.open(&tablet, &format!("/ui/{FUNCTION}/code"));
     tablet
 }
@@ -52,8 +60,8 @@ fn win(tablet: &Browser) -> u32 {
     panic!("three guesses were not enough: {}", tablet.text("#console"));
 }
 
-pub(super) fn high_score_survives(target: &mut Target, code: &str) {
-    let tablet = take_tablet(target, code);
+pub(super) fn high_score_survives(target: &mut Target, room: &Classroom, code: &str) {
+    let tablet = take_tablet(target, room, code);
     shows(&tablet, "nmae");
     start(&tablet, GAME);
     let tries = win(&tablet);
@@ -71,7 +79,7 @@ pub(super) fn high_score_survives(target: &mut Target, code: &str) {
         let mut placements = function["placements"].as_array().into_iter().flatten();
         placements.any(|placement| placement["node"] != json!(node) && placement["phase"] == "ready")
     });
-    let tablet = take_tablet(target, code);
+    let tablet = take_tablet(target, room, code);
     shows(&tablet, "High score");
     tablet.click("#send");
     prints(&tablet, &format!("High score: {tries} tries"));

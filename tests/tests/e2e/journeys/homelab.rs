@@ -149,9 +149,14 @@ pub(super) fn wait_for_all_nodes(target: &Target) {
 }
 
 fn survive_a_blackout(target: &mut Target) {
-    let nodes = target.nodes();
     // The power fails just after this is acknowledged.
     target.deploy(&json!({"service": "env", "image": "bramble/env:latest"}));
+    cut_the_power(target);
+}
+
+/// Switches every Pi off and on, and waits until the bramble works again.
+pub(super) fn cut_the_power(target: &mut Target) {
+    let nodes = target.nodes();
     for is_on in [false, true] {
         for node in &nodes {
             target.set_power(name(node), is_on);

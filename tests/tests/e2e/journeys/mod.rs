@@ -2,10 +2,12 @@
 //!
 //! The gate runs them on Docker. `scripts/boot-test` runs the same code on emulated cards (see [`target`]).
 
+mod class;
 mod game;
 mod homelab;
 mod network;
 mod openfaas;
+mod second_week;
 mod shop;
 mod target;
 mod teacher;
@@ -29,13 +31,13 @@ fn a_homelab_owner_a_teacher_and_an_openfaas_user_share_one_bramble() {
 
     homelab::journey(&mut target);
     done("the homelab owner's journey");
-    let class = teacher::journey(&mut target);
+    let room = teacher::journey(&mut target);
     done("the teacher's journey");
     openfaas::journey(&target);
     done("the OpenFaaS user's journey");
-    tour::every_page_as_every_role(&target, &class.pupil);
+    tour::every_page_as_every_role(&target, &room.pupil);
     done("the tour of the portal");
-    class.end();
+    second_week::end_the_term(&target, &room);
     homelab::assert_everything_works(&target);
     shop::assert_stock(&target);
 }

@@ -1,26 +1,41 @@
-//! A teacher runs a lesson for three pupils who share one browser. They write code, add a package, start a job and
-//! play a game.
+//! A teacher teaches two classes that both have a Zoë, over two weeks with a power cut between them. The pupils write
+//! code, solve a task, add a package, start a job and play a game.
 
-use serde_json::{Value, json};
-use tests::browser::{Browser, Screen};
+use serde_json::json;
+use tests::browser::Screen;
 
 use super::{
+    class::{Classroom, enter_name, is_visible, tile, wait_for_editor},
     game,
+    homelab::cut_the_power,
     network::assert_access,
+    second_week,
     target::{Target, python},
 };
 use crate::{
     engines::packages::{file, wheel},
-    portal::{code::write, console::greet, visit::invoke},
+    portal::{
+        beginner::paste,
+        code::write,
+        console::{greet, prints, start},
+        visit::invoke,
+    },
 };
 
 /// The responses to the pupils' mistakes.
-const MISTAKES: [&str; 4] = [
+const MISTAKES: [&str; 5] = [
     "401 (Unauthorized)",
+    "403 (Forbidden)",
     "404 (Not Found)",
     "409 (Conflict)",
     "500 (Internal Server Error)",
 ];
+
+/// A solution to the course's first task.
+pub(super) const ANSWER: &str = "print('Welcome!')\nname = input('Who are you? ')\nprint(f'Hello, {name}!')";
+
+/// What Zoë B. is typing when the bell rings.
+pub(super) const DRAFT: &str = "print('almost there')";
 
 /// A job whose workers use a package. The wheel `pathlib` must not hide Python's own module.
 const JOB: &str = "
@@ -32,102 +47,31 @@ def label(number):
 print(pathlib.Path('/total').name, sum(bramble.map(label, range(10))))
 ";
 
-/// The browsers of a lesson that is still open.
-pub(super) struct Class {
-    teacher: Browser,
-    pub(super) pupil: Browser,
-    url: String,
+/// The classes' join codes.
+pub(super) struct Codes {
+    pub(super) class_7b: String,
+    pub(super) class_8a: String,
 }
 
-impl Class {
-    /// Ends the lesson, which signs the pupil out.
-    pub(super) fn end(self) {
-        let Self { teacher, pupil, url } = &self;
-        pupil.open(&format!("{url}/ui/functions/zoe-b/hello/code"));
-        teacher.open(&format!("{url}/ui/lessons"));
-        teacher.click("#lesson summary");
-        press_twice(teacher, "#remove");
-        teacher.wait("the end", "!document.querySelector('#newcomer').hidden");
-        pupil.wait(
-            "the way back to a lesson",
-            "!!document.querySelector('a[href=\"/ui/join\"]')",
-        );
-        teacher.assert_no_errors("ending the lesson", &[]);
-    }
-}
-
-/// Types the name on the page for pupils, and presses *Join*.
-pub(super) fn join(pupil: &Browser, name: &str) {
-    pupil.fill("input[name=name]", name);
-    pupil.click("#join button");
-}
-
-/// Presses *Run*, and waits for an answer with these words.
-fn run(pupil: &Browser, words: &str) {
-    invoke(pupil);
-    let answer = "document.querySelector('#answer pre')?.textContent";
-    pupil.wait(words, &format!("{answer}.includes({})", json!(words)));
-}
-
-/// Waits until the teacher's page shows this of the pupil.
-fn shows(teacher: &Browser, pupil: &str, words: &str) {
-    let cards = "[...document.querySelectorAll('#pupils > li')]";
-    let is_it = format!("card.querySelector('h3').textContent === {}", json!(pupil));
-    let says = format!("card.textContent.includes({})", json!(words));
-    teacher.wait(
-        &format!("{pupil}: {words}"),
-        &format!("{cards}.some((card) => {is_it} && {says})"),
-    );
-}
-
-/// Presses a button that asks again.
-fn press_twice(browser: &Browser, button: &str) {
-    let words = browser.text(button);
-    browser.click(button);
-    let asks = format!(
-        "document.querySelector({}).textContent !== {}",
-        json!(button),
-        json!(words)
-    );
-    browser.wait("the question", &asks);
-    browser.click(button);
-}
-
-fn is_seen(browser: &Browser, selector: &str) -> Value {
-    browser.value(&format!(
-        "document.querySelector({})?.checkVisibility() ?? false",
-        json!(selector)
-    ))
-}
-
-pub(super) fn journey(target: &mut Target) -> Class {
-    let class = Class {
-        teacher: target.browser(),
-        pupil: target.browser(),
-        url: target.url(),
-    };
-    let code = start_lesson(target, &class.teacher);
-    write_code(target, &class, &code);
+pub(super) fn journey(target: &mut Target) -> Classroom {
+    let room = Classroom::enter(target);
+    target.open(&room.teacher, "/ui/lessons");
+    let class_7b = room.create("Class 7b");
+    room.picture(&room.teacher, "teacher-creates-class");
+    write_first_programs(target, &room, &class_7b);
     use_libraries(target);
     assert_access(target, "zoe", &[(None, "blocked"), (Some("none"), "blocked")]);
+    solve_a_task(target, &room, &class_7b);
+    let class_8a = teach_8a(target, &room, &class_7b);
+    room.leave(&MISTAKES);
 
-    // The homelab owner's app has made the portal require its session key.
-    let teacher = &class.teacher;
-    target.open(teacher, "/ui/show");
-    let pis = format!(
-        "document.querySelectorAll('.pi.on').length === {}",
-        target.nodes().len()
-    );
-    teacher.wait("every Pi on the projector", &pis);
-    teacher.wait_for_text("body", &code);
-    teacher.assert_no_errors("the teacher", &[]);
-    class.pupil.assert_no_errors("the pupils", &MISTAKES);
-    // Open pages would slow down the next journey.
-    for browser in [teacher, &class.pupil] {
-        browser.open("about:blank");
-    }
-    game::high_score_survives(target, &code);
-    class
+    cut_the_power(target);
+    let codes = Codes { class_7b, class_8a };
+    second_week::teach_8a(&room, &codes);
+    second_week::teach_7b(target, &room, &codes.class_7b);
+    room.leave(&MISTAKES);
+    game::high_score_survives(target, &room, &codes.class_7b);
+    room
 }
 
 fn use_libraries(target: &Target) {
@@ -159,111 +103,150 @@ fn use_libraries(target: &Target) {
     target.expect("drawing.zoe", "70", r#"points="0,0 70,0""#);
 }
 
-/// Returns the lesson's code.
-fn start_lesson(target: &Target, teacher: &Browser) -> String {
-    teacher.screen(Screen::projector(false));
-    target.sign_in(teacher, "admin", &target.password);
-    target.open(teacher, "/ui/lessons");
-    teacher.wait("the page", "!document.querySelector('#newcomer').hidden");
-    teacher.fill("#new-title", "Class 7b");
-    teacher.click("#start button");
-    teacher.wait(
-        "the code",
-        "document.querySelector('#code').textContent.includes('-')",
-    );
-    let code = teacher.text("#code");
-    teacher.wait(
-        "the picture",
-        "document.querySelector('#picture').complete && document.querySelector('#picture').naturalWidth > 0",
-    );
-    let fits = teacher.value("document.querySelector('#code').getBoundingClientRect().bottom < innerHeight");
-    assert_eq!(fits, true, "the code is seen without scrolling");
-    code
-}
-
-fn write_code(target: &Target, class: &Class, code: &str) {
-    let Class { teacher, pupil, url } = class;
-    // The first one scans the picture, the others type; two have the same name.
-    let scanned = format!("{url}/join?code={code}");
+fn write_first_programs(target: &Target, room: &Classroom, code: &str) {
+    let Classroom { teacher, pupil, .. } = room;
     pupil.screen(Screen::phone(false));
-    pupil.open(&scanned);
-    join(pupil, "Zoë");
-    pupil.wait("the editor", "!!document.querySelector('.cm-line span')");
+    room.scan(pupil, code, "Zoë");
+    wait_for_editor(pupil);
     assert_eq!(pupil.text("header .user"), "Zoë");
     greet(pupil);
-    shows(teacher, "Zoë", "ready");
+    room.picture(pupil, "pupil-first-program");
+    room.tile_shows("zoe", "ran without errors");
 
+    // The second pupil types the code, and has the same name.
     pupil.screen(Screen::projector(true));
     target.open(pupil, "/join");
-    pupil.fill("input[name=code]", "wrong words");
-    join(pupil, "zoë");
-    pupil.wait(
-        "the refusal",
-        "document.querySelector('#problem').textContent.includes('two words')",
-    );
+    pupil.fill("input[name=code]", "wrong words\u{e007}");
+    pupil.wait_for_text("#problem", "two words");
     pupil.fill("input[name=code]", &code.to_uppercase().replace('-', " "));
-    join(pupil, "zoë");
+    pupil.click("#join [name=send]");
+    pupil.wait_for_text("h1", "Class 7b");
+    enter_name(pupil, "zoë");
     pupil.click("#no");
-    join(pupil, "Zoë B.");
-    pupil.wait("the editor", "!!document.querySelector('.cm-line span')");
+    enter_name(pupil, "Zoë B.");
+    wait_for_editor(pupil);
     greet(pupil);
-    let own = pupil.address();
-    assert!(own.ends_with("/ui/functions/zoe-b/hello/code"), "{own}");
+    assert!(pupil.address().ends_with("/ui/functions/zoe-b/hello/code"));
 
-    // An error is shown to both.
+    // An error is shown to the pupil and the teacher, and to no other caller.
     write(pupil, "def handle(event, context):\nreturn nmae");
-    run(pupil, "nmae");
-    shows(teacher, "Zoë B.", "handler.py, line 2");
+    invoke(pupil);
+    pupil.wait_for_text("#answer", "nmae");
+    room.tile_shows("zoe-b", "line 2");
+    let response = target.visitor().get("/function/hello.zoe-b");
+    assert!(
+        response.status == 500 && !response.text().contains("nmae"),
+        "{response:?}"
+    );
 
-    // Others' functions can be read and run, and nothing is offered that would be refused.
+    // A classmate's function can be called, but not read.
+    target.expect("hello.zoe", "world", "Hello, world!");
     target.open(pupil, "/ui/functions/zoe/hello/code");
-    pupil.fill("#body", "world");
-    run(pupil, "Hello, world!");
-    assert!(pupil.text("#state").contains("not change it"));
-    target.open(pupil, "/ui/functions/zoe/hello");
-    pupil.wait(
-        "the function",
-        "document.querySelector('#status').textContent === 'ready'",
-    );
-    assert_eq!(is_seen(pupil, "#scale"), false);
-    assert_eq!(is_seen(pupil, "nav.main a[href='/ui/lessons']"), false);
-    pupil.open(&own);
-    pupil.wait(
-        "their own code",
-        "document.querySelector('.cm-content')?.textContent.includes('nmae')",
-    );
+    pupil.wait_for_text("main", "private");
+    room.picture(pupil, "pupil-opens-classmates-code");
+    assert_eq!(is_visible(pupil, ".cm-line span"), false);
+    assert_eq!(is_visible(pupil, "nav.main a[href='/ui/lessons']"), false);
 
     pupil.screen(Screen::phone(true));
-    pupil.open(&scanned);
-    join(pupil, "李");
-    pupil.wait("the editor", "!!document.querySelector('.cm-line span')");
-    shows(teacher, "李", "No functions yet");
+    room.scan(pupil, code, "李");
+    wait_for_editor(pupil);
+    room.tile_shows("pupil", "No functions yet");
 
     // One press each for the whole class.
     teacher.choose("#function", "Roll dice (Python)");
     teacher.click("#copy button");
-    for name in ["Zoë", "Zoë B.", "李"] {
-        shows(teacher, name, "dice");
-    }
+    room.tile_shows("pupil", "dice");
     for (words, is_paused) in [("Resume", true), ("Pause all", false)] {
         teacher.click("#pause");
-        teacher.wait(
-            words,
-            &format!("document.querySelector('#pause').textContent === '{words}'"),
-        );
+        teacher.wait_for_text("#pause", words);
         pupil.wait(
             words,
             &format!("document.querySelector('#content').inert === {is_paused}"),
         );
-        assert_eq!(is_seen(pupil, "#paused"), is_paused);
+        assert_eq!(is_visible(pupil, "#paused"), is_paused);
     }
+}
 
-    // A returning pupil finds their work.
-    pupil.open(&scanned);
-    join(pupil, "zoë b.");
-    pupil.click("#yes");
-    pupil.wait(
-        "a function of theirs",
-        "location.pathname.startsWith('/ui/functions/zoe-b/')",
+fn solve_a_task(target: &Target, room: &Classroom, code: &str) {
+    let Classroom { teacher, pupil, .. } = room;
+    let continue_as = |name: &str| {
+        room.scan(pupil, code, name);
+        pupil.click("#yes");
+        wait_for_editor(pupil);
+    };
+    pupil.screen(Screen::TABLET);
+    continue_as("Zoë");
+    teacher.click("[data-task=greeting] .give");
+    pupil.wait_for_text("#handout", "Say hello");
+    room.picture(teacher, "teacher-hands-out-task");
+    room.picture(pupil, "pupil-is-offered-task");
+    pupil.click("#open-handout");
+    pupil.wait_for_text("#instructions", "greets you");
+    paste(pupil, ANSWER);
+    pupil.click("#check");
+    pupil.wait_for_text("#check-summary", "3 of 3 checks");
+    room.picture(pupil, "pupil-passes-checks");
+
+    pupil.screen(Screen::projector(false));
+    continue_as("Zoë B.");
+    target.open(pupil, "/ui/functions/zoe-b/greeting/code");
+    pupil.wait_for_text("#instructions", "greets you");
+    paste(pupil, "print('Welcome!')\nprint('Hello, name!')");
+    pupil.click("#check");
+    pupil.wait_for_text("#check-summary", "1 of 3 checks");
+    room.picture(pupil, "pupil-sees-what-differs");
+    start(pupil, "print('Welcome!')\nprint(nmae)");
+    prints(pupil, "Welcome!");
+    room.tile_shows("zoe-b", "greeting has an error in line 2");
+    room.picture(teacher, "teacher-sees-progress");
+
+    teacher.click(&format!("{} p a", tile("zoe-b")));
+    teacher.wait_for_text("#owner", "Zoë B.");
+    teacher.wait_for_text(".cm-line.wrong", "nmae");
+    room.picture(teacher, "teacher-helps-pupil");
+
+    // The homelab owner's app has made the portal require its session key.
+    target.open(teacher, "/ui/show");
+    let pis = target.nodes().len();
+    teacher.wait(
+        "every Pi",
+        &format!("document.querySelectorAll('.pi.on').length === {pis}"),
     );
+    teacher.wait_for_text("body", code);
+    let projected = teacher.text("body").to_lowercase();
+    assert!(
+        !projected.contains("fail") && !projected.contains("error"),
+        "{projected}"
+    );
+    room.picture(teacher, "projector-7b");
+
+    room.select("Class 7b");
+    paste(pupil, DRAFT);
+    pupil.wait_for_text("#state", "Draft saved");
+    room.ring_the_bell("Class 7b");
+    room.picture(pupil, "pupil-class-closed");
+}
+
+/// Returns the class's code.
+fn teach_8a(target: &Target, room: &Classroom, code_of_7b: &str) -> String {
+    let Classroom { teacher, pupil, .. } = room;
+    teacher.click("#new-class");
+    let code = room.create("Class 8a");
+    room.scan(pupil, &code, "Zoë");
+    wait_for_editor(pupil);
+    start(pupil, "print('from 8a')");
+    room.tile_shows("zoe-2", "ran without errors");
+
+    target.open(teacher, "/ui/show");
+    teacher.wait_for_text("#class-title", "Class 8a");
+    teacher.wait_for_text("body", &code);
+    let projected = teacher.text("body");
+    assert!(
+        !projected.contains(code_of_7b) && !projected.contains("Zoë B."),
+        "{projected}"
+    );
+    room.picture(teacher, "projector-8a");
+    room.select("Class 8a");
+    room.ring_the_bell("Class 8a");
+    code
 }

@@ -6,7 +6,7 @@ mod about;
 mod apps;
 mod backup;
 mod before;
-mod beginner;
+pub(crate) mod beginner;
 mod beginnings;
 mod browser;
 mod class;

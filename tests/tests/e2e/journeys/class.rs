@@ -1,0 +1,119 @@
+//! The browsers of the teacher's journey, and the steps that every lesson repeats.
+//!
+//! If `BRAMBLE_JOURNEY_PICTURES` names a folder, a screenshot of each step is saved there.
+
+use std::{cell::Cell, env, path::Path};
+
+use serde_json::{Value, json};
+use tests::browser::{Browser, Screen};
+
+use super::target::Target;
+
+/// The teacher's laptop, and one device that the pupils share.
+pub(super) struct Classroom {
+    pub(super) teacher: Browser,
+    pub(super) pupil: Browser,
+    url: String,
+    pictures: Cell<u32>,
+}
+
+impl Classroom {
+    pub(super) fn enter(target: &Target) -> Self {
+        let teacher = target.browser();
+        teacher.screen(Screen::projector(false));
+        target.sign_in(&teacher, "admin", &target.password);
+        Self {
+            teacher,
+            pupil: target.browser(),
+            url: target.url(),
+            pictures: Cell::new(0),
+        }
+    }
+
+    pub(super) fn picture(&self, browser: &Browser, step: &str) {
+        if let Some(folder) = env::var_os("BRAMBLE_JOURNEY_PICTURES") {
+            let number = self.pictures.replace(self.pictures.get() + 1);
+            browser.picture(&Path::new(&folder).join(format!("{number:02}-{step}.png")));
+        }
+    }
+
+    /// Opens the *Classes* page, and selects a class.
+    pub(super) fn select(&self, title: &str) {
+        self.teacher.open(&format!("{}/ui/lessons", self.url));
+        self.teacher.wait_for_text("#title", "Class");
+        if self.teacher.text("#title") != title {
+            self.teacher.choose("#lessons", title);
+        }
+        self.teacher.wait_for_text("#title", title);
+    }
+
+    /// Fills in the form for a new class, and returns its code.
+    pub(super) fn create(&self, title: &str) -> String {
+        let teacher = &self.teacher;
+        teacher.click("#new-title");
+        teacher.fill("#new-title", title);
+        teacher.click("#start-button");
+        teacher.wait_for_text("#title", title);
+        teacher.wait(
+            "the QR code",
+            "document.querySelector('#picture').naturalWidth > 0",
+        );
+        assert!(teacher.is_in_view("#code"));
+        teacher.text("#code")
+    }
+
+    /// Scans the QR code of a class on `device`, and enters a name.
+    pub(super) fn scan(&self, device: &Browser, code: &str, name: &str) {
+        device.open(&format!("{}/join?code={code}", self.url));
+        device.wait_for_text("h1", "Class");
+        enter_name(device, name);
+    }
+
+    /// Waits until the tile of the pupil with this namespace shows `words`.
+    pub(super) fn tile_shows(&self, namespace: &str, words: &str) {
+        self.teacher.wait_for_text(&tile(namespace), words);
+    }
+
+    /// Closes the selected class, which signs its pupils out.
+    pub(super) fn ring_the_bell(&self, title: &str) {
+        self.teacher.click("#close");
+        self.pupil.wait_for_text("#news", &format!("{title} is closed"));
+        self.teacher.wait_for_text("#invitation", "This class is closed");
+    }
+
+    /// Leaves the portal, because open pages would slow down the other steps, and report each power cut.
+    pub(super) fn leave(&self, expected_errors: &[&str]) {
+        self.teacher.assert_no_errors("the teacher", &[]);
+        self.pupil.assert_no_errors("the pupils", expected_errors);
+        for browser in [&self.teacher, &self.pupil] {
+            browser.open("about:blank");
+        }
+    }
+}
+
+pub(super) fn tile(namespace: &str) -> String {
+    format!("#pupils [data-namespace={namespace}]")
+}
+
+pub(super) fn enter_name(device: &Browser, name: &str) {
+    device.fill("input[name=name]", name);
+    device.click("#join [name=send]");
+}
+
+pub(super) fn wait_for_editor(device: &Browser) {
+    device.wait("the editor", "!!document.querySelector('.cm-line span')");
+}
+
+/// Presses a button that asks for confirmation.
+pub(super) fn confirm(browser: &Browser, button: &str) {
+    browser.click(button);
+    browser.wait_for_text(button, "?");
+    browser.click(button);
+}
+
+pub(super) fn is_visible(browser: &Browser, selector: &str) -> Value {
+    browser.value(&format!(
+        "document.querySelector({})?.checkVisibility() ?? false",
+        json!(selector)
+    ))
+}

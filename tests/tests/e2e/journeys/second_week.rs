@@ -1,0 +1,103 @@
+//! The second week of the teacher's journey: both classes reopen after a power cut, with everyone's work in place.
+
+use tests::browser::Screen;
+
+use super::{
+    class::{Classroom, confirm, tile, wait_for_editor},
+    target::Target,
+    teacher::{ANSWER, Codes, DRAFT},
+};
+use crate::portal::{beginner::paste, code::shows};
+
+/// Class 8a has a short lesson on the device that its Zoë used before, so she needs no approval.
+pub(super) fn teach_8a(room: &Classroom, codes: &Codes) {
+    room.select("Class 8a");
+    room.teacher.click("#reopen");
+    room.teacher.wait_for_text("#code", &codes.class_8a);
+    room.scan(&room.pupil, &codes.class_8a, "Zoë");
+    room.pupil.click("#yes");
+    shows(&room.pupil, "from 8a");
+    room.pupil.wait_for_text("#class", "Class 8a");
+    room.picture(&room.pupil, "pupil-returns-to-8a");
+    room.ring_the_bell("Class 8a");
+}
+
+pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
+    let Classroom { teacher, pupil, .. } = room;
+    room.select("Class 7b");
+    room.tile_shows("zoe", "3 of 3 checks");
+    room.tile_shows("zoe-b", "1 of 3 checks");
+    room.tile_shows("zoe-b", "line 2");
+    room.picture(teacher, "teacher-closed-class-after-power-cut");
+    teacher.click("#reopen");
+    teacher.wait_for_text("#code", code);
+
+    // Zoë B. takes another tablet, and spells her name differently.
+    let tablet = target.browser();
+    tablet.screen(Screen::TABLET);
+    room.scan(&tablet, code, "Zoe B");
+    tablet.wait_for_text("#yes", "Zoë B.");
+    room.picture(&tablet, "pupil-similar-name");
+    tablet.click("#yes");
+    teacher.wait_for_text("#request-list", "Zoë B.");
+    room.picture(&tablet, "pupil-waits-for-approval");
+    room.picture(teacher, "teacher-approves");
+    teacher.click("#approve-all");
+    shows(&tablet, DRAFT);
+    tablet.wait_for_text("#instructions", "greets you");
+    room.picture(&tablet, "pupil-finds-draft");
+    paste(&tablet, ANSWER);
+    tablet.click("#check");
+    room.tile_shows("zoe-b", "3 of 3 checks");
+    drop(tablet);
+
+    // A late arrival gets the task, and turns out to be last week's 李.
+    room.scan(pupil, code, "Li");
+    pupil.wait_for_text("#instructions", "greets you");
+    paste(pupil, "print('Welcome!')");
+    pupil.click("#check");
+    room.tile_shows("li", "1 of 3 checks");
+    room.picture(pupil, "pupil-arrives-late");
+    teacher.click(&format!("{} h3 button", tile("li")));
+    teacher.click("#pupil-merge summary");
+    teacher.choose("#pupil-merge select", "李");
+    room.picture(teacher, "teacher-merges");
+    confirm(teacher, "#merge");
+    teacher.wait(
+        "three tiles",
+        "document.querySelectorAll('#pupils > li').length === 3",
+    );
+    target.expect("dice.li", "", "");
+    room.tile_shows("li", "1 of 3 checks");
+
+    teacher.click("#report");
+    teacher.wait_for_text("#work", "print('Welcome!')");
+    assert!(!teacher.text("#work").contains("from 8a"));
+    room.picture(teacher, "teacher-prints-work");
+
+    room.scan(pupil, code, "zoë b.");
+    pupil.click("#yes");
+    wait_for_editor(pupil);
+}
+
+/// Deletes Class 7b, which leaves the Zoë of Class 8a alone.
+pub(super) fn end_the_term(target: &Target, room: &Classroom) {
+    let Classroom { teacher, pupil, .. } = room;
+    target.open(pupil, "/ui/functions/zoe-b/hello/code");
+    wait_for_editor(pupil);
+    room.select("Class 7b");
+    teacher.click("#ending summary");
+    room.picture(teacher, "teacher-deletes-class");
+    confirm(teacher, "#remove");
+    room.tile_shows("zoe-2", "hello");
+    pupil.wait("the way back to a class", "location.pathname === '/ui/join'");
+    // A poll for results may cross with the deletion.
+    teacher.assert_no_errors("deleting the class", &["404 (Not Found)"]);
+    for path in ["activity", "functions", "namespaces", "users"] {
+        let response = target.get(&format!("/api/v1/{path}")).to_string();
+        assert!(
+            !response.contains("zoe-b") && !response.contains("Zoë B."),
+            "{path}: {response}"
+        );
+    }
+}
