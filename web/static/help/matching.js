@@ -46,7 +46,7 @@ export function rank(sections, words) {
       return (count(heading) && headingWeight) + (count(section.title) && 2) + Math.log2(1 + count(section.text));
     });
     // Reference pages have short headings, but guides answer most questions better.
-    const weight = /\/(reference|watchdog)\b/.test(section.address) ? 0.6 : 1;
+    const weight = /\/(reference|watchdog|api)\b/.test(section.address) ? 0.6 : 1;
     return scores.includes(0) ? [] : [{ section, score: weight * scores.reduce((sum, score) => sum + score, 0) }];
   });
   // The changelog mentions everything, but explains little.
