@@ -27,11 +27,9 @@ impl ToMessage for Suspension<'_> {
                 "the lesson {title} is paused",
                 title = lesson.title
             ),
-            Self::ClosedClass(lesson) => message!(
-                "lessons.is-closed",
-                "the class {title} is closed",
-                title = lesson.title
-            ),
+            Self::ClosedClass(lesson) => {
+                message!("lessons.is-closed", "{title} is closed", title = lesson.title)
+            }
         }
     }
 }

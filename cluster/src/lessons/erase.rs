@@ -55,7 +55,7 @@ impl Change<'_> {
         self.state.lessons.remove(code);
         let text = message!(
             "lessons.deleted",
-            "The class {title} was deleted, with its pupils' names and work.",
+            "{title} was deleted, with its pupils' names and work.",
             title
         );
         self.record(None, None, text);
@@ -67,7 +67,7 @@ impl Change<'_> {
         self.erase(namespace);
         let text = message!(
             "lessons.pupil-removed",
-            "A pupil was removed from the class {title}, with their work.",
+            "A pupil was removed from {title}, with their work.",
             title
         );
         self.record(None, None, text);
@@ -105,6 +105,9 @@ impl Change<'_> {
             self.delete_user(namespace);
         }
         self.release_packages(namespace);
+        if let Some(record) = &mut self.state.mqtt {
+            Arc::make_mut(record).forget_namespace(namespace);
+        }
         self.exempt_from_pause(self.state.exempt_from_pause.clone());
         self.state.activity.retain(|event| !mentions(event, namespace));
     }

@@ -68,11 +68,7 @@ impl Change<'_> {
         }
         self.forget_joining(namespace);
         self.with_pupil(namespace, |pupil| pupil.name = name);
-        let text = message!(
-            "lessons.pupil-renamed",
-            "A pupil in the class {title} was renamed.",
-            title
-        );
+        let text = message!("lessons.pupil-renamed", "A pupil in {title} was renamed.", title);
         self.record(None, None, text);
         Ok(())
     }

@@ -64,11 +64,11 @@ impl Change<'_> {
         }
         let (title, is_closed, is_private) = (&class.title, class.is_closed, class.is_private);
         let text = match (before.is_closed, is_closed) {
-            (false, true) => message!("lessons.was-closed", "The class {title} was closed.", title),
-            (true, false) => message!("lessons.reopened", "The class {title} was reopened.", title),
+            (false, true) => message!("lessons.was-closed", "{title} was closed.", title),
+            (true, false) => message!("lessons.reopened", "{title} was reopened.", title),
             _ => message!(
                 "lessons.settings-changed",
-                "The settings of the class {title} were changed.",
+                "The settings of {title} were changed.",
                 title
             ),
         };

@@ -312,12 +312,12 @@ impl ToMessage for Refusal {
             ),
             Self::ClassClosed(title) => message!(
                 "lessons.closed",
-                "the class {title} is closed: your work is safe, and you can carry on when your teacher opens it again",
+                "{title} is closed: your work is safe, and you can carry on when your teacher opens it again",
                 title
             ),
             Self::JoiningClosed(title) => message!(
                 "lessons.joining-closed",
-                "the class {title} is not taking new pupils: type the name that you used last time, or ask your teacher",
+                "{title} is not taking new pupils: type the name that you used last time, or ask your teacher",
                 title
             ),
             Self::NoSuchPupil(namespace) => message!(

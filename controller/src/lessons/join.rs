@@ -118,8 +118,8 @@ impl Lessons {
         typed: &str,
         visitor: Option<Extension<Visitor>>,
     ) -> Result<(String, Arc<Lesson>), ApiError> {
-        // Without a leader, this controller may not know yet that the class exists or has reopened.
-        if self.bramble.raft.leadership().borrow().leader.is_none() {
+        // During an election, this controller may not know yet that the class exists or has reopened.
+        if !self.bramble.is_leader() {
             return Err(ApiError::unavailable(AuthError::NoLeader.message()));
         }
         let (state, typed) = (self.bramble.state(), codes::plain(typed));

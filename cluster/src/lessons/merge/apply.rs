@@ -72,11 +72,7 @@ impl Change<'_> {
                 .insert(name, Arc::new(Secret { version, value }));
         }
         self.erase(&merge.from);
-        let text = message!(
-            "lessons.work-merged",
-            "Work was merged in the class {title}.",
-            title
-        );
+        let text = message!("lessons.work-merged", "Work was merged in {title}.", title);
         self.record(None, None, text);
         Ok(())
     }

@@ -93,7 +93,7 @@ fn closed_classes_run_nothing_and_reopen_with_their_functions_asleep() {
     assert_eq!(pools(&world.state), []);
     assert_eq!(world.state.exemption_for("admin", &name("dice.zoe")), None);
     let reason = world.state.suspension(&name("dice.zoe")).unwrap().message();
-    assert_eq!(reason, "the class Class 4b is closed");
+    assert_eq!(reason, "Class 4b is closed");
 
     let world = changed(world.does(pause(false)), r#"{"closed":false}"#);
     let wanted = |function| world.state.wanted(world.state.function(&name(function)).unwrap());

@@ -25,6 +25,13 @@ pub struct Record {
     pub(super) functions: BTreeMap<FunctionName, Subscriber>,
 }
 
+impl Record {
+    /// Forgets the functions in `namespace`. The leader would do so only while it is connected to the broker.
+    pub(crate) fn forget_namespace(&mut self, namespace: &str) {
+        self.functions.retain(|name, _| name.namespace() != namespace);
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Subscription {
     pub(super) filter: String,

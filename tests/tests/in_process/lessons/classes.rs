@@ -204,6 +204,20 @@ fn a_private_class_knows_its_devices_after_closing_a_restart_and_a_restore() {
     let file = back_up(&mut nodes);
     nodes.unplug(0);
     nodes.power_on(0);
+    nodes.wait(
+        "joining to work, with only retryable errors until then",
+        |nodes| {
+            let sent = nodes.send(
+                &visitor,
+                "POST",
+                "/api/v1/join/class",
+                &json!({"code": class.code}),
+            );
+            let answer = nodes.answer_to(sent).filter(|answer| answer.status != 503)?;
+            assert_eq!(answer.status, 200, "{}", answer.text());
+            Some(())
+        },
+    );
     nodes.wait_for_up(0, 1);
     let next_week = |nodes: &mut Nodes| {
         let visitor = nodes.visitor(0);
