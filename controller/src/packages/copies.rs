@@ -142,8 +142,8 @@ impl Packages {
     /// Fetches the files that the state lists, and deletes all other files. Does not access the card while nothing
     /// changes.
     pub(super) async fn keep_files(&self) {
-        let mut needed = BTreeSet::new();
-        let mut pupils = BTreeSet::new();
+        // Start from this card's state, in case a pupil was removed while this controller was off.
+        let (mut needed, mut pupils) = (self.listed_files(), self.pupils());
         // When each unneeded file is deleted.
         let mut unneeded: BTreeMap<String, Instant> = BTreeMap::new();
         loop {

@@ -206,7 +206,10 @@ fn thirty_pupils_join_at_once_and_each_changes_only_their_own_functions_until_th
     // A pupil returns on another device.
     let back = json!({"code": code, "name": "ADA 7", "again": true});
     let answer = nodes.answer(&visitor, "POST", "/api/v1/join", &back);
-    assert_eq!(answer.json(), json!({"namespace": "ada-7", "function": "hello"}));
+    assert_eq!(
+        answer.json(),
+        json!({"namespace": "ada-7", "title": "Class 7b", "function": "hello"})
+    );
     let seventh = joined(&nodes, 0, &answer);
 
     // The code opens nothing that needs a password.

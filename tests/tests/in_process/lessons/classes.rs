@@ -401,7 +401,8 @@ fn deleting_a_class_removes_its_names_and_work_from_the_api_and_every_card() {
     });
     nodes.power_on(absent);
     nodes.wait_for_up(0, 3);
-    for _ in 0..20 {
+    // A data file can take half an hour.
+    for _ in 0..200 {
         if !on_cards(&nodes).is_empty() {
             nodes.pass(std::time::Duration::from_secs(10));
         }
