@@ -43,7 +43,7 @@ export function importer(imported) {
     chooser.value = name.value = "";
     if (file) upload("");
   });
-  naming.addEventListener("submit", (event) => {
+  naming.addEventListener("submit", (/** @type {Event} */ event) => {
     event.preventDefault();
     upload(name.value.trim());
   });
