@@ -62,8 +62,7 @@ pub fn checks(source: &Source) -> Result<Vec<Check>, Message> {
             limit = MAX_BYTES >> 10
         ));
     }
-    let text = text.trim_start_matches('\u{feff}');
-    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    let (text, _) = text::decode(text.as_bytes());
     read_all(&text, source.runtime).map_err(|(offset, problem)| {
         message!(
             "tasks.checks-mistake",
@@ -201,7 +200,7 @@ mod tests {
             python: None,
         };
         let notepad = format!("\u{feff}{}", GREETS.replace('\n', "\r\n"));
-        for text in [GREETS, &notepad] {
+        for text in [GREETS, &notepad, &GREETS.replace(" = ", "\u{a0}=\u{a0}")] {
             assert_eq!(
                 read(Runtime::Shell, CHECKS_FILE, text),
                 Ok(vec![expected.clone()])
