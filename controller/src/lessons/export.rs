@@ -1,4 +1,10 @@
-//! Exports a lesson's work as one folder per pupil, which `bramble` and `faas-cli` can deploy. Pure.
+//! Exports a lesson's work as one folder per pupil, which `bramble` and `faas-cli` can deploy.
+//!
+//! This file builds stack files and the tar archive. [`folders`] and [`results`] build the ZIP archive, and [`http`] serves both.
+
+mod folders;
+pub(super) mod http;
+mod results;
 
 use std::{fmt::Write as _, io};
 
@@ -16,7 +22,7 @@ use tar::{Builder, Header};
 ///
 /// # Errors
 /// If a file has a name that no archive can hold.
-pub(super) fn archive(state: &State, code: &str, at: Timestamp) -> io::Result<Vec<u8>> {
+fn archive(state: &State, code: &str, at: Timestamp) -> io::Result<Vec<u8>> {
     let mut archive = Builder::new(Vec::new());
     let mut add = |path: &str, text: &str| append(&mut archive, path, text.as_bytes(), at);
     for (namespace, pupil) in state.pupils(code) {
@@ -38,7 +44,7 @@ pub(super) fn archive(state: &State, code: &str, at: Timestamp) -> io::Result<Ve
 }
 
 /// Returns the path in the archive and the SHA-256 of each pupil's data files, which are too large to hold all at once.
-pub(super) fn data_files(state: &State, code: &str) -> Vec<(String, String)> {
+fn data_files(state: &State, code: &str) -> Vec<(String, String)> {
     let mut files = Vec::new();
     for (namespace, _) in state.pupils(code) {
         for (name, function) in state
@@ -58,7 +64,7 @@ pub(super) fn data_files(state: &State, code: &str) -> Vec<(String, String)> {
 }
 
 /// Returns one file without the archive's end marker, so that it can be sent before [`archive`].
-pub(super) fn leading_entry(path: &str, contents: &[u8], at: Timestamp) -> io::Result<Vec<u8>> {
+fn leading_entry(path: &str, contents: &[u8], at: Timestamp) -> io::Result<Vec<u8>> {
     let mut archive = Builder::new(Vec::new());
     append(&mut archive, path, contents, at)?;
     Ok(std::mem::take(archive.get_mut()))

@@ -1,13 +1,12 @@
 //! The routes that teachers use to run lessons.
 
-use std::{io, iter};
+use std::iter;
 
-use api::{Cpu, Memory, Quota, Timestamp, message, v1};
+use api::{Cpu, Memory, Quota, message, v1};
 use axum::{
     Extension, Json,
-    body::{Body, Bytes},
+    body::Bytes,
     extract::{Path, Query, State},
-    response::{IntoResponse, Response},
 };
 use cluster::{
     LessonAction,
@@ -15,17 +14,14 @@ use cluster::{
     lessons::{ClassChange, Lesson},
     state::versions::{Release, controllers_before},
 };
-use futures_util::{StreamExt as _, stream};
-use http::{StatusCode, header};
+use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use tokio::io::AsyncReadExt as _;
 
-use super::{Lessons, codes, export};
+use super::{Lessons, codes};
 use crate::{
     http::{ApiError, Route, SignedIn, Tag, V1Error, delete, get, patch, post, put, read_json},
     leader::Bramble,
-    packages::Packages,
 };
 
 /// The default quota per pupil. It allows several functions at once in any language, and still fits thirty pupils on four 1 GB
@@ -58,9 +54,6 @@ pub(super) fn routes() -> Vec<Route<Lessons>> {
         put("/api/v1/lessons/{code}/pause", Teach, pause)
             .doc(Tag::Lessons, "Pause or resume a lesson")
             .describe(|op| op.json_body::<v1::PauseLesson>()),
-        get("/api/v1/lessons/{code}/export", Teach, export)
-            .doc(Tag::Lessons, "Download the pupils' work as an archive")
-            .describe(|op| op.returns_file("application/x-tar")),
     ]
 }
 
@@ -222,52 +215,4 @@ async fn end(
     };
     bramble.change(&user, action).await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-async fn export(
-    State(bramble): State<Bramble>,
-    State(packages): State<Packages>,
-    Path(code): Path<String>,
-) -> Result<Response, V1Error> {
-    let (state, now) = (bramble.state(), bramble.clock.wall());
-    if !state.lessons().contains_key(&code) {
-        return Err(no_such_lesson().into());
-    }
-    let name = format!("attachment; filename=\"{code}.tar\"");
-    let data = stream::iter(export::data_files(&state, &code));
-    let data = data.then(move |(path, sha256)| data_entry(packages.clone(), path, sha256, now));
-    // Thirty pupils may have written several megabytes.
-    let archive = tokio::task::spawn_blocking(move || export::archive(&state, &code, now)).await;
-    let archive = archive.map_err(io::Error::other).flatten();
-    let archive = archive.map_err(|error| {
-        ApiError::with_status(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            message!(
-                "lessons.export-failed",
-                "failed to create the archive: {error}",
-                error
-            ),
-        )
-    })?;
-    let headers = [
-        (header::CONTENT_TYPE, "application/x-tar".to_owned()),
-        (header::CONTENT_DISPOSITION, name),
-        (header::CACHE_CONTROL, "no-store".to_owned()),
-    ];
-    let body = Body::from_stream(data.chain(stream::iter([Ok(archive)])));
-    Ok((headers, body).into_response())
-}
-
-/// Reads a data file for the archive. A lost file leaves a note, so that the rest of the work can still be exported.
-async fn data_entry(packages: Packages, path: String, sha256: String, at: Timestamp) -> io::Result<Vec<u8>> {
-    let Some(mut file) = packages.open_file(&sha256).await else {
-        return export::leading_entry(
-            &format!("{path}.missing"),
-            b"No running controller had this file.\n",
-            at,
-        );
-    };
-    let mut contents = Vec::new();
-    file.read_to_end(&mut contents).await?;
-    export::leading_entry(&path, &contents, at)
 }

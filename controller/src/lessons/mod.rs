@@ -88,6 +88,7 @@ impl Lessons {
                 drafts::routes(),
                 progress::routes(),
                 copies::routes(),
+                export::http::routes(),
                 tasks::http::routes(),
             ],
         )

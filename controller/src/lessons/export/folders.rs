@@ -1,0 +1,88 @@
+//! Lists the files of a class's ZIP export: a folder for each pupil, and the results. Pure.
+
+use std::{collections::BTreeMap, io};
+
+use api::{progress::Progress, tasks};
+use cluster::State;
+
+use super::{
+    entry,
+    results::{self, Row},
+    stack_file,
+};
+use crate::lessons::archive::{Archive, portable};
+
+/// The folder for a pupil's drafts. No function can have this name.
+const DRAFTS: &str = "_drafts";
+
+/// How the results are written.
+#[derive(Debug)]
+pub(super) struct Locale {
+    pub(super) separator: u8,
+    pub(super) zone: jiff::tz::TimeZone,
+}
+
+/// Returns the work of the class `code`, in a folder named `title`. `progress` is by namespace and function.
+pub(super) fn of_class(
+    state: &State,
+    code: &str,
+    title: &str,
+    mut progress: BTreeMap<String, BTreeMap<String, Progress>>,
+    locale: &Locale,
+) -> io::Result<Archive> {
+    let (mut archive, mut rows, top) = (Archive::default(), Vec::new(), portable(title));
+    let mut pupils: Vec<_> = state.pupils(code).collect();
+    pupils.sort_by_key(|(_, pupil)| pupil.name.to_lowercase());
+    let mut folders = Vec::new();
+    for &(namespace, pupil) in &pupils {
+        let all = state.functions().iter();
+        let functions: Vec<_> = all.filter(|(name, _)| name.namespace() == namespace).collect();
+        let mut progress = progress.remove(namespace).unwrap_or_default();
+        let names = functions.iter().map(|(name, _)| Some(*name));
+        for function in names.chain(functions.is_empty().then_some(None)) {
+            let task = function.and_then(|name| state.task_of(name));
+            rows.push(Row {
+                pupil: &pupil.name,
+                function,
+                checks: task.and_then(|task| Some(tasks::checks(&task.source.source).ok()?.len())),
+                progress: function
+                    .and_then(|name| progress.remove(name.name()))
+                    .unwrap_or_default(),
+            });
+        }
+        folders.push((pupil, functions));
+    }
+    // The results come first, so that no pupil's folder takes their name.
+    archive.add(
+        &format!("{top}/results.csv"),
+        results::csv(rows, locale.separator, &locale.zone)?,
+    );
+    for (pupil, functions) in folders {
+        let folder = archive.reserve(&format!("{top}/{}", portable(&pupil.name)));
+        let mut entries = String::new();
+        for (name, function) in functions {
+            let own = portable(name.name());
+            entries += &entry(
+                &function.spec,
+                &own,
+                function.source.as_ref().map(|saved| &*saved.source),
+            );
+            if let Some(version) = &function.source {
+                archive.add_function(&format!("{folder}/{own}"), version);
+            }
+        }
+        if !entries.is_empty() {
+            archive.add(&format!("{folder}/stack.yaml"), stack_file(&pupil.name, &entries));
+        }
+        for draft in &pupil.drafts {
+            let name = if draft.function.is_empty() {
+                "new"
+            } else {
+                &draft.function
+            };
+            let own = archive.reserve(&format!("{folder}/{DRAFTS}/{name}"));
+            archive.add_source(&own, &draft.source);
+        }
+    }
+    Ok(archive)
+}

@@ -1,0 +1,138 @@
+//! Writes a class's results as a CSV file for spreadsheets. Pure.
+
+use std::io;
+
+use api::{FunctionName, progress::Progress};
+
+const COLUMNS: [&str; 9] = [
+    "Pupil",
+    "Function",
+    "Checks passed",
+    "Checks",
+    "Changed since check",
+    "Last run",
+    "Outcome",
+    "Error",
+    "Line",
+];
+
+/// Words that a spreadsheet in English or German reads as values.
+const VALUES: [&str; 4] = ["true", "false", "wahr", "falsch"];
+
+/// One row.
+#[derive(Debug)]
+pub(super) struct Row<'a> {
+    pub(super) pupil: &'a str,
+    /// `None` for a pupil without functions.
+    pub(super) function: Option<&'a FunctionName>,
+    /// The number of checks, if the function belongs to a task.
+    pub(super) checks: Option<usize>,
+    pub(super) progress: Progress,
+}
+
+/// Returns the file. Without its byte order mark, Excel would garble names such as Zoë.
+pub(super) fn csv(rows: Vec<Row<'_>>, separator: u8, zone: &jiff::tz::TimeZone) -> io::Result<Vec<u8>> {
+    let mut csv = csv::WriterBuilder::new()
+        .delimiter(separator)
+        .terminator(csv::Terminator::CRLF)
+        .from_writer("\u{feff}".as_bytes().to_vec());
+    csv.write_record(COLUMNS)?;
+    for row in rows {
+        let (score, run) = (row.progress.checks, row.progress.last_run.as_ref());
+        let error = run.and_then(|run| run.outcome.error.as_ref());
+        let time =
+            run.and_then(|run| jiff::Timestamp::from_millisecond(run.at.millis().try_into().ok()?).ok());
+        let cells = [
+            Some(as_text(row.pupil)),
+            row.function.map(|function| as_text(function.name())),
+            score.map(|score| score.passed.to_string()),
+            score
+                .map(|score| score.total)
+                .or(row.checks)
+                .map(|total| total.to_string()),
+            score.map(|score| if score.outdated { "yes" } else { "no" }.to_owned()),
+            time.map(|time| time.to_zoned(zone.clone()).strftime("%Y-%m-%d %H:%M").to_string()),
+            run.map(|run| if run.outcome.ok { "ok" } else { "error" }.to_owned()),
+            error.map(|error| as_sentence(&error.error)),
+            error.and_then(|error| error.line).map(|line| line.to_string()),
+        ];
+        csv.write_record(cells.map(Option::unwrap_or_default))?;
+    }
+    csv.into_inner().map_err(csv::IntoInnerError::into_error)
+}
+
+/// Puts an apostrophe before a name that a spreadsheet could turn into a formula, a number or a date.
+fn as_text(name: &str) -> String {
+    let is_value = name.contains(char::is_numeric) || VALUES.contains(&name.to_lowercase().as_str());
+    let text = as_sentence(name);
+    if is_value && !text.starts_with('\'') {
+        format!("'{text}")
+    } else {
+        text
+    }
+}
+
+/// Keeps `text` from being read as a formula, even by a spreadsheet that splits it at a different separator.
+fn as_sentence(text: &str) -> String {
+    let mut safe = String::from(if text.starts_with(char::is_alphabetic) {
+        ""
+    } else {
+        "'"
+    });
+    for letter in text.chars() {
+        if "=+-@\"".contains(letter) && safe.trim_end().ends_with([',', ';']) {
+            safe.push('\'');
+        }
+        safe.push(if letter.is_control() { ' ' } else { letter });
+    }
+    safe
+}
+
+#[cfg(test)]
+mod tests {
+    use api::{
+        Message, Timestamp,
+        progress::{LastRun, Score},
+        runs::RunError,
+    };
+
+    use super::*;
+
+    #[test]
+    fn names_stay_text() {
+        for name in ["=1+1", "+49", "-Al", "007", "1/2", "@x", "May 1", "True"] {
+            assert_eq!(as_text(name), format!("'{name}"));
+        }
+        for name in ["Zoë", "Anne-Marie O'Neill", "May", "美咲"] {
+            assert_eq!(as_text(name), name);
+        }
+        assert_eq!(as_text("Al;=A"), "Al;'=A");
+    }
+
+    #[test]
+    fn a_row_has_the_score_and_the_last_run() {
+        let function = "greet.zoe".parse().unwrap();
+        let row = Row {
+            pupil: "Zoë",
+            function: Some(&function),
+            checks: Some(4),
+            progress: Progress {
+                at: None,
+                last_run: Some(LastRun {
+                    at: Timestamp::from_millis(1_800_000_000_000),
+                    outcome: Some(RunError::from(Message::from("=1, oops"))).into(),
+                    outdated: false,
+                }),
+                checks: Some(Score {
+                    passed: 3,
+                    total: 4,
+                    outdated: false,
+                }),
+            },
+        };
+        let text = String::from_utf8(csv(vec![row], b',', &jiff::tz::TimeZone::UTC).unwrap()).unwrap();
+        assert!(text.starts_with("\u{feff}Pupil,Function,"), "{text}");
+        let expected = "\r\nZoë,greet,3,4,no,2027-01-15 08:00,error,\"'=1, oops\",\r\n";
+        assert!(text.ends_with(expected), "{text}");
+    }
+}
