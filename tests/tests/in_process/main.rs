@@ -43,6 +43,7 @@ mod shares;
 mod sleeping;
 mod standstill;
 mod system_updates;
+mod tasks;
 mod triggers;
 mod updates;
 mod usage;

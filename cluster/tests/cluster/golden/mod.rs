@@ -17,6 +17,7 @@ mod progress;
 mod settings;
 mod shares;
 mod states;
+mod tasks;
 mod triggers;
 mod updates;
 

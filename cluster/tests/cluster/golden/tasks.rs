@@ -1,0 +1,79 @@
+//! Tasks that are handed out to a class.
+
+use std::sync::Arc;
+
+use api::{Timestamp, tasks::ANNOTATION, versioned::Versioned as _};
+use cluster::{
+    Action, Command, FunctionAction, LessonAction, State, TaskAction,
+    lessons::{Lesson, Pupil, tasks::Delivery},
+    state::command::Expect,
+};
+
+use super::{matches_golden, name, source, spec};
+
+const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
+
+#[test]
+fn tasks_keep_their_stored_form() {
+    let code = || "silver-otter".to_owned();
+    let mut spec = spec("a");
+    let task = Arc::make_mut(&mut spec);
+    "bramble/python".clone_into(&mut task.image);
+    task.annotations.insert(ANNOTATION.to_owned(), "true".to_owned());
+    let deploy = FunctionAction::DeploySource {
+        spec,
+        source: source("one"),
+        expect: Expect::Any,
+    };
+    let mut lesson = Lesson::default();
+    lesson.quota.functions = Some(10);
+    let join = |name: &str| LessonAction::JoinLesson {
+        code: code(),
+        namespace: name.to_owned(),
+        pupil: Pupil {
+            name: name.to_owned(),
+            ..Pupil::default()
+        },
+        session: None,
+        client: None,
+    };
+    let mut state = State::default();
+    let start = LessonAction::StartLesson { code: code(), lesson };
+    for action in [
+        Action::from(deploy),
+        start.into(),
+        join("ada").into(),
+        join("ben").into(),
+    ] {
+        state
+            .apply(Command::by_bramble(AT, action))
+            .into_result()
+            .unwrap();
+    }
+
+    let delivery = |pupil: &str| Delivery {
+        task: name(),
+        pupils: vec![pupil.to_owned()],
+    };
+    let hand_out = TaskAction::HandOutTask {
+        code: code(),
+        delivery: delivery("ada"),
+        quota: Some(15),
+    };
+    let deliveries = vec![delivery("ben")];
+    for (kind, action) in [
+        ("hand-out", hand_out),
+        ("deliver", TaskAction::DeliverTasks { deliveries }),
+    ] {
+        let command = Command::by_user("admin", AT, action);
+        matches_golden(&format!("command-task-{kind}"), &command);
+        state.apply(command).into_result().unwrap();
+    }
+    assert_eq!(state.version(), 7);
+    matches_golden("state-tasks", &state);
+    let withdraw = TaskAction::WithdrawTask {
+        code: code(),
+        task: name(),
+    };
+    matches_golden("command-task-withdraw", &Command::by_user("admin", AT, withdraw));
+}

@@ -1,0 +1,230 @@
+//! Tasks: handing them out, keeping their answers from pupils and replicas, and exporting them and the class's work.
+
+use std::{collections::BTreeMap, fs, process::Command, time::Duration};
+
+use api::NodeId;
+use serde_json::{Value, json};
+use tests::{
+    demo::{Answer, Client},
+    in_process::Nodes,
+    table::PASSWORD,
+};
+
+use super::{backup::fresh, lessons::joined};
+
+const GREET: &str = "/api/v1/functions/openfaas-fn/greet";
+const CHECKS: &str = "[[check]]\nname = 'Greets Ada'\ninput = 'Ada'\noutput = 'Hello, Ada!'\n";
+const PICTURE: &[u8] = b"\x89PNG\0";
+const NONE: &Value = &Value::Null;
+
+fn files(checks: &str) -> Value {
+    json!({
+        "README.md": "# Say hello\n\nUse `print`.",
+        "handler.py": "name = input()\n",
+        "teacher/answer.py": "print(f'Hello, {input()}!')\n",
+        "teacher/checks.toml": checks,
+    })
+}
+
+/// Deploys the task `greet`, with a picture for pupils and one for the teacher.
+fn write_task(nodes: &mut Nodes, checks: &str) {
+    let task = json!({
+        "service": "greet",
+        "annotations": {"bramble.task": "true"},
+        "envVars": {"PRICE": "5$ \"each\""},
+        "source": {"runtime": "python", "files": files(checks)},
+    });
+    nodes.change(0, "POST", "/system/functions", &task);
+    let admin = nodes.visitor(0).signed_in("admin", PASSWORD);
+    for (name, contents) in [("teacher%2Fsolved.png", &b"\0solved"[..]), ("cat.png", PICTURE)] {
+        let sent = nodes.send_bytes(&admin, "PUT", &format!("{GREET}/files/{name}"), contents);
+        assert_eq!(nodes.answer_to(sent).unwrap().status, 200);
+    }
+}
+
+/// Creates a class, and returns its code and its API path.
+fn create_class(nodes: &mut Nodes) -> (String, String) {
+    let created = nodes.ask(0, "POST", "/api/v1/lessons", &json!({"title": "7b/Süd"}));
+    let code = created.json()["code"].as_str().unwrap().to_owned();
+    let path = format!("/api/v1/lessons/{code}");
+    (code, path)
+}
+
+/// Returns the pupil's browser and the API path of their copy.
+fn join(nodes: &mut Nodes, code: &str, name: &str) -> (Client, String) {
+    let answer = nodes.answer(
+        &nodes.visitor(0),
+        "POST",
+        "/api/v1/join",
+        &json!({"code": code, "name": name}),
+    );
+    let copy = format!(
+        "/api/v1/functions/{}/greet",
+        answer.json()["namespace"].as_str().unwrap()
+    );
+    (joined(nodes, 0, &answer), copy)
+}
+
+fn hand_out(nodes: &mut Nodes, class: &str) -> Answer {
+    nodes.ask(0, "POST", &format!("{class}/copy"), &json!({"function": "greet"}))
+}
+
+/// Reads an archive with Python, which shares no code with the writer.
+fn unzip(answer: &Answer) -> BTreeMap<String, Vec<u8>> {
+    const SCRIPT: &str = "import json, sys, zipfile
+archive = zipfile.ZipFile(sys.argv[1])
+print(json.dumps({name: list(archive.read(name)) for name in archive.namelist()}))";
+    assert_eq!(answer.status, 200, "{}", answer.text());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, &answer.body).unwrap();
+    let output = Command::new("python3")
+        .args(["-c", SCRIPT])
+        .arg(file.path())
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+fn node_id(nodes: &mut Nodes) -> NodeId {
+    serde_json::from_value(nodes.up(0)[0]["id"].clone()).unwrap()
+}
+
+#[test]
+fn pupils_and_late_arrivals_get_a_task_without_its_answer() {
+    let mut nodes = fresh();
+    write_task(&mut nodes, &CHECKS.replace("output", "ouput"));
+    let (code, class) = create_class(&mut nodes);
+    let (ada, copy) = join(&mut nodes, &code, "Ada");
+    let refusal = hand_out(&mut nodes, &class).text();
+    assert!(refusal.contains("line 4: unknown key `ouput`"), "{refusal}");
+    assert!(nodes.list(0, "/api/v1/tasks")[0]["problem"].is_string());
+    nodes.change(
+        0,
+        "PUT",
+        &format!("{GREET}/source"),
+        &json!({"files": files(CHECKS)}),
+    );
+    assert_eq!(hand_out(&mut nodes, &class).json()["copied"], 1);
+
+    let task = nodes.answer(&ada, "GET", &format!("{copy}/task"), NONE).json();
+    assert_eq!(
+        (&task["title"], &task["checks"]),
+        (&json!("Say hello"), &json!(1))
+    );
+    assert_eq!(task["instructions"][0]["children"][0], "Use ");
+    let source = nodes.answer(&ada, "GET", &format!("{copy}/source"), NONE).text();
+    assert!(
+        source.contains("cat.png") && !source.contains("teacher/"),
+        "{source}"
+    );
+    for path in [
+        &format!("{GREET}/source"),
+        "/ui/course.json",
+        "/api/v1/tasks/openfaas-fn/greet/export",
+    ] {
+        assert_eq!(nodes.answer(&ada, "GET", path, NONE).status, 403, "{path}");
+    }
+    assert_eq!(
+        nodes
+            .answer(&nodes.visitor(0), "GET", "/ui/course.json", NONE)
+            .status,
+        401
+    );
+    assert_eq!(nodes.list(0, "/ui/course.json")[0]["name"], "greeting");
+
+    let id = node_id(&mut nodes);
+    let home = agent::files::sources::home(id).join("greet.openfaas-fn");
+    let folder = nodes.wait("the task to reach its node", |_| {
+        let folder = home.join(fs::read_to_string(home.join("current")).ok()?);
+        folder.join("cat.png").exists().then_some(folder)
+    });
+    assert!(!folder.join("teacher").exists());
+    assert_eq!(nodes.replicas(0), 1, "the copy is asleep");
+
+    // Ada deletes her copy, and the power fails just after Ben has joined.
+    let namespace = copy.split('/').nth(4).unwrap();
+    let removal = json!({"functionName": "greet", "namespace": namespace});
+    assert_eq!(
+        nodes.answer(&ada, "DELETE", "/system/functions", &removal).status,
+        202
+    );
+    let (_, late_copy) = join(&mut nodes, &code, "Ben");
+    nodes.unplug(0);
+    nodes.power_on(0);
+    nodes.wait_for_up(0, 1);
+    nodes.wait("Ben's copy", |nodes| {
+        (nodes.ask(0, "GET", &format!("{late_copy}/task"), NONE).status == 200).then_some(())
+    });
+    nodes.pass(Duration::from_secs(5));
+    assert_eq!(nodes.ask(0, "GET", &format!("{copy}/source"), NONE).status, 404);
+
+    nodes.change(0, "DELETE", &format!("{class}/tasks/greet"), NONE);
+    assert_eq!(
+        nodes.ask(0, "GET", &format!("{late_copy}/task"), NONE).status,
+        404
+    );
+    assert_eq!(
+        nodes.ask(0, "GET", &format!("{late_copy}/source"), NONE).status,
+        200
+    );
+    node::traces::forget_secrets(id);
+}
+
+#[test]
+fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
+    let mut nodes = fresh();
+    write_task(&mut nodes, CHECKS);
+    let devices = json!({"annotations": {api::devices::ANNOTATION: "gpio"}});
+    nodes.change(0, "PATCH", GREET, &devices);
+    let exported = nodes.ask(0, "GET", "/api/v1/tasks/openfaas-fn/greet/export", NONE);
+    assert_eq!(
+        nodes
+            .upload(0, "/api/v1/tasks/import", exported.body.to_vec())
+            .status,
+        409
+    );
+    let imported = nodes.upload(0, "/api/v1/tasks/import?name=again", exported.body.to_vec());
+    assert_eq!(
+        imported.json()["function"],
+        "again.openfaas-fn",
+        "{}",
+        imported.text()
+    );
+    let again = unzip(&nodes.ask(0, "GET", "/api/v1/tasks/openfaas-fn/again/export", NONE));
+    let renamed = |text: &str| text.replace("greet", "again");
+    assert_eq!(again.len(), 7);
+    for (path, contents) in unzip(&exported) {
+        let [before, after] =
+            [&contents, &again[&renamed(&path)]].map(|bytes| String::from_utf8_lossy(bytes));
+        assert_eq!(renamed(&before), after, "{path}");
+    }
+    assert!(String::from_utf8_lossy(&again["stack.yaml"]).contains("gpio"));
+
+    let (code, class) = create_class(&mut nodes);
+    for name in ["Zoë", "007"] {
+        join(&mut nodes, &code, name);
+    }
+    nodes.change(0, "PATCH", &class, &json!({"closed": true}));
+    assert_eq!(hand_out(&mut nodes, &class).json()["copied"], 2);
+    let answer = nodes.ask(0, "GET", &format!("{class}/export?format=zip"), NONE);
+    assert!(
+        answer
+            .header("content-disposition")
+            .contains("filename=\"7b_S_d.zip\"")
+    );
+    let work = unzip(&answer);
+    assert_eq!(work["7b_Süd/Zoë/greet/cat.png"], PICTURE);
+    assert_eq!(work["7b_Süd/007/greet/handler.py"], b"name = input()\n");
+    assert!(work.contains_key("7b_Süd/Zoë/stack.yaml"));
+    let results = String::from_utf8_lossy(&work["7b_Süd/results.csv"]);
+    assert!(
+        results.ends_with("\r\n'007,greet,,1,,,,,\r\nZoë,greet,,1,,,,,\r\n"),
+        "{results}"
+    );
+    node::traces::forget_secrets(node_id(&mut nodes));
+}
