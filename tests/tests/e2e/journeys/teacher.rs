@@ -198,6 +198,7 @@ fn solve_a_task(target: &Target, room: &Classroom, code: &str) {
     start(pupil, "print('Welcome!')\nprint(nmae)");
     prints(pupil, "Welcome!");
     room.tile_shows("zoe-b", "greeting has an error in line 2");
+    teacher.value("scrollTo(0, 0)");
     room.picture(teacher, "teacher-sees-progress");
 
     teacher.click(&format!("{} p a", tile("zoe-b")));
@@ -214,10 +215,9 @@ fn solve_a_task(target: &Target, room: &Classroom, code: &str) {
     );
     teacher.wait_for_text("body", code);
     let projected = teacher.text("body").to_lowercase();
-    assert!(
-        !projected.contains("fail") && !projected.contains("error"),
-        "{projected}"
-    );
+    for word in ["failing", "error", "nmae", "checks"] {
+        assert!(!projected.contains(word), "{projected}");
+    }
     room.picture(teacher, "projector-7b");
 
     room.select("Class 7b");
