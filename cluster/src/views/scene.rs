@@ -14,7 +14,10 @@ use serde::Serialize;
 use crate::{
     functions::Function,
     leader::{memory::LeaderMemory, usage},
-    lessons::{leftovers::looks_like_a_pupils, view::owner},
+    lessons::{
+        leftovers::{is_leftover, looks_like_a_pupils},
+        view::owner,
+    },
     placement::Replica,
     state::State,
     time::Moment,
@@ -251,7 +254,7 @@ fn functions_for<'a>(state: &'a State, code: Option<&str>) -> BTreeMap<&'a Funct
     for (name, namespace) in state.namespaces() {
         let is_shown = match &namespace.pupil {
             Some(pupil) => Some(pupil.lesson.as_str()) == code && !state.is_in_closed_class(&name),
-            None => true,
+            None => !is_leftover(state, &name),
         };
         // No function's name comes before "0".
         if is_shown && let Ok(first) = FunctionName::new("0", &name) {
