@@ -224,3 +224,29 @@ pub fn changes<'a>(state: &State, items: impl Iterator<Item = &'a Item>) -> Chan
         kept: there.iter().map(ToMessage::message).collect(),
     }
 }
+
+/// Checks that restoring `items` gives no private work to someone else. After a class or a pupil has been deleted, the
+/// next pupil with that first name gets the same namespace.
+///
+/// # Errors
+/// A message that names the namespace.
+pub fn check_owners<'a>(state: &State, items: impl Iterator<Item = &'a Item> + Clone) -> Result<(), Message> {
+    let private = items.clone().filter_map(|item| match item {
+        Item::Class { code, lesson } if lesson.is_private => Some(code),
+        _ => None,
+    });
+    let private: BTreeSet<_> = private.collect();
+    for item in items {
+        if let Item::Namespace { name, namespace } | Item::PupilNamespace { name, namespace } = item
+            && namespace.pupil.as_ref().is_some_and(|pupil| private.contains(&pupil.lesson))
+            && state.namespaces.get(name).is_some_and(|current| current.created != namespace.created)
+        {
+            return Err(message!(
+                "backup.namespace-reused",
+                "the backup holds a pupil's private work in namespace {name}, which now belongs to someone else; remove that namespace, or restore the backup on another bramble",
+                name
+            ));
+        }
+    }
+    Ok(())
+}

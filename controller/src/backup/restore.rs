@@ -315,6 +315,7 @@ impl Backups {
         for (length, record) in backup.records {
             items.extend(self.item(&state, record)?.map(|item| (length, item)));
         }
+        backup::check_owners(&state, items.iter().map(|(_, item)| item)).map_err(ApiError::conflict)?;
         let mut changes = backup::changes(&state, items.iter().map(|(_, item)| item));
         // If only calls are missing, they are left over from an interrupted restore that was already confirmed.
         let is_fresh = backup::is_fresh(&state) && self.apps.saved()?.is_empty();
