@@ -495,7 +495,7 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
                 .formerly(*id, facts)
                 .filter(|_| node.phase == NodePhase::Up)
                 .map(|(_, old)| old.facts.name.clone()),
-            light: memory.light(*id).filter(|_| node.phase == NodePhase::Up).cloned(),
+            light: light(state, memory, *id).filter(|_| node.phase == NodePhase::Up),
             serial: facts.serial.clone(),
             details: facts.details.clone(),
             page_bytes: facts.page_bytes,
@@ -506,6 +506,15 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
     let mut nodes: Vec<_> = state.nodes().iter().map(view).collect();
     nodes.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
     nodes
+}
+
+/// Returns what a node's lights show, without the replicas of private functions, because every viewer gets the nodes.
+fn light(state: &State, memory: &LeaderMemory, node: NodeId) -> Option<api::light::Light> {
+    let mut light = memory.light(node)?.clone();
+    light
+        .replicas
+        .retain(|replica| !is_private_function(state, &replica.function));
+    Some(light)
 }
 
 /// Explains why a node that was admitted is still joining.
