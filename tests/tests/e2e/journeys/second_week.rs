@@ -53,6 +53,9 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
 
     // A late arrival gets the task, and turns out to be last week's 李.
     room.scan(pupil, code, "Li");
+    room.tile_shows("li", "Not checked yet");
+    wait_for_editor(pupil);
+    target.open(pupil, "/ui/functions/li/greeting/code");
     pupil.wait_for_text("#instructions", "greets you");
     paste(pupil, "print('Welcome!')");
     pupil.click("#check");
