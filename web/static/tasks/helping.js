@@ -22,7 +22,7 @@ function lastResults({ text }, { last_run: run, checks }) {
   const place = run?.file && run.line ? { file: run.file, line: run.line } : undefined;
   if (place && isCurrent) text.mark(place, run.error);
   const score = checks && t("task.score", { passed: checks.passed, count: checks.total });
-  const when = run && ago(run.at);
+  const when = run && ago(new Date(run.at).toISOString());
   return h("p", { id: "last-run", class: "line" },
     score && h("span", { class: "status" }, checks.outdated ? t("classroom.earlier", { score }) : score),
     run && h("span", null, run.ok ? t("classroom.ran", { when }) : t("classroom.error", { when }), " ", place && isCurrent ? null : withCode(run.error ?? "")));
