@@ -132,7 +132,10 @@ pub fn last_edited(state: &State, namespace: &str) -> Option<String> {
     let functions = state.functions().iter();
     let own = functions.filter(|(name, _)| name.namespace() == namespace);
     let saved = own.filter_map(|(name, function)| Some((name.name(), function.source.as_ref()?)));
-    let saved = saved.max_by_key(|(_, source)| source.version);
+    // A late arrival gets all tasks with one command, so their versions are equal.
+    let tasks = state.lesson_of(namespace).map_or(&[][..], |lesson| &lesson.tasks);
+    let position = |name: &str| tasks.iter().position(|task| task.name() == name);
+    let saved = saved.max_by_key(|(name, source)| (source.version, position(name)));
     let draft = stored(state, namespace).last();
     let draft = draft.filter(|draft| saved.is_none_or(|(_, source)| source.at < draft.at));
     let name = draft

@@ -27,6 +27,7 @@ use super::{
     devices::DeviceKey,
     names::{read_name, similar},
     seats::Seat,
+    tasks::wait_for_current_task,
 };
 use crate::{
     access::{
@@ -206,6 +207,9 @@ impl Lessons {
         let is_user = state.users().contains_key(&namespace);
         drop(state);
         let cookie = self.sign_in(&namespace, pupil, is_user, headers).await?;
+        if !is_user {
+            wait_for_current_task(&self.bramble, &namespace).await;
+        }
         let joined = v1::Joined {
             function: last_edited(&self.bramble.state(), &namespace),
             title: class.title.clone(),

@@ -14,6 +14,20 @@ use cluster::{lessons::tasks::plan, state::versions::controllers_without};
 
 use crate::leader::{Bramble, LeaderTask};
 
+/// How long joining waits for a task. One that arrives later is announced in the editor.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Waits until a new pupil has their class's current task, if it has one, so that their editor can open it.
+pub(super) async fn wait_for_current_task(bramble: &Bramble, namespace: &str) {
+    let mut states = bramble.raft.watch();
+    let delivered = states.wait_for(|state| {
+        let current = state.lesson_of(namespace).and_then(|lesson| lesson.tasks.last());
+        let both = current.zip(state.pupil(namespace));
+        both.is_none_or(|(task, pupil)| pupil.tasks.contains(task.name()))
+    });
+    _ = tokio::time::timeout(PATIENCE, delivered).await;
+}
+
 /// Gives tasks to pupils who joined after they were handed out, or who had no room for them at the time.
 #[derive(Debug)]
 pub(super) struct Latecomers {

@@ -1,7 +1,10 @@
 //! The editor in a class: drafts that follow a pupil, and tasks.
 
 use serde_json::{Value, json};
-use tests::browser::{Browser, Screen};
+use tests::{
+    browser::{Browser, Screen},
+    demo::Client,
+};
 
 use super::{
     beginner::paste,
@@ -134,6 +137,9 @@ fn a_teacher_writes_a_task_and_a_pupil_solves_it() {
     paste(pupil, "print(int(input()) * 2)");
     pupil.click("#check");
     pupil.wait_for_text("#check-summary", "3 of 3 checks");
+
+    let late = Client::new(&visit.origin).post_json("/api/v1/join", &json!({"code": code, "name": "Ben"}));
+    assert_eq!(late.json()["function"], "double");
     pupil.assert_no_errors("the pupil", &[]);
     visit.no_complaints("the teacher", &[]);
 }
