@@ -78,9 +78,7 @@ fn describe(kind: usize, amount: u64) -> Message {
 
 impl State {
     fn taken(&self, namespace: &str) -> Taken {
-        let its = self.functions.iter();
-        let its = its.filter(|(name, _)| name.namespace() == namespace);
-        its.fold([0; 4], |sum, (_, function)| {
+        self.functions_in(namespace).fold([0; 4], |sum, (_, function)| {
             plus(sum, taken(&function.spec, function.wanted))
         })
     }
@@ -161,9 +159,9 @@ impl State {
             return u32::MAX;
         };
         let (own, each) = (taken(spec, wanted), taken(spec, 1));
-        let asleep = self.functions.iter().filter(|(other, function)| {
-            function.wanted == 0 && other.namespace() == name && self.is_in_lesson(name)
-        });
+        let asleep = self
+            .functions_in(name)
+            .filter(|(_, function)| function.wanted == 0 && self.is_in_lesson(name));
         let all = asleep.fold(self.taken(name), |sum, (_, function)| {
             plus(sum, taken(&function.spec, function.replicas_when_woken()))
         });

@@ -127,6 +127,17 @@ impl State {
         &self.functions
     }
 
+    /// Returns the functions of `namespace`, without visiting any others.
+    pub fn functions_in<'a>(
+        &'a self,
+        namespace: &'a str,
+    ) -> impl Iterator<Item = (&'a FunctionName, &'a Arc<Function>)> {
+        // Names are sorted by namespace first, and none comes before "0".
+        let first = FunctionName::new("0", namespace).into_iter();
+        let following = first.flat_map(|first| self.functions.range(first..));
+        following.take_while(move |(name, _)| name.namespace() == namespace)
+    }
+
     /// The function `name`.
     pub fn function(&self, name: &FunctionName) -> Option<&Function> {
         self.functions.get(name).map(Arc::as_ref)

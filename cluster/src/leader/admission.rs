@@ -128,11 +128,13 @@ impl<'a> Check<'a> {
         let all = source::total_bytes(self.state, name) as u64;
         // The source code of the other functions in this namespace, with and without their earlier versions.
         let (mut nearby, mut current) = (0, 0);
-        for (other, function) in self.state.functions.iter().filter(|(other, _)| *other != name) {
-            if other.namespace() == namespace {
-                nearby += function.source_bytes() as u64;
-                current += bytes(&function.source) as u64;
-            }
+        for (_, function) in self
+            .state
+            .functions_in(namespace)
+            .filter(|(other, _)| *other != name)
+        {
+            nearby += function.source_bytes() as u64;
+            current += bytes(&function.source) as u64;
         }
         let function = self.state.function(name);
         let used = nearby + function.map_or(0, |function| function.source_bytes()) as u64;

@@ -129,8 +129,7 @@ impl Change<'_> {
 /// Returns the short name of the function whose code or draft changed last. Returns `None` if there is none, or if
 /// that draft is for a new function.
 pub fn last_edited(state: &State, namespace: &str) -> Option<String> {
-    let functions = state.functions().iter();
-    let own = functions.filter(|(name, _)| name.namespace() == namespace);
+    let own = state.functions_in(namespace);
     let saved = own.filter_map(|(name, function)| Some((name.name(), function.source.as_ref()?)));
     // A late arrival gets all tasks with one command, so their versions are equal.
     let tasks = state.lesson_of(namespace).map_or(&[][..], |lesson| &lesson.tasks);

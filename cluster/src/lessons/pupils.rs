@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use api::{FunctionName, SessionId, message};
+use api::{SessionId, message};
 
 use crate::{
-    functions::Function,
     lessons::{MAX_DEVICES, Pupil},
     state::{State, apply::Change, outcome::Refusal},
 };
@@ -21,16 +20,6 @@ impl Pupil {
 }
 
 impl State {
-    /// Returns the functions in `namespace`.
-    pub(super) fn functions_in<'a>(
-        &'a self,
-        namespace: &'a str,
-    ) -> impl Iterator<Item = (&'a FunctionName, &'a Arc<Function>)> {
-        self.functions
-            .iter()
-            .filter(move |(name, _)| name.namespace() == namespace)
-    }
-
     /// Whether `namespace` belongs to a pupil of the class `code`.
     pub fn is_pupil_of(&self, code: &str, namespace: &str) -> bool {
         self.pupil(namespace).is_some_and(|pupil| pupil.lesson == code)

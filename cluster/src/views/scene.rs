@@ -256,10 +256,8 @@ fn functions_for<'a>(state: &'a State, code: Option<&str>) -> BTreeMap<&'a Funct
             Some(pupil) => Some(pupil.lesson.as_str()) == code && !state.is_in_closed_class(&name),
             None => !is_leftover(state, &name),
         };
-        // No function's name comes before "0".
-        if is_shown && let Ok(first) = FunctionName::new("0", &name) {
-            let following = state.functions().range(first..);
-            let its = following.take_while(|(function, _)| function.namespace() == name);
+        if is_shown {
+            let its = state.functions_in(state.account(&name));
             functions.extend(its.map(|(name, function)| (name, function.as_ref())));
         }
     }

@@ -35,8 +35,7 @@ pub(super) fn of_class(
     pupils.sort_by_key(|(_, pupil)| pupil.name.to_lowercase());
     let mut folders = Vec::new();
     for &(namespace, pupil) in &pupils {
-        let all = state.functions().iter();
-        let functions: Vec<_> = all.filter(|(name, _)| name.namespace() == namespace).collect();
+        let functions: Vec<_> = state.functions_in(namespace).collect();
         let mut progress = progress.remove(namespace).unwrap_or_default();
         let names = functions.iter().map(|(name, _)| Some(*name));
         for function in names.chain(functions.is_empty().then_some(None)) {
