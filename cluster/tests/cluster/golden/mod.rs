@@ -7,6 +7,7 @@ mod app_updates;
 mod apps;
 mod backups;
 mod classes;
+mod compression;
 mod data_files;
 mod drafts;
 mod exclusions;
