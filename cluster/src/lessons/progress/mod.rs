@@ -40,7 +40,7 @@ pub struct Progress {
 /// The last run that a pupil started and did not stop.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastRun {
-    /// When this code first had this outcome.
+    /// When it ended. Repeating the pupil's newest run with the same code and outcome does not change this.
     pub at: Timestamp,
     /// How it ended.
     pub outcome: RunOutcome,
@@ -133,10 +133,20 @@ impl UnsavedProgress {
         };
         let mut progress = self.latest(state, name).cloned().unwrap_or_default();
         let is_same = |last: &LastRun| last.outcome == outcome && last.code == code;
-        if !progress.last_run.as_ref().is_some_and(is_same) {
+        let repeated = progress.last_run.as_ref().filter(|last| is_same(last));
+        if repeated.is_none_or(|last| self.has_run_another_since(state, name, last.at)) {
             progress.last_run = Some(LastRun { at, outcome, code });
             self.insert(state, name, Progress { at, ..progress });
         }
+    }
+
+    /// Whether the owner of `name` has run a different function since `at`. Tiles show the newest run.
+    fn has_run_another_since(&self, state: &State, name: &FunctionName, at: Timestamp) -> bool {
+        let names = state.functions().keys();
+        names
+            .filter(|other| other.namespace() == name.namespace() && *other != name)
+            .filter_map(|other| self.latest(state, other)?.last_run.as_ref())
+            .any(|run| run.at >= at)
     }
 
     /// Records a score, if the function belongs to a pupil.

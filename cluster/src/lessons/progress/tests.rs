@@ -84,6 +84,20 @@ fn a_repeated_result_is_not_written_again() {
 }
 
 #[test]
+fn a_repeated_run_becomes_the_newest_after_another_function_has_run() {
+    let mut state = with_code(class().deployed("quiz.ada"));
+    write(&mut state, "quiz.ada", "print(2)");
+    let (mut unsaved, game) = (UnsavedProgress::default(), name("game.ada"));
+    unsaved.record_run(&state, "ada", &game, crash(), at(1));
+    unsaved.record_run(&state, "ada", &name("quiz.ada"), None.into(), at(2));
+    unsaved.record_run(&state, "ada", &game, crash(), at(3));
+    unsaved.record_run(&state, "ben", &name("game.ben"), None.into(), at(4));
+    unsaved.record_run(&state, "ada", &game, crash(), at(5));
+    let run = unsaved.of_function(&state, &game).unwrap().last_run.unwrap();
+    assert_eq!(run.at, at(3));
+}
+
+#[test]
 fn a_result_that_arrives_during_a_write_is_in_the_next_batch() {
     let (mut state, mut unsaved) = (with_code(class()), UnsavedProgress::default());
     unsaved.record_run(&state, "ada", &name("game.ada"), crash(), at(1));
