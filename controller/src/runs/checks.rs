@@ -51,6 +51,7 @@ fn no_task() -> ApiError {
 struct Plan {
     checks: Vec<(Check, CheckRun)>,
     subject: Option<Fingerprint>,
+    code: Option<Fingerprint>,
 }
 
 fn plan(state: &cluster::State, user: &str, name: &FunctionName, answer: bool) -> Result<Plan, ApiError> {
@@ -79,7 +80,12 @@ fn plan(state: &cluster::State, user: &str, name: &FunctionName, answer: bool) -
         checks.push((check, run));
     }
     let subject = Fingerprint::of_code_and_checks(state, name);
-    Ok(Plan { checks, subject })
+    let code = Fingerprint::of_code(state, name);
+    Ok(Plan {
+        checks,
+        subject,
+        code,
+    })
 }
 
 fn proof() -> Result<String, ApiError> {
@@ -133,7 +139,7 @@ impl Runs {
             checks.push(judge(check, run, &observation));
         }
         let (passed, total) = (checks.iter().filter(|check| check.passed).count(), checks.len());
-        if let Some(subject) = plan.subject.filter(|_| total > 0) {
+        if let Some((subject, code)) = plan.subject.zip(plan.code).filter(|_| total > 0) {
             // Only the leader can store the score.
             if !self.bramble.is_leader() {
                 return Err(raft::ProposeError::NoLeader.into());
@@ -143,6 +149,7 @@ impl Runs {
                 passed,
                 total,
                 subject,
+                code,
             };
             self.bramble
                 .unsaved_progress()

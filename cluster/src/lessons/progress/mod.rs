@@ -57,6 +57,8 @@ pub struct Score {
     pub total: usize,
     /// Identifies the code and the checks.
     pub subject: Fingerprint,
+    /// Identifies the code alone, for when the task has been withdrawn.
+    pub code: Fingerprint,
 }
 
 /// A short hash. Unlike a version number, it survives a restore, and matches again after a change is undone.
@@ -76,7 +78,8 @@ impl Fingerprint {
         Self(u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
     }
 
-    fn of_code(state: &State, name: &FunctionName) -> Option<Self> {
+    /// Returns the fingerprint of a function's code.
+    pub fn of_code(state: &State, name: &FunctionName) -> Option<Self> {
         Some(Self::of(&state.function(name)?.source.as_ref()?.source, ""))
     }
 
@@ -195,7 +198,8 @@ impl UnsavedProgress {
         let checks = progress.score.map(|score| view::Score {
             passed: score.passed,
             total: score.total,
-            outdated: Fingerprint::of_code_and_checks(state, name) != Some(score.subject),
+            outdated: Fingerprint::of_code(state, name) != Some(score.code)
+                || Fingerprint::of_code_and_checks(state, name).is_some_and(|now| now != score.subject),
         });
         Some(view::Progress {
             at: Some(progress.at),

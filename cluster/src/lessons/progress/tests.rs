@@ -73,6 +73,7 @@ fn a_repeated_result_is_not_written_again() {
         passed: 3,
         total: 4,
         subject: Fingerprint::default(),
+        code: Fingerprint::default(),
     };
     for time in 1..3 {
         unsaved.record_run(&state, "ada", &name("game.ada"), crash(), at(time));
@@ -125,6 +126,24 @@ fn only_the_pupils_own_runs_count_and_they_are_outdated_by_new_code() {
     for (code, is_outdated) in [("print(2)", true), ("print(1)", false)] {
         write(&mut state, "game.ada", code);
         assert_eq!(last_run(&unsaved, &state), Some((false, is_outdated)));
+    }
+}
+
+#[test]
+fn a_score_whose_task_is_gone_is_outdated_only_by_new_code() {
+    let (mut state, mut unsaved) = (with_code(class()), UnsavedProgress::default());
+    let game = name("game.ada");
+    let score = Score {
+        passed: 3,
+        total: 4,
+        subject: Fingerprint::default(),
+        code: Fingerprint::of_code(&state, &game).unwrap(),
+    };
+    unsaved.record_score(&state, &game, score, at(1));
+    for (code, is_outdated) in [("print(1)", false), ("print(2)", true)] {
+        write(&mut state, "game.ada", code);
+        let shown = unsaved.of_function(&state, &game).unwrap().checks.unwrap();
+        assert_eq!(shown.outdated, is_outdated);
     }
 }
 

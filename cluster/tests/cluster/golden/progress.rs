@@ -57,6 +57,7 @@ fn results_keep_their_stored_form() {
         passed: 3,
         total: 4,
         subject: Fingerprint::default(),
+        code: Fingerprint::default(),
     };
     let mut unsaved = UnsavedProgress::default();
     unsaved.record_run(&state, "ada", &name, Some(error).into(), AT);
