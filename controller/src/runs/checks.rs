@@ -126,6 +126,7 @@ impl Runs {
         plan: Plan,
     ) -> Result<CheckResults, ApiError> {
         let (began, mut timeouts, mut checks) = (Instant::now(), 0, Vec::new());
+        let mut crash = None;
         for (check, run) in &plan.checks {
             if timeouts >= MAX_TIMEOUTS {
                 checks.push(skip(check));
@@ -136,6 +137,9 @@ impl Runs {
             }
             let observation = Box::pin(self.observe(user, name, run)).await?;
             timeouts += usize::from(observation.has_timed_out());
+            // An assertion that is merely false has no place in the program.
+            let error = observation.error(run);
+            crash = crash.or(error.filter(|error| error.file.is_some() && error.line.is_some()));
             checks.push(judge(check, run, &observation));
         }
         let (passed, total) = (checks.iter().filter(|check| check.passed).count(), checks.len());
@@ -151,9 +155,12 @@ impl Runs {
                 subject,
                 code,
             };
-            self.bramble
-                .unsaved_progress()
-                .record_score(&state, name, score, at);
+            let mut progress = self.bramble.unsaved_progress();
+            progress.record_score(&state, name, score, at);
+            // The line would be wrong for code that was saved during the checks.
+            if crash.is_some() && Fingerprint::of_code(&state, name) == Some(code) {
+                progress.record_run(&state, user, name, crash.into(), at);
+            }
         }
         Ok(CheckResults {
             passed,

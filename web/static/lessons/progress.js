@@ -59,8 +59,9 @@ export function latest(work) {
  * Describes the outcome of a function's last run, to follow its name.
  * @param {Work} fn
  */
-export function outcomeOf({ stage, last_run: run, error, sentence }) {
+export function outcomeOf({ stage, last_run: run, checks, error, sentence }) {
   if (stage === "working" && run?.outdated) return t("lessons.changed");
+  if (stage === "working" && !run && checks) return t("lessons.checked");
   if (stage === "working") return run ? t("lessons.ran") : t("lessons.called");
   if (stage === "not_started") return t("lessons.not_run");
   if (stage === "stuck") return t("lessons.cannot_run", { reason: sentence.replaceAll("`", "") });

@@ -87,7 +87,8 @@ impl Observation {
         self.is_overdue || self.code == OUT_OF_TIME
     }
 
-    fn error(&self, run: &CheckRun) -> Option<RunError> {
+    /// Returns the program's error, or the assertion that failed.
+    pub fn error(&self, run: &CheckRun) -> Option<RunError> {
         let proof = run.assertions.as_ref().map(|assertions| &assertions.proof);
         let problem = if self.has_too_much_output() {
             message!(

@@ -106,7 +106,12 @@ fn checks_judge_real_runs_and_the_teacher_sees_the_results_after_a_restart() {
         shown["checks"],
         json!({"passed": 2, "total": 2, "outdated": false})
     );
-    assert_eq!(shown["last_run"], Value::Null);
+    // An earlier version crashed during Ada's checks.
+    let run = &shown["last_run"];
+    assert_eq!(
+        json!([run["ok"], run["file"], run["outdated"]]),
+        json!([false, "handler.py", true])
+    );
     save(&teacher, TASK, "teacher/checks.toml", &CHECKS.replace('4', "5"));
     assert_eq!(progress(&teacher)["checks"]["outdated"], true);
 

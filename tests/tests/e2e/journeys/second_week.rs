@@ -60,6 +60,7 @@ pub(super) fn teach_7b(target: &Target, room: &Classroom, code: &str) {
     paste(pupil, "print('Welcome!')");
     pupil.click("#check");
     room.tile_shows("li", "1 of 3 checks");
+    room.tile_shows("li", "greeting has been checked");
     room.picture(pupil, "pupil-arrives-late");
     teacher.click(&format!("{} h3 button", tile("li")));
     teacher.click("#pupil-merge summary");
