@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{FunctionName, FunctionSpec, message, v1};
+use api::{FunctionName, FunctionSpec, message, tasks, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -75,6 +75,16 @@ async fn copy(
             "{name} uses the secret {secret}, which pupils do not have; copy a function without secrets",
             name,
             secret
+        ))
+        .into());
+    }
+    let has_checks = source.source.files.contains_key(tasks::CHECKS_FILE);
+    if !tasks::is_task(&function.spec) && (has_checks || tasks::answer(&source.source).is_some()) {
+        return Err(ApiError::bad_request(message!(
+            "lessons.copy-reveals-answer",
+            "copying {name} would give every pupil its checks or model answer; add the annotation {annotation}=true to hand it out as a task",
+            name,
+            annotation = tasks::ANNOTATION
         ))
         .into());
     }

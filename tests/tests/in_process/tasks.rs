@@ -228,3 +228,21 @@ fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
     );
     node::traces::forget_secrets(node_id(&mut nodes));
 }
+
+#[test]
+fn checks_and_answers_are_not_copied_without_the_annotation() {
+    let mut nodes = fresh();
+    let (_, class) = create_class(&mut nodes);
+    for (service, file, status) in [
+        ("checks", "teacher/checks.toml", 400),
+        ("answer", "teacher/answer.py", 400),
+        ("notes", "teacher/notes.md", 200),
+    ] {
+        let source = json!({"runtime": "python", "files": {"handler.py": "pass", file: "# text"}});
+        let function = json!({"service": service, "source": source});
+        nodes.change(0, "POST", "/system/functions", &function);
+        let copied = nodes.ask(0, "POST", &format!("{class}/copy"), &json!({"function": service}));
+        assert_eq!(copied.status, status);
+        assert_eq!(copied.json().to_string().contains("bramble.task"), status == 400);
+    }
+}
