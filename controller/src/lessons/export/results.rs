@@ -2,7 +2,10 @@
 
 use std::io;
 
-use api::{FunctionName, progress::Progress};
+use api::{
+    FunctionName,
+    progress::{LastRun, Progress},
+};
 
 const COLUMNS: [&str; 9] = [
     "Pupil",
@@ -39,7 +42,8 @@ pub(super) fn csv(rows: Vec<Row<'_>>, separator: u8, zone: &jiff::tz::TimeZone) 
     csv.write_record(COLUMNS)?;
     for row in rows {
         let (score, run) = (row.progress.checks, row.progress.last_run.as_ref());
-        let error = run.and_then(|run| run.outcome.error.as_ref());
+        let current = run.filter(|run| !run.outdated);
+        let error = current.and_then(|run| run.outcome.error.as_ref());
         let time =
             run.and_then(|run| jiff::Timestamp::from_millisecond(run.at.millis().try_into().ok()?).ok());
         let cells = [
@@ -52,13 +56,23 @@ pub(super) fn csv(rows: Vec<Row<'_>>, separator: u8, zone: &jiff::tz::TimeZone) 
                 .map(|total| total.to_string()),
             score.map(|score| if score.outdated { "yes" } else { "no" }.to_owned()),
             time.map(|time| time.to_zoned(zone.clone()).strftime("%Y-%m-%d %H:%M").to_string()),
-            run.map(|run| if run.outcome.ok { "ok" } else { "error" }.to_owned()),
+            run.map(|run| outcome(run).to_owned()),
             error.map(|error| as_sentence(&error.error)),
             error.and_then(|error| error.line).map(|line| line.to_string()),
         ];
         csv.write_record(cells.map(Option::unwrap_or_default))?;
     }
     csv.into_inner().map_err(csv::IntoInnerError::into_error)
+}
+
+fn outcome(run: &LastRun) -> &'static str {
+    if run.outdated {
+        "changed"
+    } else if run.outcome.ok {
+        "ok"
+    } else {
+        "error"
+    }
 }
 
 /// Puts an apostrophe before a name that a spreadsheet could turn into a formula, a number or a date.
@@ -90,11 +104,7 @@ fn as_sentence(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api::{
-        Message, Timestamp,
-        progress::{LastRun, Score},
-        runs::RunError,
-    };
+    use api::{Message, Timestamp, progress::Score, runs::RunError};
 
     use super::*;
 
@@ -107,6 +117,29 @@ mod tests {
             assert_eq!(as_text(name), name);
         }
         assert_eq!(as_text("Al;=A"), "Al;'=A");
+    }
+
+    #[test]
+    fn an_error_in_code_that_has_changed_is_left_out() {
+        let error = RunError {
+            line: Some(2),
+            ..Message::from("oops").into()
+        };
+        let row = Row {
+            pupil: "Ada",
+            function: None,
+            checks: None,
+            progress: Progress {
+                last_run: Some(LastRun {
+                    at: Timestamp::default(),
+                    outcome: Some(error).into(),
+                    outdated: true,
+                }),
+                ..Progress::default()
+            },
+        };
+        let text = String::from_utf8(csv(vec![row], b',', &jiff::tz::TimeZone::UTC).unwrap()).unwrap();
+        assert!(text.ends_with(",changed,,\r\n"), "{text}");
     }
 
     #[test]
