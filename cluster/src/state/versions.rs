@@ -38,6 +38,15 @@ pub fn controllers_before(state: &State, first: Release) -> Vec<&str> {
         .collect()
 }
 
+/// Returns the names of all nodes that are older than `first`, including workers.
+pub fn nodes_before(state: &State, first: Release) -> Vec<&str> {
+    let facts = state.nodes().values().map(|node| &node.facts);
+    facts
+        .filter(|facts| Release::of(&facts.version) < first)
+        .map(|facts| facts.name.as_str())
+        .collect()
+}
+
 /// Returns the names of the controllers that would stop at `action` because they cannot read it.
 pub fn controllers_without<'a>(state: &'a State, action: &Action) -> Vec<&'a str> {
     controllers_before(state, action.first_release())
@@ -63,6 +72,15 @@ mod tests {
             assert_eq!(controllers_before(&world.state, Release::V0_1).len(), 0);
             assert_eq!(controllers_before(&world.state, Release::V0_7).len(), 1);
         }
+    }
+
+    #[test]
+    fn outdated_workers_are_found() {
+        let world = bramble().current_node(1);
+        assert_eq!(nodes_before(&world.state, Release::V0_8).len(), 0);
+        let world = world.node_with(2, 900, |facts| "0.7.0".clone_into(&mut facts.version));
+        assert_eq!(nodes_before(&world.state, Release::V0_8).len(), 1);
+        assert_eq!(nodes_before(&world.state, Release::V0_7).len(), 0);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use cluster::{
     LessonAction,
     access::permissions::Permission::Teach,
     lessons::{ClassChange, Lesson},
-    state::versions::{Release, controllers_before},
+    state::versions::{Release, controllers_before, nodes_before},
 };
 use http::StatusCode;
 use schemars::JsonSchema;
@@ -89,6 +89,9 @@ async fn start(
     } = read_json(&body)?;
     let title = read_title(&title)?;
     let state = bramble.state();
+    if private {
+        check_privacy(&state)?;
+    }
     let mut codes = iter::repeat_with(codes::draw);
     let code = codes.find(|code| !state.lessons().contains_key(code));
     let code = code.expect("there are more codes than lessons");
@@ -106,6 +109,19 @@ async fn start(
         .change(&user, LessonAction::start(code.clone(), lesson))
         .await?;
     Ok((StatusCode::CREATED, Json(self::lesson(&bramble, &code)?)))
+}
+
+/// Refuses to make a class private while a node would reveal its pupils' errors.
+fn check_privacy(state: &cluster::State) -> Result<(), ApiError> {
+    let outdated = nodes_before(state, Release::V0_8).join(", ");
+    if outdated.is_empty() {
+        return Ok(());
+    }
+    Err(ApiError::unavailable(message!(
+        "lessons.nodes-outdated",
+        "a class cannot be private until these nodes are updated: {outdated}. Meanwhile, you can create a class that is not private",
+        outdated
+    )))
 }
 
 /// Returns a title without its extra spaces.
@@ -151,6 +167,9 @@ async fn change(
             "the title is empty; type one, such as Class 7b"
         );
         return Err(ApiError::bad_request(reason).into());
+    }
+    if request.private == Some(true) {
+        check_privacy(&bramble.state())?;
     }
     if request.closed == Some(true) {
         bramble.flush_last_keystrokes().await;
