@@ -95,6 +95,11 @@ impl Bramble {
         update.phase != UpdatePhase::Running && controllers_before(&state, version).is_empty()
     }
 
+    /// Refuses a request while a controller is older than `version`.
+    pub(crate) fn require_controllers(&self, version: Release) -> Result<(), ApiError> {
+        refuse_outdated(&controllers_before(&self.state(), version))
+    }
+
     /// Deletes the calls of the functions that existed `before`, and have been removed since. Calls that this misses, for example
     /// because the leader is lost, are given up at their next attempt.
     async fn delete_orphaned_calls(&self, before: &State) {
@@ -144,7 +149,11 @@ fn explain_failure(error: ProposeError, card_stalls: bool, name: &str) -> ApiErr
 
 /// Refuses actions that controllers with earlier versions cannot read.
 fn check_controllers(state: &State, action: &Action) -> Result<(), ApiError> {
-    let outdated = controllers_without(state, action).join(", ");
+    refuse_outdated(&controllers_without(state, action))
+}
+
+fn refuse_outdated(controllers: &[&str]) -> Result<(), ApiError> {
+    let outdated = controllers.join(", ");
     match outdated.is_empty() {
         true => Ok(()),
         // Not 409, which would suggest a concurrent change.

@@ -210,15 +210,25 @@ enum Work {
 struct Ending {
     #[serde(default)]
     work: Work,
+    /// With `work=remove`, refuses the request if an outdated controller would keep the pupils' names.
+    #[serde(default)]
+    erase: bool,
 }
 
 async fn end(
     State(bramble): State<Bramble>,
     Extension(SignedIn { user }): Extension<SignedIn>,
     Path(code): Path<String>,
-    Query(Ending { work }): Query<Ending>,
+    Query(Ending { work, erase }): Query<Ending>,
 ) -> Result<StatusCode, V1Error> {
     let keep = matches!(work, Work::Keep);
+    if keep && erase {
+        return Err(ApiError::bad_request(message!(
+            "lessons.erase-needs-remove",
+            "erase=true deletes the pupils' work; add work=remove, or omit erase"
+        ))
+        .into());
+    }
     if keep && lesson(&bramble, &code).is_ok_and(|lesson| lesson.private) {
         return Err(ApiError::conflict(message!(
             "lessons.keep-private",
@@ -227,7 +237,8 @@ async fn end(
         .into());
     }
     // With older controllers, the work is removed but the activity list and the log still mention the names.
-    let action = if !keep && controllers_before(&bramble.state(), Release::V0_8).is_empty() {
+    // They cannot read `DeleteClass`, so `erase` is refused.
+    let action = if erase || (!keep && controllers_before(&bramble.state(), Release::V0_8).is_empty()) {
         LessonAction::DeleteClass { code }
     } else {
         LessonAction::EndLesson { code, keep }

@@ -393,7 +393,7 @@ fn deleting_a_class_removes_its_names_and_work_from_the_api_and_every_card() {
     let absent = nodes.number(&absent.unwrap());
     nodes.unplug(absent);
     nodes.wait_for_up(0, 2);
-    class.change(&mut nodes, "DELETE", "?work=remove", &Value::Null);
+    class.change(&mut nodes, "DELETE", "?work=remove&erase=true", &Value::Null);
     nodes.wait("the first card's log to be clean", |nodes| {
         files_with(&nodes.folder(0).join("raft"), TRACE)
             .is_empty()
