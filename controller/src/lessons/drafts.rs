@@ -16,6 +16,7 @@ use cluster::{
         allows,
     },
     lessons::drafts::DraftError,
+    state::versions::Release,
 };
 use http::StatusCode;
 use raft::ProposeError;
@@ -78,6 +79,7 @@ async fn store(
     body: Bytes,
 ) -> Result<Json<DraftReceipt>, V1Error> {
     check_writer(&bramble, &user, &namespace)?;
+    bramble.require_controllers(Release::V0_8)?;
     let (draft, now) = (read_json(&body)?, bramble.clock.wall());
     let receipt = bramble
         .pending_drafts()

@@ -70,7 +70,9 @@ export async function brambleDrafts(namespace, { progressed, refreshed }) {
       const { message } = /** @type {Error} */ (error);
       const isRefused = error instanceof Refusal && REFUSED.includes(error.status);
       if (isRefused && message !== change.problem) notify(message, "bad");
-      if (isRefused) pause = AFTER_REFUSAL_MS;
+      // Unlike an election, which also causes a 503, an update is not over in seconds.
+      const awaitsUpdate = error instanceof Refusal && JSON.stringify(error.id ?? "").includes("leader.controllers-outdated");
+      if (isRefused || awaitsUpdate) pause = AFTER_REFUSAL_MS;
       change.problem = message;
     }
     change.due = change.isStored ? Infinity : performance.now() + pause;
