@@ -8,9 +8,12 @@ mod apply;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use api::{FunctionName, Revision, v1};
+use api::{FunctionName, FunctionSpec, Revision, tasks, v1};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -137,8 +140,8 @@ fn is_edited(state: &State, function: &Function) -> bool {
         || drafts.any(|draft| draft.function == name.name())
 }
 
-/// Whether `copy` is untouched, and its code and files all survive in `other` or in the `task`. A teacher may have
-/// changed it while helping the pupil.
+/// Whether `copy` is untouched, and its code, files and settings all survive in `other` or in the `task`. A teacher may
+/// have changed it while helping the pupil.
 fn is_spare(state: &State, copy: &Function, other: &Function, task: Option<&Function>) -> bool {
     let kept: Vec<_> = [other]
         .into_iter()
@@ -154,5 +157,20 @@ fn is_spare(state: &State, copy: &Function, other: &Function, task: Option<&Func
         };
         version.source.files.iter().all(has_text) && version.data_files().into_iter().all(has_data)
     });
-    survives && !is_edited(state, copy) && state.keys(&copy.spec.name).is_none()
+    let has_settings = |model: &Function| has_settings_of(state, copy, model);
+    survives
+        && (has_settings(other) || task.is_some_and(has_settings))
+        && !is_edited(state, copy)
+        && state.keys(&copy.spec.name).is_none()
+}
+
+/// Whether `copy` has the variables, schedule and other settings that a new copy of `model` would have.
+fn has_settings_of(state: &State, copy: &Function, model: &Function) -> bool {
+    let mut spec = FunctionSpec::clone(&model.spec);
+    if state.is_task(&spec) {
+        spec.annotations.remove(tasks::ANNOTATION);
+        spec.secrets.clear();
+    }
+    spec.name = copy.spec.name.clone();
+    *state.bounded(Arc::new(spec)) == *copy.spec
 }

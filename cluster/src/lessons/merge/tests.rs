@@ -184,6 +184,13 @@ fn the_edited_copy_of_a_task_keeps_its_name() {
 }
 
 #[test]
+fn a_copy_with_its_own_variables_is_kept() {
+    let world = saved(class(), "admin", "quiz.zoe", "start");
+    let world = saved(world, "admin", r#"quiz.zo,"envVars":{"LEVEL":"2"}"#, "start");
+    assert_eq!(work(&merged(world)), ["quiz.zoe: start", "quiz-2.zoe: start"]);
+}
+
+#[test]
 fn a_merge_is_refused_if_it_would_lose_newer_work() {
     for (user, function) in [
         ("zo", "quiz.zo"),
