@@ -87,6 +87,18 @@ async fn remove(
     Ok(StatusCode::NO_CONTENT)
 }
 
+fn check_merge(state: &cluster::State, code: &str, from: &str, into: &str) -> Result<(), ApiError> {
+    state.check_pupil(code, into)?;
+    if from == into || !(state.is_pupil_of(code, from) || leftovers::is_leftover(state, from)) {
+        return Err(ApiError::bad_request(message!(
+            "lessons.merge-source",
+            "{from} is neither another pupil in this class nor work left over from a lesson; choose one of those",
+            from
+        )));
+    }
+    Ok(())
+}
+
 async fn merge(
     State(bramble): State<Bramble>,
     State(vault): State<Vault>,
@@ -95,18 +107,11 @@ async fn merge(
     body: Bytes,
 ) -> Result<Json<v1::Merged>, V1Error> {
     let v1::MergePupil { from } = read_json(&body)?;
-    bramble.flush_drafts().await;
+    check_merge(&bramble.state(), &code, &from, &into)?;
+    bramble.flush_last_keystrokes().await;
     bramble.flush_progress().await;
     let state = bramble.state();
-    state.check_pupil(&code, &into)?;
-    if from == into || !(state.is_pupil_of(&code, &from) || leftovers::is_leftover(&state, &from)) {
-        return Err(ApiError::bad_request(message!(
-            "lessons.merge-source",
-            "{from} is neither another pupil in this class nor work left over from a lesson; choose one of those",
-            from
-        ))
-        .into());
-    }
+    check_merge(&state, &code, &from, &into)?;
     let merge = Merge::plan(&state, &from, &into, |old, new| {
         vault.seal(&state, new, &vault.open(&state, old)?.unwrap_or_default())
     })?;
