@@ -22,6 +22,8 @@ pub(crate) struct Rights {
     pub(crate) home: String,
     /// Whether the user has a password. Pupils sign in without one.
     pub(crate) has_password: bool,
+    /// When a pupil's namespace was created, in milliseconds. It tells them from earlier pupils of the same name.
+    pub(crate) joined: Option<u64>,
 }
 
 impl Rights {
@@ -48,6 +50,11 @@ impl Rights {
             may: may.join(" "),
             home: home.to_owned(),
             has_password: !user.password_hash.is_empty(),
+            joined: state
+                .namespaces()
+                .get(name)
+                .filter(|namespace| namespace.pupil.is_some())
+                .map(|namespace| namespace.created.millis()),
         }
     }
 }

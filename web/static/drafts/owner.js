@@ -1,0 +1,37 @@
+// Deletes what this browser kept (see kept.js) for an earlier pupil of the same name, because a deleted pupil's name is reused.
+//
+// Only pupils' pages load this, and it runs before the page's own module reads anything.
+
+export {};
+
+const { name = "", joined = "" } = /** @type {HTMLElement} */ (document.querySelector("script[data-joined]")).dataset;
+const user = encodeURIComponent(name);
+
+/** Holds the time at which the owner of this name's entries joined. */
+const OWNER = `bramble-joined ${user}`;
+
+/** Returns when an entry was written, or NaN if it does not say, as with requests. @param {string} key */
+function writtenAt(key) {
+  try {
+    return new Date(JSON.parse(localStorage.getItem(key) ?? "").at).getTime();
+  } catch {
+    return NaN;
+  }
+}
+
+try {
+  const owner = localStorage.getItem(OWNER);
+  if (owner !== joined) {
+    const prefixes = ["text", "request", "call"].map((kind) => `bramble-${kind} ${user} `);
+    const entries = Object.keys(localStorage).filter((key) => prefixes.some((prefix) => key.startsWith(prefix)));
+    // Version 0.7 recorded no owner, so its entries are judged by their age. Undated ones go if any is too old.
+    if (owner || entries.some((key) => writtenAt(key) < Number(joined))) {
+      for (const key of entries) if (owner || !(writtenAt(key) >= Number(joined))) localStorage.removeItem(key);
+      // Stops the earlier pupil's open pages from keeping anything more.
+      localStorage.setItem("bramble-signed-out", String(Date.now()));
+    }
+    localStorage.setItem(OWNER, joined);
+  }
+} catch {
+  // A browser without storage has kept nothing.
+}
