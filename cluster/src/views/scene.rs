@@ -14,10 +14,7 @@ use serde::Serialize;
 use crate::{
     functions::Function,
     leader::{memory::LeaderMemory, usage},
-    lessons::{
-        leftovers::{is_leftover, looks_like_a_pupils},
-        view::owner,
-    },
+    lessons::{leftovers::looks_like_a_pupils, view::owner},
     placement::Replica,
     state::State,
     time::Moment,
@@ -254,7 +251,8 @@ fn functions_for<'a>(state: &'a State, code: Option<&str>) -> BTreeMap<&'a Funct
     for (name, namespace) in state.namespaces() {
         let is_shown = match &namespace.pupil {
             Some(pupil) => Some(pupil.lesson.as_str()) == code && !state.is_in_closed_class(&name),
-            None => !is_leftover(state, &name),
+            // Work that a deleted class left behind still has its pupil's name.
+            None => name == DEFAULT_NAMESPACE || !looks_like_a_pupils(&namespace),
         };
         if is_shown {
             let its = state.functions_in(state.account(&name));
