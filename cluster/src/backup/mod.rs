@@ -238,8 +238,14 @@ pub fn check_owners<'a>(state: &State, items: impl Iterator<Item = &'a Item> + C
     let private: BTreeSet<_> = private.collect();
     for item in items {
         if let Item::Namespace { name, namespace } | Item::PupilNamespace { name, namespace } = item
-            && namespace.pupil.as_ref().is_some_and(|pupil| private.contains(&pupil.lesson))
-            && state.namespaces.get(name).is_some_and(|current| current.created != namespace.created)
+            && namespace
+                .pupil
+                .as_ref()
+                .is_some_and(|pupil| private.contains(&pupil.lesson))
+            && state
+                .namespaces
+                .get(name)
+                .is_some_and(|current| current.created != namespace.created)
         {
             return Err(message!(
                 "backup.namespace-reused",
