@@ -60,6 +60,8 @@ pub struct Scene<'a> {
     /// By `name.namespace`.
     functions: BTreeMap<String, ShownFunction<'a>>,
     class: Option<Class<'a>>,
+    /// The start time of that class, for clients of 0.7.
+    lessons: Vec<String>,
     /// A change prompts a teacher's page that has no class yet to look for one.
     open_classes: usize,
     /// Whether only the function that "Send traffic" calls is shown.
@@ -67,7 +69,7 @@ pub struct Scene<'a> {
     /// The median duration of the recent calls.
     median_ms: Option<u128>,
     /// The latest samples, oldest first.
-    samples: Vec<Option<Sample>>,
+    samples: Vec<Option<v1::FunctionSample>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -75,13 +77,6 @@ struct Class<'a> {
     title: &'a str,
     closed: bool,
     joining_closed: bool,
-}
-
-#[derive(Debug, Serialize)]
-struct Sample {
-    rate: f32,
-    median_ms: Option<u16>,
-    ready: u16,
 }
 
 #[derive(Debug, Serialize)]
@@ -190,10 +185,11 @@ impl<'a> Scene<'a> {
         );
         let samples = &history.samples[history.samples.len().saturating_sub(SAMPLES)..];
         let own_median = busywork.and_then(|_| samples.last()?.as_ref()?.median_ms);
-        let sample = |sample: v1::FunctionSample| Sample {
-            rate: sample.rate,
-            median_ms: sample.median_ms,
-            ready: sample.ready,
+        // The total includes pupils' errors.
+        let hides_errors = busywork.is_none() && !state.lessons().is_empty();
+        let sample = |sample: v1::FunctionSample| v1::FunctionSample {
+            error_rate: if hides_errors { 0.0 } else { sample.error_rate },
+            ..sample
         };
         let shown = functions
             .iter()
@@ -206,6 +202,7 @@ impl<'a> Scene<'a> {
                 closed: lesson.is_closed,
                 joining_closed: lesson.is_joining_closed,
             }),
+            lessons: Vec::from_iter(lesson.map(|lesson| lesson.began.to_rfc3339())),
             open_classes: state
                 .lessons()
                 .values()

@@ -49,6 +49,7 @@ fn the_link_shows_only_the_scene_to_a_limited_number_of_viewers_until_it_is_revo
         [
             "class",
             "functions",
+            "lessons",
             "median_ms",
             "open_classes",
             "pis",
