@@ -16,7 +16,7 @@
 //!
 //! - [`time`], [`sealed`], `roles`: basics that several features share
 //! - [`nodes`]: founding, membership, choice of controllers, liveness and power
-//! - [`lessons`]: lessons and their pupils
+//! - [`lessons`]: classes and their pupils, with their drafts and results
 //! - [`access`]: users, sessions, tokens, namespaces, permissions, quotas and shares
 //! - [`functions`]: deployments, source code, images and secrets
 //! - [`packages`]: Python wheels, and the locks that select them
@@ -30,6 +30,8 @@
 //! - [`updates`]: rolling updates of Bramble itself
 //! - [`apps`]: Compose apps, their volumes and their moves
 //! - [`leader`]: the leader's memory, its planning pass and the sync protocol
+//! - [`tasks`]: tasks, and who gets a copy
+//! - [`merges`]: moving work from one pupil to another, and work that ended lessons left behind
 //! - [`names`]: changes to the `.local` name
 //! - [`views`]: API responses
 
@@ -44,6 +46,7 @@ pub mod jobs;
 pub mod kv;
 pub mod leader;
 pub mod lessons;
+pub mod merges;
 pub mod names;
 pub mod nodes;
 pub mod packages;
@@ -54,6 +57,7 @@ pub mod runs;
 pub mod sealed;
 pub mod settings;
 pub mod state;
+pub mod tasks;
 #[cfg(test)]
 mod testing;
 pub mod time;
@@ -70,7 +74,7 @@ pub use leader::memory::LeaderMemory;
 pub use lessons::LessonAction;
 pub use lessons::drafts::DraftAction;
 pub use lessons::progress::ProgressAction;
-pub use lessons::tasks::TaskAction;
+pub use merges::MergeAction;
 pub use nodes::NodeAction;
 pub use nodes::apply::recovering::Recovery;
 pub use packages::PackageAction;
@@ -82,5 +86,6 @@ pub use state::State;
 pub use state::action::Action;
 pub use state::command::{Actor, Command};
 pub use state::outcome::{Outcome, Refusal};
+pub use tasks::TaskAction;
 pub use time::Moment;
 pub use updates::UpdateAction;

@@ -39,6 +39,11 @@ impl State {
         &self.users
     }
 
+    /// Whether the user `name` has no password, and so signs in by joining a class.
+    pub fn signs_in_with_code(&self, name: &str) -> bool {
+        self.users.get(name).is_some_and(User::is_pupil)
+    }
+
     /// Whether a reset password with this hash has already been used.
     pub fn has_taken(&self, password_hash: &str) -> bool {
         self.card_passwords

@@ -6,12 +6,9 @@
 //!
 //! These rules add to the role that a route requires, and do not check it again.
 
-use api::{
-    FunctionName, Message, ToMessage, message,
-    tasks::{self, CHECKS_FILE},
-};
+use api::{FunctionName, Message, ToMessage, message};
 
-use crate::{access::permissions::allows, functions::Function, roles::Permission, state::State};
+use crate::{access::permissions::allows, roles::Permission, state::State};
 
 /// The error for a user who may not see inside a namespace or function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,16 +30,10 @@ pub fn is_private_namespace(state: &State, namespace: &str) -> bool {
 
 /// Whether only users who may change the function `name` can see inside it.
 pub fn is_private_function(state: &State, name: &FunctionName) -> bool {
-    is_private_namespace(state, name.namespace()) || state.function(name).is_some_and(holds_answer)
-}
-
-/// Whether `function` is a task, or still stores the model answer or checks of one in any version.
-fn holds_answer(function: &Function) -> bool {
-    // Only pupils' functions are compressed, and their copies of a task never have these files.
-    let earlier = function.earlier_sources.uncompressed().iter();
-    let mut sources = earlier.chain(&function.source).map(|version| &*version.source);
-    tasks::is_task(&function.spec)
-        || sources.any(|source| source.files.contains_key(CHECKS_FILE) || tasks::answer(source).is_some())
+    is_private_namespace(state, name.namespace())
+        || state
+            .function(name)
+            .is_some_and(|function| function.holds_answer())
 }
 
 /// Whether `user` may change functions in `namespace`, or could if their class were not paused.

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use api::{
     Egress, FunctionName, FunctionSpec, Message, Timestamp, ToMessage,
     images::{ImageFacts, built_in},
+    tasks::{self, CHECKS_FILE},
 };
 use serde::{Deserialize, Serialize};
 
@@ -96,6 +97,15 @@ impl Function {
             .versions()
             .into_iter()
             .chain(self.source.clone())
+    }
+
+    /// Whether it is a task, or still stores the model answer or checks of one in any version.
+    pub(crate) fn holds_answer(&self) -> bool {
+        // Only pupils' functions are compressed, and their copies of a task never have these files.
+        let earlier = self.earlier_sources.uncompressed().iter();
+        let mut sources = earlier.chain(&self.source).map(|version| &*version.source);
+        tasks::is_task(&self.spec)
+            || sources.any(|source| source.files.contains_key(CHECKS_FILE) || tasks::answer(source).is_some())
     }
 
     /// Whether earlier releases would lose a part of its source code.

@@ -6,7 +6,7 @@ use api::{FunctionName, SessionId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    lessons::{ClassChange, Lesson, Pupil, merge::Merge},
+    lessons::{ClassChange, Lesson, Pupil},
     roles::{Permission, Requirement},
     state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
 };
@@ -92,13 +92,6 @@ pub enum LessonAction {
         /// The pupil's namespace.
         namespace: String,
     },
-    /// Give a pupil the contents of another namespace, and remove that one.
-    MergePupil {
-        /// The code of the class.
-        code: String,
-        /// What moves where.
-        merge: Merge,
-    },
     /// Let pupils return on these devices without approval.
     ApproveDevices {
         /// The code of the class.
@@ -154,7 +147,6 @@ impl FeatureAction for LessonAction {
                 name,
             } => change.rename_pupil(&code, &namespace, name),
             Self::RemovePupil { code, namespace } => change.remove_pupil(&code, &namespace),
-            Self::MergePupil { code, merge } => change.merge_pupil(&code, merge),
             Self::ApproveDevices { code, devices } => change.approve_devices(&code, devices),
         }
     }
@@ -198,7 +190,6 @@ impl fmt::Display for LessonAction {
             Self::DeleteClass { .. } => f.write_str("delete a class"),
             Self::RenamePupil { .. } => f.write_str("rename a pupil"),
             Self::RemovePupil { .. } => f.write_str("remove a pupil"),
-            Self::MergePupil { .. } => f.write_str("merge work into a pupil's namespace"),
             Self::ApproveDevices { devices, .. } => write!(f, "approve {} devices", devices.len()),
         }
     }

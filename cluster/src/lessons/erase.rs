@@ -76,7 +76,7 @@ impl Change<'_> {
 
     /// Removes a pupil's namespace, with everything that is in it or names it. A user with a password remains only if
     /// an admin has given them rights elsewhere.
-    pub(super) fn erase(&mut self, namespace: &str) {
+    pub(crate) fn erase(&mut self, namespace: &str) {
         let is_its = |function: &FunctionName| function.namespace() == namespace;
         self.forget_joining(namespace);
         // Nodes stop replicas that are missing from their orders. Draining ones would keep the name in the state.
@@ -114,7 +114,7 @@ impl Change<'_> {
 
     /// Removes the events that record the joining of the pupil in `namespace`, but not those of a namesake in another
     /// class.
-    pub(super) fn forget_joining(&mut self, namespace: &str) {
+    pub(crate) fn forget_joining(&mut self, namespace: &str) {
         let Some(stored) = self.state.namespaces.get(namespace).map(Arc::clone) else {
             return;
         };

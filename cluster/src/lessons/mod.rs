@@ -5,13 +5,10 @@ pub(crate) mod apply;
 pub mod checks;
 pub mod drafts;
 mod erase;
-pub mod leftovers;
-pub mod merge;
 pub mod progress;
 mod pupils;
 pub mod requests;
 mod settings;
-pub mod tasks;
 #[cfg(test)]
 mod tests;
 pub mod view;
@@ -27,7 +24,7 @@ use serde::{Deserialize, Serialize};
 pub use action::LessonAction;
 pub use settings::ClassChange;
 
-use crate::{access::users::User, state::State};
+use crate::state::State;
 use drafts::Draft;
 use progress::Progress;
 
@@ -132,11 +129,6 @@ impl State {
     /// Returns the pupil who owns the namespace `name`.
     pub fn pupil(&self, name: &str) -> Option<&Pupil> {
         self.namespaces.get(name)?.pupil.as_ref()
-    }
-
-    /// Whether the user `name` has no password, and so signs in by joining a class.
-    pub fn signs_in_with_code(&self, name: &str) -> bool {
-        self.users.get(name).is_some_and(User::is_pupil)
     }
 
     /// Returns the lesson that the namespace `name` belongs to.

@@ -11,7 +11,7 @@ use crate::{
 
 impl Pupil {
     /// Remembers a device, and forgets the oldest if there are too many.
-    pub(super) fn add_device(&mut self, device: SessionId) {
+    pub(crate) fn add_device(&mut self, device: SessionId) {
         self.devices.retain(|known| *known != device);
         self.devices.push(device);
         self.devices
@@ -41,7 +41,7 @@ impl State {
 
 impl Change<'_> {
     /// Applies `change` to the pupil who owns `namespace`, if there is one.
-    pub(super) fn with_pupil(&mut self, namespace: &str, change: impl FnOnce(&mut Pupil)) {
+    pub(crate) fn with_pupil(&mut self, namespace: &str, change: impl FnOnce(&mut Pupil)) {
         let stored = self.state.namespaces.get_mut(namespace);
         if let Some(pupil) = stored.and_then(|stored| Arc::make_mut(stored).pupil.as_mut()) {
             change(pupil);

@@ -4,7 +4,9 @@
 //! worked on keeps the name, because a task is recognised by it. A handed-out copy is dropped if it holds nothing that the
 //! other function or the task lacks, so that duplicates do not fill the pupil's quota.
 
+mod action;
 mod apply;
+pub mod leftovers;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +17,8 @@ use std::{
 
 use api::{FunctionName, FunctionSpec, Revision, tasks, v1};
 use serde::{Deserialize, Serialize};
+
+pub use action::MergeAction;
 
 use crate::{
     functions::{Function, secrets::SecretName},

@@ -10,10 +10,7 @@ use crate::{
     Action, Command, FunctionAction, KvAction, LessonAction, Refusal,
     access::{namespaces::Namespace, permissions::Role},
     kv::KeyChanges,
-    lessons::{
-        drafts::{Draft, DraftAction},
-        leftovers,
-    },
+    lessons::drafts::{Draft, DraftAction},
     state::command::Expect,
     testing::{World, bramble, name, refused, spec},
 };
@@ -62,7 +59,7 @@ fn plan(world: &World) -> Merge {
 }
 
 fn action(merge: Merge) -> Action {
-    LessonAction::MergePupil {
+    MergeAction::MergePupil {
         code: "class".to_owned(),
         merge,
     }

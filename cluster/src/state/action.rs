@@ -7,8 +7,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
     AccessAction, AppAction, BackupAction, DraftAction, FunctionAction, KvAction, LeaderAction, LessonAction,
-    NodeAction, PackageAction, PlacementAction, ProgressAction, QueueAction, SettingsAction, TaskAction,
-    UpdateAction,
+    MergeAction, NodeAction, PackageAction, PlacementAction, ProgressAction, QueueAction, SettingsAction,
+    TaskAction, UpdateAction,
     roles::Requirement,
     state::{
         State,
@@ -116,6 +116,7 @@ actions! {
     Kv(KvAction),
     Leader(LeaderAction),
     Lesson(LessonAction),
+    Merge(MergeAction),
     Node(NodeAction),
     Package(PackageAction),
     Placement(PlacementAction),

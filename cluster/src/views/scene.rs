@@ -14,7 +14,8 @@ use serde::Serialize;
 use crate::{
     functions::Function,
     leader::{memory::LeaderMemory, usage},
-    lessons::{leftovers::looks_like_a_pupils, view::owner},
+    lessons::view::owner,
+    merges::leftovers::looks_like_a_pupils,
     placement::Replica,
     state::State,
     time::Moment,

@@ -9,7 +9,7 @@ use axum::{
 use cluster::{
     LessonAction,
     access::permissions::Permission::Teach,
-    lessons::{leftovers, merge::Merge},
+    merges::{Merge, MergeAction, leftovers},
 };
 use http::StatusCode;
 
@@ -118,7 +118,7 @@ async fn merge(
     drop(state);
     let renamed = merge.renamed();
     bramble
-        .change(&user, LessonAction::MergePupil { code, merge })
+        .change(&user, MergeAction::MergePupil { code, merge })
         .await?;
     Ok(Json(renamed))
 }

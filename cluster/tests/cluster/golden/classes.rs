@@ -5,7 +5,8 @@ use cluster::{
     BackupAction, Command, LessonAction, State,
     backup::items,
     functions::secrets::SecretName,
-    lessons::{ClassChange, Lesson, Pupil, merge::Merge},
+    lessons::{ClassChange, Lesson, Pupil},
+    merges::{Merge, MergeAction},
     sealed::Sealed,
 };
 
@@ -103,7 +104,7 @@ fn classes_keep_their_stored_form() {
         ],
         secrets: [("key".to_owned(), secret)].into(),
     };
-    command("merge", LessonAction::MergePupil { code: code(), merge });
+    command("merge", MergeAction::MergePupil { code: code(), merge });
     command(
         "remove",
         LessonAction::RemovePupil {

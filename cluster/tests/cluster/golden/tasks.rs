@@ -5,8 +5,9 @@ use std::sync::Arc;
 use api::{Timestamp, tasks::ANNOTATION, versioned::Versioned as _};
 use cluster::{
     Action, Command, FunctionAction, LessonAction, State, TaskAction,
-    lessons::{Lesson, Pupil, tasks::Delivery},
+    lessons::{Lesson, Pupil},
     state::command::Expect,
+    tasks::Delivery,
 };
 
 use super::{matches_golden, name, source, spec};

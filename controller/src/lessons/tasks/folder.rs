@@ -21,7 +21,7 @@ use api::{
     templates::{EXACT_MAP_MODE, HANDLER_TEMPLATE, OWN_CONVENTIONS, conventions_of},
     text, yaml,
 };
-use cluster::lessons::tasks::Task;
+use cluster::tasks::Task;
 use zip::ZipArchive;
 
 use crate::lessons::{

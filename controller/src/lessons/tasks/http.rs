@@ -13,8 +13,8 @@ use cluster::{
     Action, FunctionAction,
     access::permissions::Permission::{Teach, ViewFunctions},
     functions::data::FileChanges,
-    lessons::tasks::{Task, TaskAction, plan},
     state::command::Expect,
+    tasks::{Task, TaskAction, plan},
 };
 use http::StatusCode;
 use schemars::JsonSchema;

@@ -1,4 +1,4 @@
-//! Tasks (docs/teaching/tasks.md). `cluster::lessons::tasks` decides who gets a copy.
+//! Tasks (docs/teaching/tasks.md). `cluster::tasks` decides who gets a copy.
 //!
 //! - [`http`]: the routes; [`Latecomers`]: the loop that gives pupils the tasks that they have missed
 //! - [`markup`], [`folder`]: pure logic for instructions, and for exporting and importing a task
@@ -10,7 +10,7 @@ mod markup;
 use std::time::Duration;
 
 use api::Revision;
-use cluster::{lessons::tasks::plan, state::versions::controllers_without};
+use cluster::{state::versions::controllers_without, tasks::plan};
 
 use crate::leader::{Bramble, LeaderTask};
 

@@ -1,0 +1,45 @@
+//! The action that merges work.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::Merge;
+use crate::{
+    roles::{Permission, Requirement},
+    state::{State, action::FeatureAction, apply::Change, outcome::Refusal, versions::Release},
+};
+
+/// A change that moves work between namespaces.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MergeAction {
+    /// Give a pupil the contents of another namespace, and remove that one.
+    MergePupil {
+        /// The code of the class.
+        code: String,
+        /// What moves where.
+        merge: Merge,
+    },
+}
+
+impl FeatureAction for MergeAction {
+    fn apply(self, change: &mut Change<'_>) -> Result<(), Refusal> {
+        let Self::MergePupil { code, merge } = self;
+        change.merge_pupil(&code, merge)
+    }
+
+    fn requirement<'a>(&'a self, _: &'a State) -> Requirement<'a> {
+        Requirement::global(Permission::Teach)
+    }
+
+    fn first_release(&self) -> Release {
+        Release::V0_8
+    }
+}
+
+impl fmt::Display for MergeAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("merge work into a pupil's namespace")
+    }
+}
