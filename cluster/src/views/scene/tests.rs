@@ -12,7 +12,7 @@ use crate::{
 
 fn with_a_class() -> World {
     let world = bramble().nodes(1).lesson(&["ada"]);
-    world.deployed("env").deployed("hello.ada")
+    world.deployed("env").deployed("env.ada")
 }
 
 fn class() -> Audience {
@@ -47,11 +47,11 @@ fn change_class(state: &State, change: impl FnOnce(&mut Lesson)) -> State {
 
 #[test]
 fn the_scene_is_the_same_whether_or_not_a_pupils_program_works() {
-    let working = scene(&with_a_class().settled().state, &class(), "hello.ada", 200);
+    let working = scene(&with_a_class().settled().state, &class(), "env.ada", 200);
     for phase in [Phase::Ready, Phase::Failing, Phase::Starting] {
         let world = with_a_class().planned_only("env").reported(Phase::Ready);
         let broken = world.planned().reported(phase).state;
-        assert_eq!(scene(&broken, &class(), "hello.ada", 500), working, "{phase}");
+        assert_eq!(scene(&broken, &class(), "env.ada", 500), working, "{phase}");
     }
 }
 
@@ -65,7 +65,7 @@ fn the_teachers_own_functions_can_fail() {
 
 #[test]
 fn only_the_pupils_of_one_open_class_are_shown() {
-    let (with, without) = (["env.openfaas-fn", "hello.ada"], ["env.openfaas-fn"]);
+    let (with, without) = (["env.ada", "env.openfaas-fn"], ["env.openfaas-fn"]);
     let one = with_a_class().settled().state;
     assert_eq!(functions(&one, &Audience::Anyone, "env"), with);
 
