@@ -89,7 +89,7 @@ export function dataFiles({ fn, text, locked, save, refresh }) {
         await add(file);
       } catch (error) {
         if (!(error instanceof Error)) throw error;
-        problems.push(h("span", { class: "problem" }, t("data_files.failed", { name: file.name, reason: error.message })));
+        problems.push(h("span", { class: "problem" }, t("data_files.failed", { name: file.name, reason: error instanceof Refusal ? error.clause : error.message })));
       }
     }
     status.replaceChildren(...problems);
