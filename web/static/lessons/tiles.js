@@ -20,7 +20,8 @@ function tile(first) {
   let seat = first;
   const [name, checks, link, note] = [h("bdi"), h("span"), h("a"), h("span")];
   const button = h("button", { type: "button", "aria-haspopup": "dialog", onclick: () => openPupil(seat) }, name);
-  const element = h("li", { "data-namespace": seat.namespace }, h("h3", null, button), checks, h("p", null, link, " ", note));
+  const line = h("p", null, " ", note);
+  const element = h("li", { "data-namespace": seat.namespace }, h("h3", null, button), checks, line);
   return {
     element,
     update(/** @type {Seat} */ now) {
@@ -34,6 +35,8 @@ function tile(first) {
       set(checks, "class", hasPassed(copy) ? "checks passed" : copy?.checks ? "checks" : "checks faint");
 
       set(say(link, last?.name), "href", last && addressOf(last));
+      if (!last) link.remove();
+      else if (!link.parentNode) line.prepend(link);
       say(note, last ? outcomeOf(last) : t("lessons.nothing"));
       set(button, "title", `${now.name}: ${last?.name ?? ""} ${note.textContent}`);
     },

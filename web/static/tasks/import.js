@@ -12,7 +12,7 @@ const NAME_ERRORS = ["tasks.import-name-taken", "tasks.import-needs-name"];
  * @param {() => Promise<void>} imported
  */
 export function importer(imported) {
-  const chooser = /** @type {HTMLInputElement} */ (h("input", { type: "file", accept: ".zip,application/zip", hidden: true }));
+  const chooser = /** @type {HTMLInputElement} */ (h("input", { type: "file", accept: ".zip,application/zip", hidden: true, "aria-label": t("task_list.import") }));
   const name = /** @type {HTMLInputElement} */ (h("input", { required: true, autocapitalize: "none", autocomplete: "off", spellcheck: "false" }));
   const naming = h("form", { class: "made", hidden: true }, h("label", { class: "field" }, t("task_list.name"), name), h("button", null, t("task_list.import_as")));
   const choose = h("button", { type: "button", onclick: () => chooser.click() }, t("task_list.import"));

@@ -95,7 +95,7 @@ function row(item, refresh) {
     give.focus();
   }) }, t("task_list.withdraw"));
 
-  /** Makes a link of an undeployed entry work. @type {(event: Event) => void} */
+  /** Deploys an entry of the course before a click on it takes effect. @type {(event: Event) => void} */
   const deployFirst = (event) => {
     if (item.task) return;
     const link = /** @type {HTMLElement} */ (event.currentTarget);
@@ -105,8 +105,9 @@ function row(item, refresh) {
   };
   const edit = h("a", { class: "button quiet", href: editor, onclick: deployFirst }, t("task_list.edit"));
   const address = `/api/v1/tasks/${namespace}/${name}/export`;
-  const save = h("a", { class: "button quiet", href: address, download: `${name}.zip`, onclick: deployFirst }, t("task_list.export"));
-  save.addEventListener("click", download);
+  // A button, because an undeployed entry has no archive to link to.
+  const save = h("button", { type: "button", class: "quiet", onclick: deployFirst }, t("task_list.export"));
+  save.addEventListener("click", () => h("a", { href: address, download: `${name}.zip`, onclick: download }).click());
 
   const buttons = h("div", { class: "buttons", role: "group" }, give, edit, save, withdraw);
   const element = h("li", { "data-task": name }, h("div", { class: "about" }, h("p", null, title, " ", given), facts), buttons, problem, outcome);

@@ -15,7 +15,7 @@ import { apiOf, part } from "./page.js";
  */
 export function taskPane(fn, loaded) {
   const desk = part(".desk");
-  const [title, instructions] = [h("h2", { id: "task-title" }), h("div", { id: "instructions" })];
+  const [title, instructions] = [h("h2", { id: "task-title" }, t("task.instructions")), h("div", { id: "instructions" })];
   const element = h("section", { id: "task", "aria-label": t("task.instructions"), tabindex: 0, hidden: true }, title, instructions);
   const tabs = Object.entries({ task: t("task.instructions"), output: t("task.output") })
     .map(([name, words]) => h("button", { type: "button", id: `view-${name}`, onclick: () => view(name) }, words));
