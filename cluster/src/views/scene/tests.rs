@@ -11,7 +11,7 @@ use crate::{
 };
 
 fn with_a_class() -> World {
-    let world = bramble().nodes(1).lesson(&["ada"]);
+    let world = bramble().current_node(1).lesson(&["ada"]);
     world.deployed("env").deployed("env.ada")
 }
 
@@ -47,10 +47,14 @@ fn change_class(state: &State, change: impl FnOnce(&mut Lesson)) -> State {
 
 #[test]
 fn the_scene_is_the_same_whether_or_not_a_pupils_program_works() {
-    let working = scene(&with_a_class().settled().state, &class(), "env.ada", 200);
-    for phase in [Phase::Ready, Phase::Failing, Phase::Starting] {
+    let with_pupils_replica = |phase| {
         let world = with_a_class().planned_only("env").reported(Phase::Ready);
-        let broken = world.planned().reported(phase).state;
+        world.planned().reported(phase).state
+    };
+    let working = scene(&with_pupils_replica(Phase::Ready), &class(), "env.ada", 200);
+    assert_eq!(working["pis"][0]["replicas"][1]["function"], "env.ada");
+    for phase in [Phase::Ready, Phase::Failing, Phase::Starting] {
+        let broken = with_pupils_replica(phase);
         assert_eq!(scene(&broken, &class(), "env.ada", 500), working, "{phase}");
     }
 }
