@@ -18,7 +18,7 @@ pub enum MergeAction {
     MergePupil {
         /// The code of the class.
         code: String,
-        /// What moves where.
+        /// The planned moves.
         merge: Merge,
     },
 }

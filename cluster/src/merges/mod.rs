@@ -29,7 +29,7 @@ use crate::{
 /// The longest stem of a numbered name, which leaves room for the number in a function's name.
 const MAX_STEM: usize = 58;
 
-/// What a merge moves where.
+/// The functions and secrets that a merge moves, with their new names.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Merge {
     /// The namespace that is emptied and removed.

@@ -34,7 +34,7 @@ pub struct Task<'a> {
     function: &'a Function,
 }
 
-/// What a pupil has under the name of a task.
+/// The state of a pupil's function that has a task's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Holding {
     Nothing,
