@@ -10,11 +10,11 @@ use tests::{
 
 use super::visit::Visit;
 
-/// Fields, buttons and links that a screen reader could not name. A hidden button may get its words when it is shown.
+/// Fields, buttons and links that a screen reader could not name. A hidden button or link may get its words when it is shown.
 const NAMELESS: &str = "
     const named = (e) => e.getAttribute('aria-label') || e.getAttribute('aria-labelledby') || e.textContent.trim() || e.labels?.length || e.title;
     return [...document.querySelectorAll('a, button, input:not([type=hidden]), select, textarea')]
-        .filter((e) => !named(e) && (e.checkVisibility() || !e.matches('button:empty'))).map((e) => e.outerHTML);";
+        .filter((e) => !named(e) && (e.checkVisibility() || !e.matches(':is(a, button):empty'))).map((e) => e.outerHTML);";
 
 /// The screens on which each language is checked, and whether axe runs there, which is slow. Each language gets a narrow
 /// and a wide screen and both colour schemes. German has the longer texts, so it also gets the tablet.
