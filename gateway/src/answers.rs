@@ -183,7 +183,36 @@ pub(crate) fn no_replica(function: &str, limit: Duration) -> Answer {
         function,
         seconds
     );
-    platform_error(StatusCode::SERVICE_UNAVAILABLE, &text)
+    not_started(StatusCode::SERVICE_UNAVAILABLE, &text)
+}
+
+/// The function would not start in time. Unlike 503, status 429 does not count as a failure of the function.
+pub(crate) fn too_many_starts(function: &FunctionName) -> Answer {
+    let text = message!(
+        "gateway.overloaded-namespace",
+        "{function} cannot start in time because too many functions in {namespace} are waiting to start; try again \
+         later, or add a Pi",
+        function = function.name(),
+        namespace = function.namespace()
+    );
+    not_started(StatusCode::TOO_MANY_REQUESTS, &text)
+}
+
+/// A sleeping replica did not wake in time.
+pub(crate) fn not_woken(function: &str, limit: Duration) -> Answer {
+    let text = message!(
+        "gateway.overloaded-node",
+        "{function} did not wake within {seconds} s because its node is overloaded; try again later, or add a Pi",
+        function,
+        seconds = limit.as_secs_f32()
+    );
+    not_started(StatusCode::TOO_MANY_REQUESTS, &text)
+}
+
+fn not_started(status: StatusCode, text: &Message) -> Answer {
+    let mut answer = platform_error(status, text);
+    answer.headers.append(RETRY_AFTER, "10");
+    answer
 }
 
 /// No replica is going to be ready soon.

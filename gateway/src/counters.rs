@@ -253,8 +253,9 @@ impl LocalCall {
 
     /// Waits for its turn at a replica with a limit; returns `false` if that does not come within `patience`.
     pub(crate) async fn wait_for_turn(&mut self, patience: Duration) -> bool {
-        let turn = timeout(patience, self.load.line.clone().turn()).await;
-        self.turn = turn.ok();
+        if self.turn.is_none() {
+            self.turn = timeout(patience, self.load.line.clone().turn()).await.ok();
+        }
         self.turn.is_some()
     }
 }

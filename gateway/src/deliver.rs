@@ -1,6 +1,6 @@
 //! Sends a request to a replica on this node, whether it came from a client or from another gateway.
 
-use std::{sync::Arc, time::Duration};
+use std::{fmt::Display, sync::Arc, time::Duration};
 
 use http::StatusCode;
 use http1::client::take_transfer_encoding;
@@ -15,7 +15,7 @@ use crate::{
     counters::LocalCall,
     gateway::Inner,
     headers::{self, I18N, REFUSED, TIMELINE},
-    local::{HEAD_LIMIT, Local, LocalError, connect},
+    local::{HEAD_LIMIT, Local, LocalError},
     path,
     request::{AttemptError, Outgoing},
     table::Target,
@@ -37,43 +37,44 @@ impl Inner {
     pub(crate) async fn deliver(
         &self,
         target: &Target,
-        local: Option<&Arc<Local>>,
+        mut local: Option<&Arc<Local>>,
+        function: &(dyn Display + Sync),
         path: &str,
         outgoing: &Outgoing,
     ) -> Result<Answer, AttemptError> {
         let mut here = LocalCall::begin(target.load.clone());
-        let awake;
-        let local = match local.filter(|_| !target.load.gate.is_closed()) {
-            Some(local) => local,
-            None => {
-                outgoing.enter(Step::Wake);
-                // Nothing was sent yet, so another replica can be tried if there is time.
-                let set = self.table.load().routes.gateway.upstream_timeout();
-                let wait = set.unwrap_or(self.config.wait_limit);
-                let patience = if outgoing.source.is_short() {
-                    wait / 2
-                } else {
-                    wait
-                };
-                let found = Box::pin(self.awake(target, patience)).await;
-                awake = found.ok_or(AttemptError::Refused)?;
-                &awake
+        let sent = loop {
+            let awake;
+            let local = match local.take().filter(|_| !target.load.gate.is_closed()) {
+                Some(local) => local,
+                None => {
+                    outgoing.enter(Step::Wake);
+                    awake = match Box::pin(self.awake_in_time(target, function, outgoing.source.is_short()))
+                        .await
+                    {
+                        Ok(found) => found.ok_or(AttemptError::Refused)?,
+                        Err(refusal) => return Ok(refusal),
+                    };
+                    &awake
+                }
+            };
+            if target.load.limit().is_some() {
+                outgoing.enter(Step::Queue);
+                let is_short = outgoing.source.is_short();
+                let patience = if is_short { TURN_LIMIT } else { LONG_TURN_LIMIT };
+                if !Box::pin(here.wait_for_turn(patience)).await {
+                    return Err(AttemptError::Busy);
+                }
             }
-        };
-        let is_limited = target.load.limit().is_some();
-        if is_limited {
-            outgoing.enter(Step::Queue);
-            let is_short = outgoing.source.is_short();
-            let patience = if is_short { TURN_LIMIT } else { LONG_TURN_LIMIT };
-            if !Box::pin(here.wait_for_turn(patience)).await {
-                return Err(AttemptError::Busy);
+            outgoing.enter(Step::Function);
+            let sent = if outgoing.upgrade.is_some() {
+                Box::pin(upgrade(local, outgoing, path)).await
+            } else {
+                local.send(outgoing, path).await
+            };
+            if !matches!(sent, Err(LocalError::Retired)) {
+                break sent;
             }
-        }
-        outgoing.enter(Step::Function);
-        let sent = if outgoing.upgrade.is_some() {
-            Box::pin(upgrade(local, outgoing, path)).await
-        } else {
-            local.send(outgoing, path).await
         };
         let sent = sent.inspect_err(|error| {
             debug!(
@@ -88,10 +89,10 @@ impl Inner {
                 self.name_node(&mut answer.headers);
                 return Ok(answer);
             }
-            Err(LocalError::Refused { .. }) => return Err(AttemptError::Refused),
+            Err(LocalError::Refused { .. } | LocalError::Retired) => return Err(AttemptError::Refused),
             Err(LocalError::Broken(_)) => return Err(AttemptError::Broken),
         };
-        if is_limited && headers::is_busy(&answer) && outgoing.source.is_short() {
+        if target.load.limit().is_some() && headers::is_busy(&answer) && outgoing.source.is_short() {
             Box::pin(sleep(BUSY_PAUSE)).await;
             return Err(AttemptError::Busy);
         }
@@ -120,7 +121,7 @@ async fn upgrade(local: &Local, outgoing: &Outgoing, path: &str) -> Result<Answe
     let broken = |error: hyper::Error| LocalError::Broken(error.into());
     let request = outgoing.to_replica(path::to_replica(path), &local.host);
     let request = request.ok_or_else(|| LocalError::Broken("the body cannot be sent again".into()))?;
-    let stream = connect(local.address).await?;
+    let stream = local.connect().await?;
     let (mut sender, connection) = Builder::new()
         .max_headers(HEAD_LIMIT.headers)
         .handshake(TokioIo::new(stream))

@@ -23,6 +23,7 @@ use transport::Client;
 
 use crate::{
     arrival::LatestRevision,
+    backlog::Backlogs,
     counters::{FunctionCounts, ReplicaLoad},
     headers::NODE,
     jobs::{JobCallers, JobLimit},
@@ -82,6 +83,10 @@ pub(crate) struct Inner {
     pub(crate) wakes: Arc<AtomicU64>,
     /// Notified when a call waits for a replica of this node that is stopped.
     pub(crate) start: Notify,
+    /// The functions whose calls wait for a first replica.
+    pub(crate) starting: Backlogs,
+    /// The functions whose calls wait for a sleeping replica of this node.
+    pub(crate) waking: Backlogs,
     pub(crate) job_callers: JobCallers,
     pub(crate) job_limit: JobLimit,
     pub(crate) traces: OpenTraces,
@@ -110,6 +115,8 @@ impl Gateway {
             wake: Notify::new(),
             wakes: Arc::default(),
             start: Notify::new(),
+            starting: Backlogs::default(),
+            waking: Backlogs::default(),
             job_callers: JobCallers::default(),
             job_limit: JobLimit::default(),
             traces: OpenTraces::default(),
@@ -147,6 +154,9 @@ impl Gateway {
     }
 
     /// Sets the HTTP addresses of local replicas. An unloaded replica has `None`, and calls to it wait for an address.
+    ///
+    /// Once this returns, no call gets a connection to an address that its replica has left. Calls that already have one
+    /// continue, so take a [`Self::hold`] first or close their connections before giving the address to another function.
     pub fn set_local(&self, addresses: &BTreeMap<ReplicaId, Option<SocketAddr>>) {
         self.change(|maker| maker.set_local(addresses));
     }

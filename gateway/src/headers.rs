@@ -97,6 +97,11 @@ pub(crate) fn is_busy(answer: &Answer) -> bool {
     answer.status == StatusCode::TOO_MANY_REQUESTS && answer.headers.get(INTERNAL) == Some(LIMITER)
 }
 
+/// Marks a 429 response as a watchdog would, so that gateways of every release try another replica if there is one.
+pub(crate) fn mark_busy(answer: &mut Answer) {
+    answer.headers.insert(INTERNAL, LIMITER);
+}
+
 /// Returns whether a watchdog rejected an item because it lacks the job's version of the code.
 pub(crate) fn lacks_version(answer: &Answer) -> bool {
     answer.status == StatusCode::GONE && answer.headers.get(INTERNAL) == Some(LIMITER)

@@ -2,6 +2,7 @@
 //! stopped.
 
 use std::{
+    fmt::Display,
     pin::pin,
     sync::{
         Arc,
@@ -11,25 +12,20 @@ use std::{
         },
     },
     task::{Context, Waker},
-    time::Duration,
 };
 
-use api::ReplicaId;
-use tokio::{
-    sync::Notify,
-    time::{Instant, timeout, timeout_at},
-};
+use api::{FunctionName, ReplicaId};
+use tokio::{sync::Notify, time::timeout};
 
 use crate::{
     Gateway,
+    answers::{self, Answer},
     counters::ReplicaLoad,
     gateway::Inner,
+    headers,
     local::Local,
     table::{ReplicaLocation, Target},
 };
-
-/// How long a call waits for a replica that is frozen, or is being stopped.
-const THAW_LIMIT: Duration = Duration::from_secs(10);
 
 /// Blocks the calls to one replica while it sleeps.
 #[derive(Debug, Default)]
@@ -128,25 +124,78 @@ impl Gateway {
 }
 
 impl Inner {
-    /// Waits until `target`, which is on this node, is awake; `None` where it is gone, or takes longer than `patience`.
-    pub(crate) async fn awake(&self, target: &Target, patience: Duration) -> Option<Arc<Local>> {
-        timeout(THAW_LIMIT, target.load.gate.pass()).await.ok()?;
-        let until = Instant::now() + patience;
+    /// Waits until `target`, which is on this node, is awake. Returns `None` if it is gone.
+    pub(crate) async fn awake(&self, target: &Target) -> Option<Arc<Local>> {
+        target.load.gate.pass().await;
         let mut changes = self.changed.subscribe();
         loop {
             // Looks the replica up again, because a restart changes its address.
             let found = self.table.load().here(target.replica)?.place.clone();
-            if let ReplicaLocation::Here(Some(local)) = found {
+            if let ReplicaLocation::Here(Some(local)) = found
+                && !local.is_retired()
+            {
                 return Some(local);
             }
             self.start.notify_one();
-            timeout_at(until, changes.changed()).await.ok()?.ok()?;
+            changes.changed().await.ok()?;
         }
+    }
+
+    /// Like [`Self::awake`], but within the time limit of a call to `function`.
+    ///
+    /// # Errors
+    /// Returns the response for the client if the replica does not wake in time, or is not expected to.
+    pub(crate) async fn awake_in_time(
+        &self,
+        target: &Target,
+        function: &(dyn Display + Sync),
+        can_be_resent: bool,
+    ) -> Result<Option<Arc<Local>>, Answer> {
+        let Ok(function) = function.to_string().parse::<FunctionName>() else {
+            return Ok(None);
+        };
+        let (patience, is_unloaded) = {
+            let table = self.table.load();
+            let limit = table
+                .routes
+                .gateway
+                .upstream_timeout()
+                .unwrap_or(self.config.wait_limit);
+            let route = table.routes.functions.get(&function);
+            let has_others = route.is_some_and(|route| route.ready.len() > 1);
+            // Leaves time to try another replica, or to respond before the client's gateway blames the function.
+            let patience = if can_be_resent && has_others {
+                limit / 2
+            } else {
+                limit * 9 / 10
+            };
+            let place = table.here(target.replica).map(|target| &target.place);
+            (patience, matches!(place, Some(ReplicaLocation::Here(None))))
+        };
+        // A frozen replica does not wait for other functions to start.
+        let waiter = is_unloaded.then(|| self.waking.join(&function, patience));
+        let mut refusal = match waiter {
+            Some(None) => answers::too_many_starts(&function),
+            waiter => match timeout(patience, self.awake(target)).await {
+                Ok(local) => {
+                    if let Some(waiter) = waiter.flatten().filter(|_| local.is_some()) {
+                        waiter.finish();
+                    }
+                    return Ok(local);
+                }
+                Err(_) => answers::not_woken(function.name(), patience),
+            },
+        };
+        headers::mark_busy(&mut refusal);
+        self.name_node(&mut refusal.headers);
+        Err(refusal)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::counters::LocalCall;
 

@@ -68,7 +68,10 @@ impl Inner {
             let ReplicaLocation::Here(local) = &target.place else {
                 break;
             };
-            match self.deliver(&target, local.as_ref(), called.rest, outgoing).await {
+            match self
+                .deliver(&target, local.as_ref(), &called.function, called.rest, outgoing)
+                .await
+            {
                 Ok(answer) if answer.status == StatusCode::SWITCHING_PROTOCOLS => {
                     let dug = tunnel::open(outgoing.upgrade.take(), answer, ());
                     return dug.unwrap_or_else(|| self.broken_off(called.function));

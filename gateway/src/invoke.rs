@@ -237,7 +237,8 @@ impl Inner {
             let answer = pin!(async {
                 match &target.place {
                     ReplicaLocation::Here(local) => {
-                        self.deliver(target, local.as_ref(), rest, outgoing).await
+                        self.deliver(target, local.as_ref(), &entry.function, rest, outgoing)
+                            .await
                     }
                     ReplicaLocation::There(remote) => {
                         self.forward_to_node(remote, target, &entry, rest, outgoing).await
@@ -335,13 +336,21 @@ impl Inner {
             Wait::Replica | Wait::AfterRefusal => {
                 outgoing.enter(Step::Wait);
                 let changes = changes.as_mut().expect("a call subscribes before it waits");
+                let mut waiter = None;
+                if wait == Wait::Replica {
+                    let joined = self
+                        .starting
+                        .join(&entry.function, entry.wait_limit(self.config.wait_limit));
+                    waiter = Some(joined.ok_or_else(|| answers::too_many_starts(&entry.function))?);
+                }
                 if call.wait() {
                     self.wake.notify_one();
                 }
-                if wait == Wait::Replica {
+                if let Some(waiter) = waiter {
                     if let Some(answer) = Box::pin(self.wait(changes, entry)).await {
                         return Err(answer);
                     }
+                    waiter.finish();
                 } else if !changes.changed_or_elapsed(REFUSED_PAUSE).await {
                     return Err(answers::unreachable(entry.function.name()));
                 }

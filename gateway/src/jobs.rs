@@ -158,7 +158,11 @@ impl Gateway {
         call.go_to(&target.load);
         let exchange = async {
             let sent = match &target.place {
-                ReplicaLocation::Here(local) => inner.deliver(target, local.as_ref(), "/", &outgoing).await,
+                ReplicaLocation::Here(local) => {
+                    inner
+                        .deliver(target, local.as_ref(), &entry.function, "/", &outgoing)
+                        .await
+                }
                 ReplicaLocation::There(remote) => {
                     inner
                         .forward_to_node(remote, target, &entry, "/", &outgoing)

@@ -22,6 +22,7 @@
 
 mod answers;
 mod arrival;
+mod backlog;
 mod body;
 mod choose;
 mod counters;

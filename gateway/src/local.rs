@@ -36,6 +36,9 @@ pub(crate) enum LocalError {
         #[source]
         source: io::Error,
     },
+    /// The replica has left this address, so the request was not sent.
+    #[error("the replica no longer has this address")]
+    Retired,
     /// The response was invalid, incomplete or missing.
     #[error("the replica closed the connection")]
     Broken(#[source] BoxError),
@@ -62,6 +65,27 @@ impl Local {
         }
     }
 
+    /// Keeps further calls away from this address, which another function may get next. Calls in flight continue.
+    pub(crate) fn retire(&self) {
+        self.idle.close();
+    }
+
+    pub(crate) fn is_retired(&self) -> bool {
+        self.idle.is_closed()
+    }
+
+    /// Opens a connection, provided that the replica still has this address once it is established.
+    pub(crate) async fn connect(&self) -> Result<TcpStream, LocalError> {
+        if self.is_retired() {
+            return Err(LocalError::Retired);
+        }
+        let connected = connect(self.address).await;
+        if self.is_retired() {
+            return Err(LocalError::Retired);
+        }
+        connected
+    }
+
     /// Sends a request for `path` to the replica; again if an idle connection turns out to be unusable, and that does no harm.
     pub(crate) async fn send(&self, outgoing: &Outgoing, path: &str) -> Result<Answer, LocalError> {
         let head = outgoing.head(path, self.host.as_bytes());
@@ -71,7 +95,7 @@ impl Local {
             let is_reused = idle.is_some();
             let link = match idle.take() {
                 Some(link) => link,
-                None => self.idle.link(Box::new(Box::pin(connect(self.address)).await?)),
+                None => self.idle.link(Box::new(Box::pin(self.connect()).await?)),
             };
             let body = outgoing.source.reader();
             let body = body.ok_or_else(|| LocalError::Broken("the body cannot be sent again".into()))?;
@@ -86,8 +110,7 @@ impl Local {
     }
 }
 
-/// A TCP connection to a replica.
-pub(crate) async fn connect(address: SocketAddr) -> Result<TcpStream, LocalError> {
+async fn connect(address: SocketAddr) -> Result<TcpStream, LocalError> {
     let refused = |source| LocalError::Refused { address, source };
     let stream = timeout(CONNECT_LIMIT, TcpStream::connect(address))
         .await
@@ -95,4 +118,29 @@ pub(crate) async fn connect(address: SocketAddr) -> Result<TcpStream, LocalError
         .map_err(refused)?;
     stream.set_nodelay(true).map_err(refused)?;
     Ok(stream)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        pin::pin,
+        task::{Context, Waker},
+    };
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_connection_is_discarded_if_the_replica_leaves_while_it_is_being_opened() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let local = Local::new(listener.local_addr().unwrap());
+        let mut connecting = pin!(local.connect());
+        assert!(
+            connecting
+                .as_mut()
+                .poll(&mut Context::from_waker(Waker::noop()))
+                .is_pending()
+        );
+        local.retire();
+        assert!(matches!(connecting.await, Err(LocalError::Retired)));
+    }
 }

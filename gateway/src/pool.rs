@@ -47,6 +47,7 @@ pub(crate) struct Pool {
     /// The last one was used last.
     idle: Mutex<VecDeque<Idle>>,
     sweeping: AtomicBool,
+    is_closed: AtomicBool,
     /// Counts the connections, idle or not, and itself.
     all: Arc<()>,
 }
@@ -90,6 +91,7 @@ impl Pool {
             trust: Arc::new(trust),
             idle: Mutex::default(),
             sweeping: AtomicBool::new(false),
+            is_closed: AtomicBool::new(false),
             all: Arc::default(),
         })
     }
@@ -142,10 +144,23 @@ impl Pool {
         Ok(Box::new(answer.map(|()| body.into())))
     }
 
+    /// Closes the idle connections now, and the others when their calls finish.
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Ordering::SeqCst);
+        self.idle.lock().expect("no panic while held").clear();
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::SeqCst)
+    }
+
     /// Returns a connection to the pool.
     pub(crate) fn put(self: &Arc<Self>, link: Box<Link>) {
         let since = Instant::now();
         let mut idle = self.idle.lock().expect("no panic while held");
+        if self.is_closed() {
+            return;
+        }
         if idle.len() >= IDLE_MOST {
             // Drops the oldest. Rejecting the new one would fill the pool with stale connections, and force every call
             // to open a new one.

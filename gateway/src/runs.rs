@@ -6,12 +6,13 @@ use api::{FunctionName, ReplicaId};
 use http::{HeaderMap, Request, StatusCode, header};
 use hyper::{client::conn::http1::handshake, upgrade::Upgraded};
 use hyper_util::rt::TokioIo;
+use tokio::time::timeout;
 
 use crate::{
     Body, Gateway,
     counters::{Call, Demand, LocalCall},
     headers::TASK,
-    local::connect,
+    local::LocalError,
 };
 
 /// The protocol that a watchdog switches to for a run.
@@ -58,8 +59,13 @@ impl Gateway {
         let counts = self.0.table.load().find(&function.to_string())?.counts.clone();
         let target = self.0.table.load().here(replica)?.clone();
         let here = LocalCall::begin(target.load.clone());
-        let local = self.0.awake(&target, patience).await?;
-        let stream = connect(local.address).await.ok()?;
+        let (stream, local) = loop {
+            let local = timeout(patience, self.0.awake(&target)).await.ok()??;
+            match local.connect().await {
+                Err(LocalError::Retired) => {}
+                connected => break (connected.ok()?, local),
+            }
+        };
         let (mut sender, connection) = handshake(TokioIo::new(stream)).await.ok()?;
         tokio::spawn(connection.with_upgrades());
         // No client can send the mark of a job's item. An older watchdog responds to this path without running any code.

@@ -166,27 +166,28 @@ impl Maker {
     }
 
     /// Sets the addresses of local replicas, with `None` for stopped ones. Connections to unchanged addresses are
-    /// retained.
+    /// retained, and the other addresses are retired.
     pub(crate) fn set_local(&mut self, addresses: &BTreeMap<ReplicaId, Option<SocketAddr>>) {
-        let known = |id| Some(self.here.get(id)?.as_ref().map(|local| local.address));
-        let ids = self.here.keys().chain(addresses.keys());
-        let changed: BTreeSet<_> = ids
-            .filter(|id| known(*id) != addresses.get(id).copied())
-            .collect();
+        let mut changed = BTreeSet::new();
+        self.here.retain(|id, local| {
+            let is_same = addresses.get(id) == Some(&local.as_ref().map(|local| local.address));
+            if !is_same {
+                changed.insert(*id);
+                if let Some(local) = local {
+                    local.retire();
+                }
+            }
+            is_same
+        });
+        for (id, address) in addresses {
+            self.here.entry(*id).or_insert_with(|| {
+                changed.insert(*id);
+                address.map(|address| Arc::new(Local::new(address)))
+            });
+        }
         let routes = self.routes.current().functions.iter();
         let affected = routes.filter(|(_, route)| route.ready.keys().any(|id| changed.contains(id)));
         self.stale.extend(affected.map(|(function, _)| function.clone()));
-        let kept = |id: &ReplicaId, address: SocketAddr| {
-            let known = self.here.get(id)?.as_ref();
-            known.filter(|local| local.address == address).cloned()
-        };
-        let local = |id: &ReplicaId, address: SocketAddr| {
-            kept(id, address).unwrap_or_else(|| Arc::new(Local::new(address)))
-        };
-        self.here = addresses
-            .iter()
-            .map(|(id, address)| (*id, address.map(|address| local(id, address))))
-            .collect();
     }
 
     /// The present table, as seen from `node`.
@@ -195,7 +196,7 @@ impl Maker {
         let mut table = Table {
             routes: routes.clone(),
             by_name: self.entries.current().clone(),
-            here: HashMap::new(),
+            here: HashMap::with_capacity(self.here.len()),
         };
         for (replica, local) in &self.here {
             let target = Target {

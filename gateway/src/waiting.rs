@@ -8,11 +8,14 @@ use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use tokio::{
     sync::{Mutex, watch},
-    time::{Instant, sleep_until, timeout, timeout_at},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 use transport::Peer;
 
 use crate::{answers, gateway::Inner, table::Entry};
+
+/// The delay before asking the leader. Most replicas are ready sooner.
+const ASK_AFTER: Duration = Duration::from_millis(250);
 
 /// The initial and maximum delay before asking the leader again. The first response may arrive before the leader has
 /// tried to place a replica.
@@ -32,26 +35,13 @@ pub(crate) struct Problem(Mutex<Option<(Instant, Option<Message>)>>);
 pub(crate) struct RouteChanges {
     changes: watch::Receiver<()>,
     until: Instant,
-    question: Question,
-}
-
-/// When a call wants to know next whether its function can run at all.
-#[derive(Clone, Copy)]
-struct Question {
-    at: Instant,
-    pause: Duration,
 }
 
 impl RouteChanges {
     pub(crate) fn listen(changes: &watch::Sender<()>, limit: Duration) -> Self {
-        let now = Instant::now();
         Self {
             changes: changes.subscribe(),
-            until: now + limit,
-            question: Question {
-                at: now,
-                pause: ASK_AGAIN.0,
-            },
+            until: Instant::now() + limit,
         }
     }
 
@@ -71,29 +61,40 @@ impl RouteChanges {
 }
 
 impl Inner {
-    /// Waits for other routes; returns the response once there is nothing to wait for.
+    /// Waits until the function has a replica or is removed. Returns the response if there is no point in waiting longer.
     pub(crate) async fn wait(&self, news: &mut RouteChanges, entry: &Entry) -> Option<answers::Answer> {
-        let mut question = news.question;
-        let answer = tokio::select! {
-            changed = news.changed() => {
-                let name = entry.function.to_string();
-                (!changed).then(|| answers::no_replica(&name, entry.wait_limit(self.config.wait_limit)))
+        let name = entry.function.to_string();
+        // Other functions' changes must not interrupt the request to the leader, which would then be sent again.
+        let routed = async {
+            while news.changed().await {
+                if self
+                    .table
+                    .load()
+                    .find(&name)
+                    .is_none_or(|entry| !entry.targets.is_empty())
+                {
+                    return None;
+                }
             }
-            problem = self.problem(entry, &mut question) => {
-
-                Some(answers::cannot_run(entry.function.name(), &problem))
-            }
+            Some(answers::no_replica(
+                &name,
+                entry.wait_limit(self.config.wait_limit),
+            ))
         };
-        news.question = question;
-        answer
+        tokio::select! {
+            answer = routed => answer,
+            problem = self.problem(entry) => Some(answers::cannot_run(entry.function.name(), &problem)),
+        }
     }
 
     /// Waits until the leader reports why the function cannot run.
-    async fn problem(&self, entry: &Entry, question: &mut Question) -> Message {
+    async fn problem(&self, entry: &Entry) -> Message {
+        let (mut pause, mut next_pause) = (ASK_AFTER, ASK_AGAIN.0);
         loop {
-            sleep_until(question.at).await;
+            let since = Instant::now();
+            sleep(pause).await;
             let mut said = entry.counts.problem.0.lock().await;
-            if said.as_ref().is_none_or(|(asked, _)| *asked < question.at) {
+            if said.as_ref().is_none_or(|(asked, _)| *asked <= since) {
                 let asked = Instant::now();
                 let path = format!("{PROBLEM_PREFIX}{}", entry.function);
                 let answer = timeout(ANSWER_LIMIT, self.ask_leader(&path)).await;
@@ -102,8 +103,7 @@ impl Inner {
             if let Some((_, Some(problem))) = &*said {
                 return problem.clone();
             }
-            question.at = Instant::now() + question.pause;
-            question.pause = (question.pause * 2).min(ASK_AGAIN.1);
+            (pause, next_pause) = (next_pause, (next_pause * 2).min(ASK_AGAIN.1));
         }
     }
 

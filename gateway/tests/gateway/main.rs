@@ -14,3 +14,4 @@ mod invoke;
 mod limits;
 mod serial;
 mod timeline;
+mod unloading;

@@ -1,0 +1,149 @@
+//! Tests replicas that are unloaded: their addresses pass to other functions, and they may be slow to wake.
+
+use std::{sync::atomic::Ordering, time::Duration};
+
+use api::ReplicaId;
+use bytes::Bytes;
+use gateway::{Caller, GatewayConfig, JobCalls};
+use http::{HeaderMap, Request};
+use http_body_util::{BodyExt as _, Full};
+use tokio::task::JoinSet;
+
+use crate::common::{Bramble, Fed, Replica, ask, name, send};
+
+fn get(path: &str) -> Request<Bytes> {
+    Request::get(path).body(Bytes::new()).unwrap()
+}
+
+fn add_unloaded(bramble: &mut Bramble, function: &str, id: u64, node: usize) {
+    bramble.stop(id, node);
+    bramble.route(function, id, node);
+}
+
+#[tokio::test]
+async fn a_late_call_never_reaches_the_next_occupant_of_an_address() {
+    let mut bramble = Bramble::of(2).await;
+    let (old, new) = (Replica::start("old").await, Replica::start("new").await);
+    bramble.place("env", 1, 0, old.address);
+    bramble.limit("env", 1, 1);
+    let gateway = bramble.nodes[0].gateway.clone();
+    let first = send(bramble.nodes[1].public, get("/function/env/held").map(Full::new)).await;
+    // This call knows the old address, and waits for its turn there. A streamed body cannot be retried elsewhere.
+    let (_feed, body) = Fed::new();
+    let request = Request::post("/function/env/name").body(body).unwrap();
+    let late = tokio::spawn(send(bramble.nodes[0].public, request));
+    wait::until_async("both calls", async || gateway.local_in_flight(ReplicaId(1)) == 2).await;
+
+    bramble.stop(1, 0);
+    bramble.place("other", 2, 0, old.address);
+    old.release();
+    assert_eq!(first.collect().await.unwrap().to_bytes(), "onetwo");
+    bramble.place("env", 1, 0, new.address);
+    assert_eq!(late.await.unwrap().collect().await.unwrap().to_bytes(), "new");
+    assert_eq!((old.calls(), old.connections.load(Ordering::SeqCst)), (1, 1));
+}
+
+#[tokio::test]
+async fn job_items_and_console_runs_count_as_calls_and_wake_a_replica() {
+    for is_run in [false, true] {
+        let mut bramble = Bramble::of(1).await;
+        let replica = Replica::start("awake").await;
+        add_unloaded(&mut bramble, "env", 1, 0);
+        let gateway = bramble.nodes[0].gateway.clone();
+        let job = JobCalls {
+            function: "env".to_owned(),
+            caller: Caller::new(replica.address, false),
+            id: "job".to_owned(),
+            task: None,
+            source: None,
+            deadline: None,
+            headers: HeaderMap::new(),
+            hides_errors: false,
+        };
+        let call = async {
+            match is_run {
+                true => {
+                    _ = gateway
+                        .open_run(&name("env"), ReplicaId(1), 1, Duration::MAX)
+                        .await
+                }
+                false => {
+                    _ = gateway
+                        .invoke_worker(&job, ReplicaId(1), "text/plain", Bytes::new())
+                        .await
+                }
+            }
+        };
+        let agent = async {
+            gateway.needs_start().await;
+            assert_eq!(gateway.local_in_flight(ReplicaId(1)), 1);
+            bramble.place("env", 1, 0, replica.address);
+        };
+        tokio::join!(call, agent);
+        assert_eq!(replica.calls(), 1);
+    }
+}
+
+#[tokio::test]
+async fn a_wake_that_times_out_blames_the_node_unless_another_replica_can_respond() {
+    for node in [0, 1] {
+        let config = GatewayConfig {
+            wait_limit: Duration::from_millis(100),
+            ..GatewayConfig::default()
+        };
+        let mut bramble = Bramble::with(3, config).await;
+        add_unloaded(&mut bramble, "env", 1, node);
+        let answer = bramble.get(0, "/function/env").await;
+        assert_eq!(
+            (answer.status.as_u16(), answer.header("retry-after")),
+            (429, "10")
+        );
+        assert!(answer.text().contains("its node is overloaded"), "{answer:?}");
+        assert!(bramble.counters(0, "env").unwrap().error.is_none());
+
+        let replica = Replica::start("awake").await;
+        bramble.place("env", 2, 2, replica.address);
+        for _ in 0..10 {
+            assert_eq!(bramble.get(0, "/function/env/name").await.text(), "awake");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_lasting_backlog_refuses_cold_functions_early_and_still_serves_warm_ones() {
+    for is_placed in [false, true] {
+        let mut bramble = Bramble::of(2).await;
+        bramble.set_timeout(3600);
+        let replica = Replica::start("warm").await;
+        bramble.place("warm", 100, 1, replica.address);
+        for id in 0..=40 {
+            match is_placed {
+                true => add_unloaded(&mut bramble, &format!("f{id}"), id, 1),
+                false => bramble.deploy(&format!("f{id}")),
+            }
+        }
+        let mut calls = JoinSet::new();
+        for id in 0..40 {
+            let gateway = bramble.nodes[1].gateway.clone();
+            let request = get(&format!("/function/f{id}"));
+            calls.spawn(async move { gateway.invoke_queued(request, Duration::ZERO).await.status() });
+        }
+        // The paused clock advances once all calls are waiting.
+        tokio::time::pause();
+        tokio::time::sleep(Duration::from_secs(20)).await;
+        let refusal = bramble.nodes[1]
+            .gateway
+            .invoke_queued(get("/function/f40"), Duration::ZERO)
+            .await;
+        tokio::time::resume();
+        assert_eq!(refusal.status(), 429);
+        assert_eq!(refusal.headers()["retry-after"], "10");
+        assert!(calls.try_join_next().is_none(), "the others are still waiting");
+        assert_eq!(
+            ask(bramble.nodes[1].public, get("/function/warm/name"))
+                .await
+                .text(),
+            "warm"
+        );
+    }
+}
