@@ -1,59 +1,25 @@
-//! Measures start times against a bare `docker run`, the idle leader, and the cost of a deployment.
+//! Measures start times against a bare `docker run`, and the cost of a deployment.
 //!
 //! Run it with `make bench PART=starts`. It uses four nodes with three controllers on one Docker Engine.
 
 #![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 
-use std::{
-    thread::sleep,
-    time::{Duration, Instant},
-};
+use std::{thread::sleep, time::Duration};
 
 use serde_json::{Value, json};
 use tests::{
     classroom::{all_at_once, change, docker, python},
     demo::{Client, Demo},
-    process_usage::{resident, ticks},
+    process_usage::ticks,
+    timing::{bare_docker_run, docker_run, median, milliseconds},
 };
 
 const ROUNDS: usize = 7;
-const IDLE_SECONDS: u32 = 30;
 const DEPLOYMENTS: u32 = 50;
 
 /// Responds with a secret, which it reads while it is being loaded.
 const HANDLER: &str =
     "word = open('/var/openfaas/secrets/word').read()\ndef handle(event, context):\n    return word\n";
-
-fn milliseconds(work: impl FnOnce()) -> f64 {
-    let began = Instant::now();
-    work();
-    began.elapsed().as_secs_f64() * 1000.0
-}
-
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values[values.len() / 2]
-}
-
-fn bare_docker_run() -> f64 {
-    docker_run("bridge")
-}
-
-fn docker_run(network: &str) -> f64 {
-    let mut id = String::new();
-    let time = milliseconds(|| {
-        id = docker(&[
-            "run",
-            "--detach",
-            "--pull=never",
-            "--network",
-            network,
-            "bramble/echo:latest",
-        ])
-    });
-    docker(&["rm", "--force", &id]);
-    time
-}
 
 /// Prints what Docker adds for a network like a node's, on which it sets up a name server for each container.
 fn own_network() {
@@ -82,8 +48,6 @@ fn function(namespace: &str, is_pooled: bool) -> Value {
 struct Bench {
     demo: Demo,
     client: Client,
-    /// The current size of each node's pool.
-    pool: usize,
 }
 
 impl Bench {
@@ -121,10 +85,9 @@ impl Bench {
     /// Waits until the timed replicas are gone and the pools are full.
     fn settle(&self) {
         self.demo.wait("the replicas to stop", || {
-            self.demo.wait_for_sandboxes(self.pool);
             self.demo.containers("timed").concat().is_empty().then_some(())
         });
-        sleep(Duration::from_millis(500));
+        self.demo.wait_for_stable_containers();
     }
 
     fn single_starts(&self, name: &str, function: &Value) {
@@ -174,9 +137,8 @@ impl Bench {
         }
     }
 
-    fn lesson(&mut self) {
+    fn lesson(&self) {
         let (lesson, pupils) = self.demo.open_lesson(30);
-        self.pool = 8;
         pupils.iter().for_each(|pupil| self.add_secret(pupil));
         let names: Vec<_> = pupils.iter().map(|pupil| format!("timed.{pupil}")).collect();
         self.burst("Thirty at once, in a lesson", &names, true, |bare| {
@@ -207,18 +169,6 @@ impl Bench {
                 bare,
             );
         });
-    }
-
-    fn idle(&self) {
-        self.settle();
-        let leader = self.demo.pid(&self.demo.leader());
-        let before = ticks(leader);
-        sleep(Duration::from_secs(IDLE_SECONDS.into()));
-        let percent = (ticks(leader) - before) as f64 / f64::from(IDLE_SECONDS);
-        println!(
-            "Idle leader: {percent:.2} % of a core, {:.1} MiB\n",
-            resident(leader, "RssAnon")
-        );
     }
 }
 
@@ -255,10 +205,9 @@ fn growth() {
 
 fn main() {
     let demo = Demo::builder().controllers(3).engine("docker").start();
-    let mut bench = Bench {
+    let bench = Bench {
         client: demo.client(),
         demo,
-        pool: 3,
     };
     // New namespaces have a closed network.
     change(
@@ -274,7 +223,6 @@ fn main() {
         .deploy(json!({"service": "echo", "image": "bramble/echo:latest"}));
     bench.deploy(&python("first", "lab", "print('hello', end='')"));
     bench.call("first", "lab");
-    bench.idle();
 
     println!(
         "{:<46} {:>10} {:>10} {:>7}",
@@ -290,7 +238,6 @@ fn main() {
     own_network();
     let names: Vec<_> = (0..30).map(|number| format!("timed-{number}.lab")).collect();
     bench.burst("Thirty at once, empty pool", &names, false, drop);
-    bench.burst("Thirty at once, no lesson", &names, true, drop);
     bench.lesson();
     drop(bench);
     growth();

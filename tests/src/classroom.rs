@@ -1,6 +1,10 @@
 //! Lessons, Python functions and sandboxes in a [`Demo`] that runs on Docker.
 
-use std::{process::Command, thread, time::Duration};
+use std::{
+    process::Command,
+    thread,
+    time::{Duration, Instant},
+};
 
 use serde_json::{Value, json};
 use wait::Wait;
@@ -73,6 +77,20 @@ impl Demo {
             ids.lines().map(str::to_owned).collect()
         };
         self.nodes().iter().map(of_node).collect()
+    }
+
+    /// Waits until every node has a container, and none has started or stopped for three seconds.
+    pub fn wait_for_stable_containers(&self) {
+        let (mut known, mut since) = (Vec::new(), Instant::now());
+        let wait = Wait::up_to(3 * PATIENCE).every(Duration::from_secs(5));
+        wait.until("the containers to stop changing", || {
+            let current = self.containers("");
+            // A node without any may still be building its first image.
+            if current != known || current.iter().any(Vec::is_empty) {
+                (known, since) = (current, Instant::now());
+            }
+            since.elapsed() > Duration::from_secs(3)
+        });
     }
 
     /// Waits until every node has exactly `count` unused sandboxes, and returns their ids.

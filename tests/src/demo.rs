@@ -4,6 +4,7 @@
 //! as Ctrl-C does.
 
 use std::{
+    ffi::{OsStr, OsString},
     io::{BufRead, BufReader},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
@@ -95,12 +96,19 @@ pub struct DemoBuilder {
     program: Option<PathBuf>,
     controllers: Option<u8>,
     cpu: Option<String>,
+    env: Vec<(&'static str, OsString)>,
 }
 
 impl DemoBuilder {
     /// Sets the nodes' shares of the CPU, as `--cpu` does. The default is `off`.
     pub fn cpu(mut self, shares: &str) -> Self {
         self.cpu = Some(shares.to_owned());
+        self
+    }
+
+    /// Sets an environment variable for the demo and its nodes.
+    pub fn env(mut self, name: &'static str, value: impl AsRef<OsStr>) -> Self {
+        self.env.push((name, value.as_ref().to_owned()));
         self
     }
 
@@ -166,6 +174,7 @@ impl DemoBuilder {
             .stdout(Stdio::piped())
             // Not a flag, which released programs would refuse.
             .env("BRAMBLE_CPU_SHARES", self.cpu.as_deref().unwrap_or("off"))
+            .envs(self.env)
             .env_remove("BRAMBLE_ADMIN_PASSWORD");
         if let Some(password) = &self.password {
             command.env("BRAMBLE_ADMIN_PASSWORD", password);

@@ -1,6 +1,7 @@
 //! Support code for the tests of whole brambles, which are in `tests/`.
 //!
 //! - [`demo`], [`http_client`], [`following`]: a demo made of real processes, and clients for it
+//! - [`capped`]: a demo whose nodes have limited memory
 //! - [`table`]: nodes as separate processes that a test powers on and off
 //! - [`hosts`]: nodes in separate network namespaces
 //! - [`apps`]: such nodes with their own Docker Engines, for apps
@@ -13,6 +14,7 @@
 //! - [`rogue`]: a server that impersonates a bramble
 //! - [`linearizable`]: clients of the key-value store, and a check of their results
 //! - [`loops`], [`plot`]: call loops that trigger autoscaling, and a chart of the result
+//! - [`sections`], [`timing`], [`process_usage`]: helpers for benchmarks
 //! - [`dashboard`]: the queries of the Grafana dashboard
 //!
 //! Each test may run in a separate process. Use `fixtures::lock` instead of a static `Mutex`, and [`reserved`] instead of a
@@ -20,6 +22,7 @@
 
 pub mod apps;
 pub mod browser;
+pub mod capped;
 pub mod classroom;
 pub mod console;
 pub mod dashboard;
@@ -37,5 +40,7 @@ pub mod preload;
 pub mod process_usage;
 pub mod reserved;
 pub mod rogue;
+pub mod sections;
 pub mod sim;
 pub mod table;
+pub mod timing;

@@ -48,20 +48,7 @@ def handle(event, context):
 const IDENTITY: &str = "def handle(event, context):\n    return event.body\n";
 
 fn main() {
-    let wanted: Vec<String> = std::env::args()
-        .skip(1)
-        .filter(|word| word != "--bench")
-        .collect();
-    let names = SECTIONS.map(|(name, _)| name);
-    assert!(
-        wanted.iter().all(|name| names.contains(&name.as_str())),
-        "the sections are {names:?}"
-    );
-    for (name, section) in SECTIONS {
-        if wanted.is_empty() || wanted.iter().any(|wanted| wanted == name) {
-            section();
-        }
-    }
+    tests::sections::run(&SECTIONS);
 }
 
 fn numbers(count: u32) -> String {

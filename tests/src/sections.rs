@@ -1,0 +1,19 @@
+//! Selects the sections of a benchmark.
+
+/// Runs the sections that the command line names, or all of them.
+pub fn run(sections: &[(&str, fn())]) {
+    let wanted: Vec<String> = std::env::args()
+        .skip(1)
+        .filter(|word| word != "--bench")
+        .collect();
+    let names: Vec<_> = sections.iter().map(|(name, _)| *name).collect();
+    assert!(
+        wanted.iter().all(|name| names.contains(&name.as_str())),
+        "the sections are {names:?}"
+    );
+    for (name, section) in sections {
+        if wanted.is_empty() || wanted.iter().any(|wanted| wanted == name) {
+            section();
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Times work for benchmarks, including the `docker run` that starts are compared with.
+
+use std::time::Instant;
+
+use crate::classroom::docker;
+
+/// Returns how long `work` takes.
+pub fn milliseconds(work: impl FnOnce()) -> f64 {
+    let began = Instant::now();
+    work();
+    began.elapsed().as_secs_f64() * 1000.0
+}
+
+/// Returns the smallest of `values` that `percent` of them do not exceed.
+pub fn percentile(mut values: Vec<f64>, percent: usize) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[(values.len() * percent).div_ceil(100) - 1]
+}
+
+/// Returns the middle one of `values`.
+pub fn median(values: Vec<f64>) -> f64 {
+    percentile(values, 50)
+}
+
+/// Returns the milliseconds of one `docker run -d`. A node must have built the image `bramble/echo`.
+pub fn docker_run(network: &str) -> f64 {
+    let image = "bramble/echo:latest";
+    let mut id = String::new();
+    let time =
+        milliseconds(|| id = docker(&["run", "--detach", "--pull=never", "--network", network, image]));
+    docker(&["rm", "--force", &id]);
+    time
+}
+
+/// Like [`docker_run`], on Docker's default network.
+pub fn bare_docker_run() -> f64 {
+    docker_run("bridge")
+}
