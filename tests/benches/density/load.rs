@@ -1,0 +1,122 @@
+//! Sends calls at a fixed rate, however slowly they are answered, and verifies the responses.
+
+use std::{
+    collections::BTreeMap,
+    iter, thread,
+    time::{Duration, Instant},
+};
+
+use tests::{
+    demo::{Answer, Client},
+    http_client::runtime,
+    timing,
+};
+
+use crate::{function::Function, table};
+
+/// The gateway's time limit for a call.
+const TIME_LIMIT: Duration = Duration::from_secs(60);
+
+/// A finished call.
+pub(crate) struct Call {
+    /// The time since it was due, which includes any delay in sending it.
+    pub(crate) milliseconds: f64,
+    answer: Option<Answer>,
+    pub(crate) is_correct: bool,
+}
+
+impl Call {
+    pub(crate) fn send(
+        gateway: &Client,
+        function: &Function,
+        due: Instant,
+    ) -> impl Future<Output = Self> + use<> {
+        let body = fastrand::u64(..).to_string();
+        let expected = function.response_to(&body);
+        let exchange = gateway.exchange("POST", &function.path(), body.into());
+        async move {
+            let patience = TIME_LIMIT + Duration::from_secs(5);
+            let answer = tokio::time::timeout(patience, exchange).await.ok().flatten();
+            Self {
+                milliseconds: due.elapsed().as_secs_f64() * 1000.0,
+                is_correct: answer
+                    .as_ref()
+                    .is_some_and(|answer| answer.status == 200 && answer.body == expected),
+                answer,
+            }
+        }
+    }
+
+    /// Whether it received 429 or 503, with `Retry-After`.
+    pub(crate) fn is_refused(&self) -> bool {
+        self.answer.as_ref().is_some_and(|answer| {
+            matches!(answer.status.as_u16(), 429 | 503) && !answer.header("retry-after").is_empty()
+        })
+    }
+}
+
+/// Picks `functions` at random, in the same order in every run.
+pub(crate) fn at_random(functions: &[Function]) -> impl Iterator<Item = &Function> {
+    let mut random = fastrand::Rng::with_seed(1);
+    iter::repeat_with(move || &functions[random.usize(..functions.len())])
+}
+
+/// Calls `functions` through each gateway in turn, and returns the calls in the order in which they were due.
+pub(crate) fn run<'a>(
+    gateways: &[Client],
+    functions: impl Iterator<Item = &'a Function>,
+    per_second: u32,
+    seconds: u32,
+) -> Vec<Call> {
+    let began = Instant::now();
+    let mut calls = Vec::new();
+    for (number, (function, gateway)) in (0..per_second * seconds).zip(functions.zip(gateways.iter().cycle()))
+    {
+        let due = began + Duration::from_secs(number.into()) / per_second;
+        thread::sleep(due.saturating_duration_since(Instant::now()));
+        calls.push(runtime().spawn(Call::send(gateway, function, due)));
+    }
+    calls
+        .into_iter()
+        .map(|call| runtime().block_on(call).expect("calls do not panic"))
+        .collect()
+}
+
+/// Returns a percentile in milliseconds. A failure counts as the whole time limit, so refusing calls gains nothing.
+pub(crate) fn percentile(calls: &[Call], percent: usize) -> f64 {
+    let time = |call: &Call| match call.is_correct {
+        true => call.milliseconds,
+        false => TIME_LIMIT.as_secs_f64() * 1000.0,
+    };
+    timing::percentile(calls.iter().map(time).collect(), percent)
+}
+
+pub(crate) fn latency(calls: &[Call]) -> String {
+    format!(
+        "median {:.1} ms, 99th percentile {:.0} ms",
+        percentile(calls, 50),
+        percentile(calls, 99)
+    )
+}
+
+/// Prints the number of failed calls, with an example for each status.
+pub(crate) fn print_failures(name: &str, calls: &[Call]) {
+    let mut by_status = BTreeMap::<_, Vec<_>>::new();
+    for call in calls.iter().filter(|call| !call.is_correct) {
+        let (status, text) = match &call.answer {
+            Some(answer) => (answer.status.to_string(), answer.text()),
+            None => ("No response".to_owned(), String::new()),
+        };
+        by_status.entry(status).or_default().push(text);
+    }
+    table::unwanted(
+        &format!("{name}, of {}", calls.len()),
+        by_status.values().map(Vec::len).sum(),
+    );
+    for (status, texts) in by_status {
+        table::row(
+            &format!("  {status}"),
+            format!("{}, such as {:?}", texts.len(), texts[0].trim()),
+        );
+    }
+}

@@ -1,0 +1,42 @@
+//! Measures a bramble that has more functions than fit: four nodes of 1 GB, with three controllers, on one Docker Engine.
+//!
+//! Run it as root with `make bench PART=density`, or some sections with `make bench PART="density steady burst"`.
+//!
+//! | Variable | Meaning |
+//! | --- | --- |
+//! | `BRAMBLE_BENCH_PROGRAM` | The `bramble` program to measure, instead of this build's |
+//! | `BRAMBLE_BENCH_SECONDS` | The duration of each load, and of the idle period |
+//! | `BRAMBLE_BENCH_NAMESPACES` | A single layout with this many namespaces, instead of both 1 and 30 |
+//! | `BRAMBLE_RELEASED` | The program that `regression` compares with |
+
+#![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
+
+mod bramble;
+mod burst;
+mod costs;
+mod function;
+mod load;
+mod options;
+mod overload;
+mod regression;
+mod steady;
+mod table;
+
+use rustix::process::{Resource, getrlimit, setrlimit};
+
+const SECTIONS: [(&str, fn()); 6] = [
+    ("steady", steady::run),
+    ("thousand", steady::thousand),
+    ("slow", steady::slow),
+    ("burst", burst::run),
+    ("overload", overload::run),
+    ("regression", regression::run),
+];
+
+fn main() {
+    // Every waiting call has a connection.
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    setrlimit(Resource::Nofile, files).expect("a soft limit can be raised");
+    tests::sections::run(&SECTIONS);
+}
