@@ -8,6 +8,7 @@ pub(crate) mod contract;
 mod demo_command;
 mod demo_cpu;
 mod log_floods;
+mod out_of_memory;
 pub(crate) mod packages;
 mod parallel;
 mod sandboxes;

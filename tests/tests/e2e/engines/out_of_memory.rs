@@ -1,0 +1,83 @@
+//! A node whose memory runs out, with the real kernel.
+
+use std::io::Write as _;
+
+use api::Memory;
+use serde_json::json;
+use tests::{
+    capped::{CappedDemo, oom_kills},
+    classroom::{change, docker, python},
+    demo::{Demo, engine},
+};
+
+const NODE_MEMORY: Memory = Memory::from_mib(256);
+
+/// Takes up to 512 MiB, and stops when it loses a process. Each of them is smaller than the node's, which the kernel
+/// would therefore kill if it went by size alone.
+const GREEDY: &str = r#"
+import os, signal
+
+def handle(event, context):
+    if event.body != b"fill":
+        return "alive"
+    children = []
+    try:
+        for _ in range(32):
+            child = os.fork()
+            if child == 0:
+                ballast = b"x" * (16 << 20)
+                os.kill(os.getpid(), signal.SIGSTOP)
+            children.append(child)
+            pid, status = os.waitpid(-1, os.WUNTRACED)
+            if os.WIFSIGNALED(status):
+                children.remove(pid)
+                return "lost a process"
+        return "it all fits"
+    finally:
+        for child in children:
+            os.kill(child, signal.SIGKILL)
+"#;
+
+#[test]
+fn a_node_that_runs_out_of_memory_loses_a_function_and_recovers() {
+    if engine() != "docker" {
+        _ = std::io::stderr().write_all(b"\nnot run: a node out of memory (no Docker)\n");
+        return;
+    }
+    let capped = CappedDemo::start(Demo::builder().nodes(1), NODE_MEMORY);
+    let (demo, client) = (&capped.demo, capped.demo.client());
+    let mut greedy = python("greedy", "openfaas-fn", GREEDY);
+    // It never reaches its own limit.
+    greedy["limits"] = json!({"memory": "800Mi"});
+    greedy["requests"] = json!({"memory": "24Mi"});
+    greedy["envVars"] = json!({"exec_timeout": "2m"});
+    demo.deploy(greedy);
+    demo.deploy(json!({"service": "bystander", "image": "bramble/echo:latest"}));
+    let survivors = || {
+        let bystander = demo.containers("bystander-").concat();
+        (
+            demo.pid(&demo.leader()),
+            docker(&["inspect", "--format={{.State.Pid}}", &bystander[0]]),
+        )
+    };
+    let (before, kills) = (survivors(), oom_kills());
+
+    let answer = client.post("/function/greedy", "fill");
+
+    // The whole replica may end together with its process.
+    assert!(
+        answer.text() == "lost a process" || answer.status.is_server_error(),
+        "{answer:?}"
+    );
+    demo.wait("the memory to run out", || {
+        oom_kills() > kills && capped.groups[0].peak().bytes() > NODE_MEMORY.bytes() / 10 * 9
+    });
+    let new = json!({"service": "new", "image": "bramble/echo:latest"});
+    change(&client, "POST", "/system/functions", &new);
+    for name in ["greedy", "bystander", "new"] {
+        demo.wait(&format!("{name} to respond"), || {
+            client.post(&format!("/function/{name}"), "alive").text() == "alive"
+        });
+    }
+    assert_eq!(survivors(), before);
+}
