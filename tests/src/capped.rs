@@ -25,15 +25,17 @@ pub struct CappedDemo {
 }
 
 impl CappedDemo {
-    /// Starts a demo whose nodes have `limit` each.
+    /// Starts a demo whose nodes have `limit` each. If `builder` caps the CPU, it must give one share for all nodes.
     pub fn start(builder: DemoBuilder, limit: Memory) -> Self {
+        let cores = builder.cpu.as_deref().filter(|shares| *shares != "off");
+        let cpu: Cpu = cores.unwrap_or("4").parse().expect("it is a single share");
         // An engine puts containers in its node's group only if that has a CPU cap.
         let demo = builder.engine("docker").cpu("0.1").start();
         let groups = demo.nodes().into_iter().map(|node| {
             let id = serde_json::from_value(node["id"].clone()).expect("nodes have ids");
             // The demo itself refuses caps that add up to more than this computer's cores.
             CpuGroup::of(id)
-                .create(Cpu::from_millis(4000))
+                .create(cpu)
                 .expect("the demo has created the group");
             MemoryGroup::create(
                 id,

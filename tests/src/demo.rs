@@ -95,7 +95,7 @@ pub struct DemoBuilder {
     engine: Option<&'static str>,
     program: Option<PathBuf>,
     controllers: Option<u8>,
-    cpu: Option<String>,
+    pub(crate) cpu: Option<String>,
     env: Vec<(&'static str, OsString)>,
 }
 
