@@ -14,7 +14,7 @@ use openraft::{
     Instant as _, Raft, ServerState, alias::VoteOf, async_runtime::WatchReceiver, error::Fatal,
     raft::TransferLeaderRequest,
 };
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::Timings;
 use crate::{
@@ -79,7 +79,13 @@ impl<M: Machine> Lookout<M> {
             }
             _ => missed,
         };
+        let due = Instant::now() + pause;
         sleep(pause).await;
+        // This member was stalled, so heartbeats may be waiting to be read, or the leader may share its computer. Raft's
+        // timer is still off, and stays off for one more lease.
+        if is_led && due.elapsed() > self.timings.election_min {
+            sleep(election_max).await;
+        }
         Ok(())
     }
 

@@ -186,6 +186,21 @@ async fn a_few_missed_heartbeats_do_not_trigger_an_election() {
     assert_eq!(bramble.elections(), calls);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_stall_of_all_members_does_not_trigger_an_election() {
+    let (bramble, leader, _) = with_followers_cards([QUICK; 2], 7).await;
+    let before = bramble.leaderships();
+    for seconds in 1..6 {
+        bramble.cut(leader);
+        tokio::time::advance(Duration::from_secs(seconds)).await;
+        // The leader is the last to get the processor back.
+        sleep(Duration::from_millis(200)).await;
+        bramble.mend(leader);
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(bramble.leaderships(), before, "after {seconds} s");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failover_also_works_with_the_real_clock() {
     let mut bramble = Bramble::of(3, Timings::default(), None, 7).await;
