@@ -51,6 +51,12 @@ impl LocalController {
         self.0.borrow().as_ref().map(|served| served.controller.clone())
     }
 
+    /// Returns whether this node's controller believes that it is the leader.
+    pub(crate) fn is_leader(&self) -> bool {
+        self.controller()
+            .is_some_and(|controller| controller.leadership().borrow().is_me)
+    }
+
     /// Returns the router for the management API and the portal, and whether the controller is the leader. Returns
     /// `None` unless the controller has a complete copy of the state.
     pub(crate) fn router(&self) -> Option<(Router, bool)> {

@@ -19,7 +19,7 @@ use web::meanwhile::Meanwhile;
 
 use crate::{
     control::warnings,
-    http::{meanwhile, no_controller::NoController},
+    http::{election::find_leader, meanwhile, no_controller::NoController},
 };
 
 /// Time between checks for a new leader.
@@ -30,6 +30,9 @@ const OLD_LEADER_GRACE: Duration = Duration::from_millis(500);
 
 /// The time that one controller gets before the next is also asked, while there is no leader.
 const HEAD_START: Duration = Duration::from_millis(300);
+
+/// How long changes wait for an election, counted from the last contact with a leader.
+const ELECTION: Duration = Duration::from_secs(12);
 
 /// Prefix of the path of a forwarded request.
 pub(crate) const PREFIX: &str = "/v1/http";
@@ -97,17 +100,23 @@ impl Forwarder {
         Some(Peer { id, address })
     }
 
+    /// Returns the leader once it has responded, which may take an election. It may be this node.
+    pub(crate) async fn confirmed_leader(&self) -> Option<Peer> {
+        find_leader(&self.client, &self.members, ELECTION.checked_sub(self.silence())?).await
+    }
+
     /// Returns the time since this node last heard from a leader.
     fn silence(&self) -> Duration {
         self.told.borrow().heard.elapsed()
     }
 
-    /// Sends a request from `visitor` to the leader or, if there is none and `any` is set, to any controller. Returns
+    /// Sends a request from `visitor` to `leader` or, if there is none and `any` is set, to any controller. Returns
     /// the request as the error if it certainly was not processed.
     pub(crate) async fn send(
         &self,
         request: Request<DrainedBody>,
         visitor: IpAddr,
+        leader: Option<Peer>,
         any: bool,
     ) -> Result<Response<Body>, Box<Request<RequestBody>>> {
         let (original, body) = request.into_parts();
@@ -143,8 +152,8 @@ impl Forwarder {
         // Repeating such a request changes nothing.
         let only_asks = parts.method.is_safe() && matches!(source, RequestSource::Empty);
         let answer = match only_asks {
-            true => self.ask(&parts, any).await,
-            false => self.order(&parts, &source, any).await,
+            true => self.ask(&parts, leader, any).await,
+            false => self.order(&parts, &source, leader, any).await,
         };
         if let Some(answer) = answer {
             return Ok(answer);
@@ -157,8 +166,7 @@ impl Forwarder {
     }
 
     /// Sends a read-only request to the leader, or without one to the fastest controller.
-    async fn ask(&self, parts: &Parts, any: bool) -> Option<Response<Body>> {
-        let leader = self.leader();
+    async fn ask(&self, parts: &Parts, leader: Option<Peer>, any: bool) -> Option<Response<Body>> {
         if let Some(leader) = leader {
             tokio::select! {
                 answer = self.attempt(leader, parts, transport::Body::empty()) => if let Ok(Some(answer)) = answer {
@@ -188,12 +196,16 @@ impl Forwarder {
     }
 
     /// Sends a request that may change state, and must therefore not be processed twice.
-    async fn order(&self, parts: &Parts, source: &RequestSource, any: bool) -> Option<Response<Body>> {
-        let peers = match any {
-            true => self.candidates(),
-            false => self.leader().into_iter().collect(),
-        };
-        for peer in peers {
+    async fn order(
+        &self,
+        parts: &Parts,
+        source: &RequestSource,
+        leader: Option<Peer>,
+        any: bool,
+    ) -> Option<Response<Body>> {
+        let mut others = self.candidates();
+        others.retain(|peer| any && Some(*peer) != leader);
+        for peer in leader.into_iter().chain(others) {
             let body = source.reader()?;
             match self.attempt(peer, parts, body.into()).await {
                 Ok(Some(answer)) => {

@@ -24,7 +24,7 @@ use transport::{Client, Peer};
 
 use crate::{
     control::supervisor::LocalController,
-    http::{caller, forward::NO_CONTROLLER},
+    http::{caller, election::find_leader, forward::NO_CONTROLLER},
     jobs::Deadlines,
 };
 
@@ -38,8 +38,9 @@ const AT_ONCE: usize = 32;
 /// The time limit for receiving a value.
 const BODY_LIMIT: Duration = Duration::from_secs(10);
 
-/// How long a request waits for a leader. This allows for several elections.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a request waits for a leader. This allows for several elections, and ends before the default time limit
+/// of source code, which would blame the program.
+const PATIENCE: Duration = Duration::from_secs(8);
 
 /// Time between two attempts to reach the leader.
 const AGAIN: Duration = Duration::from_millis(50);
@@ -173,10 +174,16 @@ impl KeyValueRequests {
         body: &Bytes,
     ) -> Result<Response<Body>, Unanswered> {
         let deadline = Instant::now() + PATIENCE;
-        while Instant::now() < deadline {
+        // A read can be repeated, so it need not wait until the leader is confirmed.
+        let mut confirmed = match parts.method.is_safe() || self.local_controller.is_leader() {
+            true => None,
+            false => find_leader(&self.client, &self.members, PATIENCE).await,
+        };
+        while confirmed.is_some() || Instant::now() < deadline {
             let mut is_too_old = false;
             // The last known leader comes first. The other controllers respond that they are not the leader.
-            for (id, address) in self.members.controllers() {
+            let first = confirmed.take().map(|peer| (peer.id, peer.address));
+            for (id, address) in first.into_iter().chain(self.members.controllers()) {
                 match self.ask(Peer { id, address }, parts, path, body).await {
                     Err(Unanswered::NoLeader) => {}
                     Err(Unanswered::TooOld) => is_too_old = true,

@@ -4,6 +4,7 @@ pub(crate) mod apps;
 pub(crate) mod caller;
 pub(crate) mod client_stream;
 pub(crate) mod connections;
+mod election;
 pub(crate) mod forward;
 pub(crate) mod helpers;
 pub(crate) mod https;

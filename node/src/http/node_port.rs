@@ -11,6 +11,7 @@ use api::{
     NodeId,
     clock::CLOCK_PATH,
     doctor::SELF_TEST_PATH,
+    jobs::protocol::{REPORT_PATH, START_PATH},
     logs::{LOGS_PATH, LogsRequest},
     names::{CLAIM_PATH, NameClaim},
     sync::{KNOWN_ROUTES_PATH, LatestRoutes, METRICS_PATH},
@@ -157,7 +158,9 @@ impl NodePort {
                 false => empty(StatusCode::FORBIDDEN),
             });
         }
-        if (path.starts_with(KV_PREFIX) || path.starts_with(HELPERS_PREFIX))
+        if [KV_PREFIX, HELPERS_PREFIX, START_PATH, REPORT_PATH]
+            .iter()
+            .any(|prefix| path.starts_with(prefix))
             && self.local_controller.controller().is_none()
         {
             return Ok(empty(forward::NO_CONTROLLER));

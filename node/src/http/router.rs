@@ -282,10 +282,14 @@ impl RequestRouter {
             Some(port) => request.headers_mut().insert(HTTPS_PORT, port.into()),
             None => request.headers_mut().remove(HTTPS_PORT),
         };
-        let own = self.local_controller.router();
         // Recovery runs on a node that has a copy of the state, regardless of the leader.
         let recovers = request.uri().path() == RECOVER_PATH;
-        let is_led = self.forwarder.leader().is_some();
+        let confirmed = match request.method().is_safe() || recovers || self.local_controller.is_leader() {
+            true => None,
+            false => self.forwarder.confirmed_leader().await,
+        };
+        let leader = confirmed.or_else(|| self.forwarder.leader());
+        let (own, is_led) = (self.local_controller.router(), leader.is_some());
         let answer = match own {
             Some((router, leads)) if leads || recovers => answer_here(router, request).await,
             _ if !is_led && !recovers && self.forwarder.is_lost() => {
@@ -294,7 +298,10 @@ impl RequestRouter {
                     .await
             }
             Some((router, _)) if !is_led => answer_here(router, request).await,
-            own => match (self.forwarder.send(request, visitor, own.is_none()).await, own) {
+            own => match (
+                self.forwarder.send(request, visitor, leader, own.is_none()).await,
+                own,
+            ) {
                 (Ok(answer), _) => answer,
                 // The local controller waits for the next leader, and knows as much as any other follower.
                 (Err(request), Some((router, _))) => answer_here(router, *request).await,

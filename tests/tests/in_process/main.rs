@@ -18,6 +18,7 @@ mod data_files;
 mod deploying;
 mod doctor;
 mod drafts;
+mod elections;
 mod founding;
 mod history;
 mod https;

@@ -28,7 +28,7 @@ fn get(nodes: &mut Nodes, node: usize, path: &str) -> Answer {
 }
 
 /// Returns the leader, the two other controllers and the node without a controller.
-fn roles(nodes: &mut Nodes) -> (usize, [usize; 2], usize) {
+pub(super) fn roles(nodes: &mut Nodes) -> (usize, [usize; 2], usize) {
     let up = nodes.up(0);
     let leader = nodes.number(&that(&up, "leader", true));
     let simple = nodes.number(&that(&up, "controller", false));
@@ -38,7 +38,7 @@ fn roles(nodes: &mut Nodes) -> (usize, [usize; 2], usize) {
 }
 
 /// Four nodes with a replica on each.
-fn four_at_work() -> Nodes {
+pub(super) fn four_at_work() -> Nodes {
     let mut nodes = four_with_three_controllers();
     nodes.change(0, "POST", "/system/functions", &env(4));
     nodes.wait("a replica on each", |nodes| {

@@ -1,0 +1,58 @@
+//! Finds the leader before a change is sent, and waits for one during an election.
+//!
+//! A change that was sent to a silent leader cannot be repeated, because it may have been applied. Asking who leads can.
+
+use std::{
+    sync::atomic::{AtomicUsize, Ordering},
+    time::Duration,
+};
+
+use agent::Members;
+use api::v1::STALE;
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use http::{Request, StatusCode};
+use http_body_util::BodyExt as _;
+use tokio::time::{sleep, timeout};
+use transport::{Body, Client, Peer};
+
+/// The forwarded API request that succeeds only on a leader with a majority.
+const PATH: &str = "/v1/http/api/v1/leader";
+
+/// The head start of the last known leader, and the pause before a controller is asked again.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Returns the leader, which may be this node. Gives up after `patience`, or as soon as quorum is known to be lost or no
+/// controller is reachable.
+pub(super) async fn find_leader(client: &Client, members: &Members, patience: Duration) -> Option<Peer> {
+    let controllers = members.controllers();
+    let reachable = &AtomicUsize::new(controllers.len());
+    let ask = |(place, (id, address))| async move {
+        let (peer, mut has_failed) = (Peer { id, address }, false);
+        if place > 0 {
+            sleep(PAUSE).await;
+        }
+        loop {
+            let request = Request::get(PATH).body(Body::empty()).expect("the path is valid");
+            let mut is_electing = false;
+            if let Ok(response) = client.request(peer, request).await {
+                let (head, body) = response.into_parts();
+                // Dropping the body would reset its stream.
+                _ = body.collect().await;
+                match head.status {
+                    StatusCode::OK => return Some(peer),
+                    _ if head.headers.contains_key(STALE) => return None,
+                    status => is_electing = status == StatusCode::SERVICE_UNAVAILABLE,
+                }
+            }
+            if !is_electing && !has_failed {
+                has_failed = true;
+                if reachable.fetch_sub(1, Ordering::Relaxed) == 1 {
+                    return None;
+                }
+            }
+            sleep(PAUSE).await;
+        }
+    };
+    let mut asked: FuturesUnordered<_> = controllers.into_iter().enumerate().map(ask).collect();
+    timeout(patience, asked.next()).await.ok()??
+}

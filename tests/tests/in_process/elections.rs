@@ -1,0 +1,56 @@
+//! Requests wait out a short election.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tests::{classroom::python, table::PASSWORD};
+
+use crate::standstill::{four_at_work, roles};
+
+#[test]
+fn saves_joins_jobs_and_writes_wait_for_the_next_leader_and_are_applied_once() {
+    for is_silent in [false, true] {
+        let mut nodes = four_at_work();
+        let (leader, others, simple) = roles(&mut nodes);
+        let class = nodes.ask(leader, "POST", "/api/v1/lessons", &json!({})).json();
+        match is_silent {
+            true => nodes.freeze(leader, true),
+            false => nodes.unplug(leader),
+        }
+        // This delays the election.
+        nodes.freeze(others[1], true);
+        let mut sent = Vec::new();
+        for (node, name) in [(others[0], "ada"), (simple, "ben")] {
+            let visitor = nodes.visitor(node).patient(Duration::from_secs(120));
+            let admin = visitor.clone().signed_in("admin", PASSWORD);
+            for (client, path, body) in [
+                (
+                    &admin,
+                    "/system/functions",
+                    python(name, "openfaas-fn", "print(1)"),
+                ),
+                (
+                    &visitor,
+                    "/api/v1/join",
+                    json!({"code": class["code"], "name": name}),
+                ),
+                (&admin, "/map/env", json!([1])),
+                (&visitor, "/kv/~env/visits?add=1", Value::Null),
+            ] {
+                sent.push((path, nodes.send(client, "POST", path, &body)));
+            }
+        }
+        nodes.pass(Duration::from_millis(2200));
+        nodes.freeze(others[1], false);
+        for (path, sent) in sent {
+            let answer = nodes.answer_to(sent).unwrap();
+            assert!(
+                answer.status.is_success(),
+                "{path}, silent: {is_silent}: {}",
+                answer.text()
+            );
+        }
+        let visits = nodes.answer(&nodes.visitor(simple), "GET", "/kv/~env/visits", &Value::Null);
+        assert_eq!(visits.text(), "2");
+    }
+}
