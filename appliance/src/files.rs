@@ -55,6 +55,7 @@ pub const FILES: &[File] = &files![
     "usr/lib/systemd/system/kernel-command-line.service.d/50-bramble.conf",
     "usr/lib/systemd/system/kernel-command-line.target.d/50-bramble.conf",
     "usr/lib/systemd/system/ssh.service.d/50-bramble.conf",
+    "usr/lib/systemd/system/system.slice.d/50-bramble.conf",
     "usr/lib/systemd/system/wpa_supplicant@wlan0.service.d/50-bramble.conf",
     "usr/lib/systemd/timesyncd.conf.d/50-bramble.conf",
     "usr/lib/systemd/zram-generator.conf",
@@ -148,6 +149,21 @@ mod tests {
             ["char-gpiochip rw", "/dev/gpiomem rw", "/dev/gpiomem0 rw"]
         );
         assert!(unit.content.contains("\nDevicePolicy=closed\n"));
+    }
+
+    #[test]
+    fn the_node_and_docker_take_priority_over_functions() {
+        let setting = |unit: &str, name: &str| -> u32 {
+            let files = FILES.iter().filter(|file| file.path.contains(unit));
+            let value = files
+                .flat_map(|file| file.content.lines())
+                .find_map(|line| line.strip_prefix(name));
+            value.unwrap().trim_end_matches('M').parse().unwrap()
+        };
+        let units = ["/bramble.service", "/docker.service", "/containerd.service"];
+        assert!(units.iter().all(|unit| setting(unit, "CPUWeight=") > 100));
+        let protected: u32 = units.iter().map(|unit| setting(unit, "MemoryLow=")).sum();
+        assert_eq!(setting("/system.slice", "MemoryLow="), protected);
     }
 
     #[test]

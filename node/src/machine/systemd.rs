@@ -1,6 +1,9 @@
-//! Integrates the node with systemd: reports that it is ready, and that it is alive. Elsewhere this does nothing.
+//! Integrates the node with systemd: reports that it is ready, and that it is alive, and keeps its CPU priority.
+//! Elsewhere this does nothing.
 
 use std::{
+    fs,
+    path::Path,
     sync::Mutex,
     time::{Duration, Instant},
 };
@@ -8,6 +11,9 @@ use std::{
 use agent::Heartbeat;
 use sd_notify::NotifyState;
 use tracing::warn;
+
+/// The CPU weight of the node's service. Each container is its sibling, with the default weight of 100.
+const CPU_WEIGHT: &str = "/sys/fs/cgroup/system.slice/bramble.service/cpu.weight";
 
 /// Reports that the node is ready.
 pub(crate) fn ready() {
@@ -24,8 +30,18 @@ pub(crate) fn heartbeat() -> Heartbeat {
     Heartbeat::new(move || {
         if often.is_due(Instant::now()) {
             notify(NotifyState::Watchdog);
+            raise_default_weight(Path::new(CPU_WEIGHT));
         }
     })
+}
+
+/// Sets the weight that `bramble.service` specifies, because a program update leaves an older unit in place. This has to be
+/// repeated, as systemd restores that unit's weight when booting ends and at each reload.
+fn raise_default_weight(file: &Path) {
+    if fs::read_to_string(file).is_ok_and(|weight| weight.trim() == "100") {
+        // The node also works with the default.
+        _ = fs::write(file, "1000");
+    }
 }
 
 fn notify(state: NotifyState<'_>) {
@@ -64,6 +80,16 @@ impl RateLimit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_default_cpu_weight_is_raised_and_a_chosen_one_is_kept() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (before, after) in [("100\n", "1000"), ("50\n", "50\n")] {
+            fs::write(&file, before).unwrap();
+            raise_default_weight(file.path());
+            assert_eq!(fs::read_to_string(&file).unwrap(), after);
+        }
+    }
 
     #[test]
     fn one_beat_is_forwarded_per_interval() {

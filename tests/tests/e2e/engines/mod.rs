@@ -1,5 +1,6 @@
 //! Tests that run twice: with functions in Docker containers, and with functions as processes.
 
+mod busy;
 mod call_limits;
 mod callbacks;
 mod checks;
