@@ -62,6 +62,12 @@ export function hasFailed({ status, headers }) {
 }
 
 /**
+ * Returns whether a program failed only because the bramble had no leader or was overloaded.
+ * @param {Headers} headers
+ */
+export const isOutage = (headers) => headers.get("x-function-error-type") === "BrambleUnavailable";
+
+/**
  * Returns the description of a failed call, or null if it did not fail.
  * @param {Head} response
  * @param {Blob | null} body
@@ -84,6 +90,7 @@ export async function failureOf({ status, headers }, body) {
   // An explanation becomes a sentence, unless it starts with a name such as handler.sh. An original error stays as it is.
   if (headers.has("x-function-error-i18n")) text = text.replace(/^\p{Ll}(?=\p{L}*[ ,:])/u, (first) => first.toUpperCase()) + (/[.!?]$/.test(text) ? "" : ".");
 
+  if (isOutage(headers)) return { title: t("answer.not_run"), text };
   // A status below 500 means that the request was at fault.
   const isInProgram = place || kind || (status >= 500 && headers.has("x-function-error-i18n"));
   const title = isInProgram ? t("answer.error") : message ? t("answer.not_run") : t("answer.failed");

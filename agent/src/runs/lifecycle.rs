@@ -5,8 +5,8 @@ use std::{future::pending, sync::Arc, time::Duration};
 use api::{
     Message, ReplicaId, ToMessage as _, message,
     runs::{
-        CheckRun, NewRun, REPORT_PATH, Report, RunError, RunExit, RunKey, RunLimits, RunOutcome, Verdict,
-        killed,
+        CheckRun, FailureEvent, NewRun, REPORT_PATH, Report, RunError, RunExit, RunKey, RunLimits,
+        RunOutcome, Verdict, killed,
     },
     source::RunFiles,
     streams::Exit,
@@ -97,10 +97,11 @@ impl Lifecycle {
         self.run.state.send_modify(|state| state.exit = Some(exit));
     }
 
-    /// Returns how the program ended, unless it was stopped.
+    /// Returns how the program ended, unless it was stopped or an outage ended it.
     fn outcome(&self, Ending { code, failure }: &Ending) -> Option<RunOutcome> {
         let is_stopped = self.run.stopping.is_cancelled() || *code == INTERRUPTED;
-        (!is_stopped).then(|| RunError::of_exit(*code, failure.as_ref()).into())
+        (!is_stopped && !failure.as_ref().is_some_and(is_outage))
+            .then(|| RunError::of_exit(*code, failure.as_ref()).into())
     }
 
     /// Returns the result of a check. It has an error only if the program is not to blame.
@@ -113,10 +114,14 @@ impl Lifecycle {
         let stopped = self.run.stopping.is_cancelled();
         let reason = self.run.state.borrow().stop_reason.clone();
         let exit = match ending {
-            Ok(Ending { code, .. }) => {
+            Ok(Ending { code, failure }) => {
                 // The working folder, which may hold the model answer, is removed before the last frame.
                 _ = timeout(WATCHDOG_PATIENCE, session::collect(&mut frames)).await;
-                let error = reason.map(Into::into);
+                let outage = failure
+                    .filter(is_outage)
+                    .and_then(|failure| RunError::of_exit(code, Some(&failure)));
+                let outage = outage.map(|outage| Message::from_parts(outage.error, outage.error_i18n));
+                let error = reason.or(outage).map(Into::into);
                 Exit { code, error }
             }
             Err(problem) => Exit::failed(KILLED, reason.unwrap_or(problem)),
@@ -150,7 +155,8 @@ impl Lifecycle {
                 (KILLED, None, None)
             }
         };
-        let has_failed = !stopped && code != 0 && code != INTERRUPTED;
+        let has_failed =
+            !stopped && code != 0 && code != INTERRUPTED && !failure.as_ref().is_some_and(is_outage);
         let failure = failure.unwrap_or_default();
         let headers = (&failure.headers).try_into().unwrap_or_default();
         call.finish(has_failed.then_some((headers, failure.body)));
@@ -247,4 +253,10 @@ impl Lifecycle {
         };
         Some(timeout(REPORT_PATIENCE, exchange).await.ok()??.message())
     }
+}
+
+/// Whether a program failed only because the bramble had no leader or was overloaded.
+fn is_outage(failure: &FailureEvent) -> bool {
+    let kind = failure.headers.get("x-function-error-type");
+    kind.is_some_and(|kind| kind == "BrambleUnavailable")
 }

@@ -163,7 +163,9 @@ fn helper_answer(stored: &mut BTreeMap<String, String>, head: &str, body: &[u8])
     let described = format!("{method} {value} {} {depth}", kind.split(';').next()?);
     let refusal = r#"text/plain
 X-Bramble-I18n: {"id":"helpers.no-grant","args":{"namespace":"lab"}}"#;
+    let outage = "text/plain\nX-Bramble-I18n: {\"id\":\"helpers.no-leader\"}";
     let (status, kind, body): (_, _, &[u8]) = match (service, &*value) {
+        (_, "outage") => (503, outage, b"there is currently no leader\n"),
         ("call/?name", "echo") => (200, kind, body),
         ("call/?name", "broken") => (418, "text/plain", b"out of tea\n"),
         ("call/?name", "loop") => (

@@ -1,7 +1,7 @@
 // Tells the teacher how a pupil's own call to their handler ended. Nodes report console runs themselves.
 
 import { send } from "../api.js";
-import { hasFailed, parsePlace } from "../failure.js";
+import { hasFailed, isOutage, parsePlace } from "../failure.js";
 
 /** The most of an explanation that is read. The server keeps only its first line. */
 const MAX_BYTES = 2000;
@@ -31,8 +31,8 @@ async function outcomeOf(response, body) {
  * @param {Blob | null} body
  */
 export async function reportRun({ name, namespace }, response, body) {
-  // A gateway has refused the call, so the program has not run.
-  if (response.headers.has("x-bramble-i18n")) return;
+  // A gateway has refused the call, or the bramble has failed the program.
+  if (response.headers.has("x-bramble-i18n") || isOutage(response.headers)) return;
   try {
     await send("PUT", `/api/v1/functions/${namespace}/${name}/progress/last-run`, await outcomeOf(response, body));
   } catch {

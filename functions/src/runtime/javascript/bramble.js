@@ -10,6 +10,9 @@ const TOO_DEEP = "functions have called or triggered each other";
 /** The headers of the current call that each request passes on. */
 const PASSED_ON = ["x-bramble-depth", "traceparent", "tracestate"];
 
+/** Matches the ids of errors that the bramble has caused, and not the program. */
+const OUTAGES = /\.no-leader|outcome-unknown|kv\.unconfirmed|gateway\.overloaded-/;
+
 /** @typedef {{ status: number, headers: Map<string, string>, body: Uint8Array }} Reply */
 
 /** A helper failed. `status` is the HTTP status, and `function` is the name that was called. */
@@ -101,6 +104,7 @@ function send(method, service, rest, [body, type] = [""], name, more = []) {
 function refusal({ status, headers, body }, name) {
   const error = new HelperError(asText(body.subarray(0, 1000)).trim(), status, name);
   const { id, args = {} } = JSON.parse(headers.get("x-bramble-i18n") ?? "{}");
+  if (OUTAGES.test(id)) error.name = "BrambleUnavailable";
   // A function's error cannot contain a second id, so this part stays in English.
   if (typeof args.reason === "object") args.reason = error.message.replace(/^.*?: /, "");
   return id && Object.values(args).every((value) => typeof value === "string") ? translated(error, id, args) : translated(error);
@@ -109,6 +113,7 @@ function refusal({ status, headers, body }, name) {
 /** @param {Reply} reply @param {string} name */
 function callError(reply, name) {
   const refused = refusal(reply, name);
+  if (refused.name === "BrambleUnavailable") return refused;
   // This error already names the function.
   if (reply.headers.get("x-bramble-i18n")?.includes(".callee-")) return refused;
   const endless = refused.message.indexOf(TOO_DEEP);

@@ -14,11 +14,15 @@ TOO_DEEP = "functions have called or triggered each other"
 # The headers of the current call that each request passes on.
 PASSED_ON = ("X-Bramble-Depth", "X-Bramble-Deadline", "Traceparent", "Tracestate")
 
+# Parts of the ids of errors that the bramble has caused, and not the program.
+OUTAGES = (".no-leader", "outcome-unknown", "kv.unconfirmed", "gateway.overloaded-")
+
 
 class Error(RuntimeError):
     """A helper failed. `status` is the HTTP status, and `function` is the name that was called."""
 
     i18n = None
+    _is_outage = False
 
     def __init__(self, message, status=None, function=None):
         super().__init__(message)
@@ -164,6 +168,7 @@ def refusal(status, headers, body, function=None):
     error = Error(body[:1000].decode(errors="replace").strip(), status, function)
     if "x-bramble-i18n" in headers:
         message = parsed(headers["x-bramble-i18n"])
+        error._is_outage = any(part in message["id"] for part in OUTAGES)
         args = message.get("args", {})
         if isinstance(args.get("reason"), dict):
             # A function's error cannot contain a second id, so this part stays in English.
@@ -175,6 +180,8 @@ def refusal(status, headers, body, function=None):
 
 def call_error(name, status, headers, body):
     error = refusal(status, headers, body, name)
+    if error._is_outage:
+        return error
     if error.i18n and "callee" in error.i18n[0]:
         return error  # It already names the function.
     _, endless, rest = error.message.partition(TOO_DEEP)

@@ -96,6 +96,23 @@ fn python_and_javascript_have_the_same_helpers() {
 }
 
 #[test]
+fn an_outage_is_not_blamed_on_a_line() {
+    for helper in ["call", "publish"] {
+        for function in [
+            Written::python(&format!("import bramble\nbramble.{helper}('outage')")),
+            Written::javascript(&format!(
+                "module.exports = () => require('bramble').{helper}('outage');"
+            )),
+        ] {
+            let answer = function.running.get("/");
+            assert_eq!(answer.text(), "there is currently no leader.\n");
+            assert_eq!(answer.headers["x-function-error-type"], "BrambleUnavailable");
+            assert!(!answer.headers.contains_key("x-function-error"));
+        }
+    }
+}
+
+#[test]
 fn scripts_and_es_modules_pass_on_the_depth_of_their_call() {
     for (runtime, file, code) in [
         ("python", "handler.py", "import bramble\nprint(bramble.call('x'))"),

@@ -67,6 +67,7 @@ function withErrorType(reply, error) {
  */
 function explained(status, reason) {
   if (!(reason instanceof Error)) return failure(status, new Mistake("thrown", { value: shown(reason).replace(/\.$/, "") }));
+  if (reason.name === "BrambleUnavailable") return withErrorType(failure(status, reason), reason);
   const place = placeIn(reason.stack);
   if ("i18n" in reason) return withErrorType(failure(status, reason, place ?? ["handler.js", 1]), reason);
   const [id, values, line] = require("../explain.js")(reason, place && sources.get(place[0]), place?.[1]) || [];

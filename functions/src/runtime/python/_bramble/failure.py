@@ -32,9 +32,14 @@ def translation(key: str, values: "dict[str, str]") -> str:
     return f"\nx-function-error-i18n: {text}" if len(text) <= MAX_HEADER else ""
 
 
+def is_outage(error: BaseException) -> bool:
+    """Returns whether the bramble has caused the error, so that no line is to blame."""
+    return bool(vars(error).get("_is_outage"))
+
+
 def error_type(error: BaseException) -> str:
     """Returns the header line that names the exception's class, if a header can hold the name."""
-    name = type(error).__name__
+    name = "BrambleUnavailable" if is_outage(error) else type(error).__name__
     return f"\nx-function-error-type: {name}" if name.isascii() and name.isidentifier() and len(name) <= MAX_VALUE else ""
 
 
@@ -87,12 +92,12 @@ def failed(error: BaseException, handle: object, is_logged: bool = True) -> tupl
     try:
         if is_logged:
             sys.__excepthook__(type(error), error.with_traceback(traces[0] if traces else None), traces[0] if traces else None)
-        if from_worker := vars(error).get("_explanation"):
+        if not is_outage(error) and (from_worker := vars(error).get("_explanation")):
             head, body = explained(500, from_worker[0] or place, from_worker[1])
             return head + error_type(error), body
         if hasattr(error, "i18n"):
             # The module `bramble` explains its own errors.
-            head, body = explained(500, place, str(error))
+            head, body = explained(500, None if is_outage(error) else place, str(error))
             return head + error_type(error) + (translation(*error.i18n) if error.i18n else ""), body
         from _bramble.explain import explain
 

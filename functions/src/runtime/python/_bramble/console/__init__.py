@@ -81,10 +81,10 @@ def report(error: BaseException) -> None:
     if isinstance(error, MemoryError):
         main.release_memory(error)
     from _bramble.console import events
-    from _bramble.failure import failed
+    from _bramble.failure import failed, is_outage
 
     head, body = failed(error, None, is_logged=False)
-    if type(error) is Mistake:
+    if type(error) is Mistake or is_outage(error):
         sys.stderr.write(body.decode())
     else:
         print_traceback(error)
