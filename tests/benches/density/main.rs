@@ -21,14 +21,16 @@ mod overload;
 mod regression;
 mod steady;
 mod table;
+mod worksheet;
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-const SECTIONS: [(&str, fn()); 6] = [
+const SECTIONS: [(&str, fn()); 7] = [
     ("steady", steady::run),
     ("thousand", steady::thousand),
     ("slow", steady::slow),
     ("burst", burst::run),
+    ("worksheet", worksheet::run),
     ("overload", overload::run),
     ("regression", regression::run),
 ];
