@@ -9,7 +9,8 @@ use api::{FunctionName, FunctionSpec, NodeId, ids::DEFAULT_NAMESPACE, jobs::JobL
 
 use super::{
     Entry,
-    cores::{Claim, Cores, on, share},
+    cores::{Claim, Cores, on, share, total},
+    growth::pays_off,
     rights::{account, most_for_account},
 };
 use crate::{
@@ -78,7 +79,7 @@ impl Crews {
     pub(super) fn inherited(state: &State, now: Moment) -> Self {
         let crews = state.functions().iter().filter_map(|(name, function)| {
             let cores = existing(state, name);
-            let surplus = cores.values().sum::<u32>().saturating_sub(function.wanted);
+            let surplus = total(&cores).saturating_sub(function.wanted);
             (function.wanted > 0 && surplus > 1)
                 .then(|| (name.clone(), Crew::new(function, cores, now.after(HANDOVER))))
         });
@@ -163,8 +164,9 @@ impl Crews {
 
         let shares = share(cores, &claims);
         let mut needed: BTreeMap<FunctionName, Cores> = BTreeMap::new();
-        for (job, cores) in running.into_iter().zip(shares) {
+        for (job, share) in running.into_iter().zip(shares) {
             let sum = needed.entry(job.ticket.function.clone()).or_default();
+            let cores = worth_using(state, job, share, sum);
             for (node, count) in &cores {
                 *sum.entry(*node).or_default() += count;
             }
@@ -183,11 +185,28 @@ impl Crews {
     }
 }
 
+/// Returns a job's whole `share` if it should start workers, and otherwise the part that already has replicas. Earlier
+/// jobs of its function have `taken` some of those.
+fn worth_using(state: &State, job: &Entry, share: Cores, taken: &Cores) -> Cores {
+    let existing = existing(state, &job.ticket.function);
+    let mut staffed = share.clone();
+    staffed.retain(|node, count| {
+        *count = on(&existing, node).saturating_sub(on(taken, node)).min(*count);
+        *count > 0
+    });
+    let grows = !job.is_in_rush && pays_off(job.progress, total(&staffed), total(&share));
+    if grows || existing.is_empty() {
+        share
+    } else {
+        staffed
+    }
+}
+
 fn claim<'a>(draft: &Draft<'_>, cores: &Cores, job: &'a Entry) -> Option<Claim<'a>> {
     let (state, ticket) = (draft.state, &job.ticket);
     let function = state.function(&ticket.function)?;
     let existing = existing(state, &ticket.function);
-    let can_grow = existing.values().sum::<u32>() < most_workers(function);
+    let can_grow = total(&existing) < most_workers(function);
     let possible = cores.iter().filter_map(|(node, cores)| {
         let there = on(&existing, node);
         match draft.worker_refusal(*node, PlacementRequest::of(function)) {

@@ -4,6 +4,7 @@
 
 mod cores;
 mod crews;
+mod growth;
 mod rights;
 #[cfg(test)]
 mod tests;
@@ -61,6 +62,7 @@ struct Entry {
     heard: Moment,
     progress: JobProgress,
     cancelled_by: Option<String>,
+    is_in_rush: bool,
     cores: Cores,
     workers: Vec<Worker>,
     spans: Vec<JobSpan>,
@@ -134,6 +136,7 @@ impl Jobs {
                 heard: now,
                 progress: JobProgress::default(),
                 cancelled_by: None,
+                is_in_rush: false,
                 cores,
                 workers: Vec::new(),
                 spans: Vec::new(),
@@ -202,6 +205,9 @@ impl Jobs {
         let watched = self.entries.iter_mut().filter(|job| job.ticket.watch.is_some());
         for job in watched.rev().skip(WITH_RESULTS) {
             job.spans.iter_mut().for_each(|span| span.result = None);
+        }
+        for at in 0..self.entries.len() {
+            self.entries[at].is_in_rush = growth::is_in_rush(&self.entries[at], &self.entries, now);
         }
         let running = self.entries.iter_mut().filter(|job| job.is_running());
         self.crews

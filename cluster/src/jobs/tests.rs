@@ -18,6 +18,10 @@ struct Class {
     /// The number of actions that the leader has proposed.
     actions: usize,
     tickets: Vec<Ticket>,
+    /// When each job arrived, by its id.
+    arrivals: BTreeMap<String, u64>,
+    /// What every job reports, apart from its age.
+    progress: JobProgress,
     grants: Vec<Grant>,
     /// A function for which a call is waiting.
     called: Option<&'static str>,
@@ -53,12 +57,18 @@ impl Class {
             ms: 0,
             actions: 0,
             tickets: Vec::new(),
+            arrivals: BTreeMap::new(),
+            progress: JobProgress::default(),
             grants: Vec::new(),
             called: None,
         }
     }
 
-    fn start(mut self, function: &str, nodes: Option<u32>) -> Self {
+    fn start(self, function: &str, nodes: Option<u32>) -> Self {
+        self.admit(function, nodes).pass(1)
+    }
+
+    fn admit(mut self, function: &str, nodes: Option<u32>) -> Self {
         let ticket = Ticket {
             nodes,
             ..ticket(self.tickets.len(), function)
@@ -67,12 +77,17 @@ impl Class {
             .jobs
             .admit(&self.world.state, &ticket, pi(1), moment(self.ms))
             .unwrap();
+        self.arrivals.insert(ticket.id.clone(), self.ms);
         self.tickets.push(ticket);
-        self.pass(1)
+        self
     }
 
-    fn pass(mut self, seconds: u64) -> Self {
-        for _ in 0..seconds * 4 {
+    fn pass(self, seconds: u64) -> Self {
+        self.ticks(seconds * 4)
+    }
+
+    fn ticks(mut self, count: u64) -> Self {
+        for _ in 0..count {
             self.ms += 250;
             let now = moment(self.ms);
             for node in 1..=4 {
@@ -91,8 +106,8 @@ impl Class {
                 let report = Report {
                     ticket: ticket.clone(),
                     progress: JobProgress {
-                        ms: self.ms,
-                        ..JobProgress::default()
+                        ms: self.ms - self.arrivals[&ticket.id],
+                        ..self.progress
                     },
                     nodes: BTreeSet::new(),
                     first_span: 0,
@@ -183,6 +198,77 @@ fn more_jobs_do_not_give_a_pupil_more_cores_and_the_fifth_is_refused() {
         .jobs
         .admit(&class.world.state, &ticket(9, "python.ada"), pi(1), moment(0));
     assert_eq!(refused.unwrap_err().status, 429);
+}
+
+/// Returns a class in which the jobs of `f0`, `f1` and so on have arrived a quarter of a second apart.
+fn rush(jobs: usize) -> Class {
+    let deploy = |world: World, at| world.deployed(&format!(r#"f{at},"image":"bramble/python""#));
+    let class = Class::new((0..jobs).fold(four_nodes(), deploy));
+    (0..jobs).fold(class, |class, at| class.admit(&format!("f{at}"), None).ticks(1))
+}
+
+#[test]
+fn in_a_rush_only_the_first_job_starts_workers_and_none_waits() {
+    let class = rush(30);
+    assert_eq!(class.workers(), [1; 30]);
+    assert!((1..30).all(|at| class.replicas(&format!("f{at}")) == 1));
+}
+
+#[test]
+fn jobs_get_their_shares_when_the_rush_is_over() {
+    assert_eq!(rush(4).pass(2).workers(), [4; 4]);
+}
+
+#[test]
+fn an_endless_rush_holds_a_job_back_only_for_a_while() {
+    let mut class = rush(2);
+    for (seconds, expected) in [(5, 1), (6, 8)] {
+        for _ in 0..seconds * 4 {
+            class.arrivals.insert("0".to_owned(), class.ms);
+            class = class.ticks(1);
+        }
+        assert_eq!(class.workers()[1], expected);
+    }
+}
+
+#[test]
+fn a_rush_delays_neither_a_race_nor_a_function_without_replicas() {
+    let world = four_nodes().deployed("env").deployed("python");
+    let mut class = Class::new(world.deployed("cows").scaled("cows", 0))
+        .admit("env", None)
+        .admit("cows", None);
+    let race = Ticket {
+        watch: Some("race".to_owned()),
+        ..ticket(9, "python")
+    };
+    class
+        .memory
+        .jobs
+        .admit(&class.world.state, &race, pi(1), moment(0))
+        .unwrap();
+    let class = class.ticks(2);
+    assert!(class.replicas("cows") >= 5 && class.replicas("python") >= 5);
+}
+
+#[test]
+fn a_job_that_is_nearly_done_starts_no_workers() {
+    for (done, expected) in [(90, 1), (5, 8)] {
+        let mut class = rush(2);
+        (class.progress.done, class.progress.total) = (done, Some(100));
+        assert_eq!(class.pass(3).workers()[1], expected);
+    }
+}
+
+#[test]
+fn only_a_long_job_moves_to_a_core_of_its_own() {
+    let half_done = |ms| JobProgress {
+        done: 50,
+        total: Some(100),
+        ms,
+        ..JobProgress::default()
+    };
+    assert!(!growth::pays_off(half_done(10_000), 0, 1));
+    assert!(growth::pays_off(half_done(60_000), 0, 1));
 }
 
 #[test]
