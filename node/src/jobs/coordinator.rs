@@ -27,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Options,
+    batches::{self, Batches},
     input::{Input, Item},
     lanes::Lanes,
     ledger::Ledger,
@@ -35,6 +36,9 @@ use super::{
 /// The shortest and the longest time between reports. They start out frequent, so that new workers are used at once.
 const FIRST_PAUSE: Duration = Duration::from_millis(15);
 const LONGEST_PAUSE: Duration = Duration::from_millis(250);
+
+/// A job with one worker has no cores to hand over, so it reports only after this many pauses. A class has thirty such jobs.
+const QUIET_PAUSES: u64 = 4;
 
 /// How long the response waits for the first item, so that invalid input can be refused with a status.
 const FIRST_ITEM: Duration = Duration::from_secs(1);
@@ -51,7 +55,7 @@ const CANCELLED: u16 = 409;
 /// Sends a report to the leader. The result is `None` if no leader responds soon.
 pub(crate) type Leader = Box<dyn Fn(Report) -> BoxFuture<'static, Option<Grant>> + Send>;
 
-type Attempt = (Worker, Item, JobSpan, Result<ItemResponse, NoResponse>);
+type Attempt = (Worker, Vec<Item>, JobSpan, Result<ItemResponse, NoResponse>);
 
 pub(crate) struct Coordinator {
     gateway: Gateway,
@@ -63,6 +67,7 @@ pub(crate) struct Coordinator {
     served: Instant,
     ledger: Ledger,
     lanes: Lanes,
+    batches: Batches,
     attempts: FuturesUnordered<BoxFuture<'static, Attempt>>,
     /// Aborts the attempts on each node.
     aborts: BTreeMap<NodeId, CancellationToken>,
@@ -91,6 +96,8 @@ impl Coordinator {
             gateway,
             leader,
             ticket,
+            // A race shows each item as soon as it is done.
+            batches: Batches::new(calls.task.is_some() && options.watch.is_none()),
             calls: Arc::new(calls),
             began: Instant::now(),
             served: Instant::now(),
@@ -146,6 +153,7 @@ impl Coordinator {
     async fn run(&mut self, mut body: DrainedBody, output: &mpsc::Sender<String>) -> Result<(), JobFailure> {
         let mut reporting = self.report().fuse();
         let mut tick = pin!(sleep(FIRST_PAUSE));
+        let mut pauses = 0;
         loop {
             if let Some(end) = self.ledger.end() {
                 return end.map(drop);
@@ -159,7 +167,9 @@ impl Coordinator {
                 Some(grant) = &mut reporting => self.follow(grant)?,
                 () = &mut tick => {
                     self.check_time()?;
-                    if reporting.is_terminated() {
+                    pauses += 1;
+                    let is_quiet = self.lanes.workers() == 1 && !self.attempts.is_empty() && self.ticket.watch.is_none();
+                    if reporting.is_terminated() && (!is_quiet || pauses % QUIET_PAUSES == 0) {
                         reporting = self.report().fuse();
                     }
                     tick.set(sleep((self.began.elapsed() / 8).clamp(FIRST_PAUSE, LONGEST_PAUSE)));
@@ -172,16 +182,16 @@ impl Coordinator {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Gives an item to each free worker.
+    /// Gives work to each free worker.
     fn dispatch(&mut self) {
         let now = self.now();
         while self.ledger.has_work()
             && let Some((worker, lane)) = self.lanes.occupy(now)
-            && let Some(item) = self.ledger.take()
         {
+            let items = self.batches.take(&mut self.ledger, worker, self.lanes.workers());
             let node = self.gateway.routes().names.get(&worker.node).cloned();
             let span = JobSpan {
-                index: item.index,
+                index: items[0].index,
                 node: node.unwrap_or_default(),
                 lane,
                 start_ms: now,
@@ -192,22 +202,27 @@ impl Coordinator {
             let (gateway, calls) = (self.gateway.clone(), self.calls.clone());
             let abort = self.aborts.entry(worker.node).or_default().clone();
             self.attempts.push(Box::pin(async move {
-                let call =
-                    gateway.invoke_worker(&calls, worker.replica, item.content_type, item.body.clone());
+                let call = gateway.invoke_worker(
+                    &calls,
+                    worker.replica,
+                    items[0].content_type,
+                    batches::body(&items),
+                );
                 let outcome = abort.run_until_cancelled(call).await;
-                (worker, item, span, outcome.unwrap_or(Err(NoResponse::Lost)))
+                (worker, items, span, outcome.unwrap_or(Err(NoResponse::Lost)))
             }));
         }
     }
 
-    fn record(&mut self, (worker, item, mut span, outcome): Attempt) {
+    fn record(&mut self, (worker, items, mut span, outcome): Attempt) {
         let (now, failure) = (self.now(), outcome.as_ref().err().copied());
         if failure != Some(NoResponse::Refused) {
             self.served = Instant::now();
         }
         span.ms = now - span.start_ms;
         self.lanes.release(worker, failure, now);
-        self.ledger.record(item, span, outcome);
+        self.batches
+            .record(&mut self.ledger, worker, items, &span, outcome);
     }
 
     fn follow(&mut self, grant: Grant) -> Result<(), JobFailure> {

@@ -33,6 +33,10 @@ impl Lanes {
         self.granted.iter().map(|worker| worker.node)
     }
 
+    pub(super) fn workers(&self) -> usize {
+        self.granted.len()
+    }
+
     pub(super) fn all_lack_the_code(&self) -> bool {
         !self.granted.is_empty() && self.granted.iter().all(|worker| self.unfit.contains(worker))
     }

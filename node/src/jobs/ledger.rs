@@ -71,6 +71,11 @@ impl Ledger {
         !self.to_repeat.is_empty() || (has_room && self.input.has_item())
     }
 
+    /// Returns the number of items that are known to need a worker.
+    pub(super) fn waiting(&self) -> u64 {
+        self.progress.total.unwrap_or(0).saturating_sub(self.taken) + self.to_repeat.len() as u64
+    }
+
     /// Returns the next item to run. It must come back through [`Self::record`].
     pub(super) fn take(&mut self) -> Option<Item> {
         if !self.has_work() {

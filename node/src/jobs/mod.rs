@@ -1,11 +1,12 @@
 //! Coordinates the jobs that this node has accepted (docs/internals/decisions/0042-jobs.md).
 //!
 //! ```text
-//! request body ─► input ─► ledger ─► workers ─► result ─► ledger ─► response body
+//! request body ─► input ─► ledger ─► batches ─► workers ─► result ─► ledger ─► response body
 //! ```
 //!
 //! Only `coordinator` does I/O. `http::map` receives the requests, and `cluster::jobs` grants the workers.
 
+mod batches;
 mod coordinator;
 mod deadlines;
 mod input;

@@ -170,6 +170,15 @@ const PYTHON: &[(&str, &str)] = &[
         "import random\nbramble.map(random.seed, [7])\nprint(bramble.map(lambda _: random.random(), [0]) != [random.Random(7).random()])",
         "True",
     ),
+    // Quick items travel in batches, which a slow item, a large result or a crash cuts short.
+    (
+        "def f(n):\n time.sleep(0.6 * (n == 5))\n return str(n) * (400000 if 6 < n < 10 else 1)\nprint(bramble.map(f, range(60)) == list(map(f, range(60))))",
+        "True",
+    ),
+    (
+        "import os\nfound = bramble.map(lambda n: os._exit(1) if n == 9 else n, range(60), return_exceptions=True)\nprint([n for n in range(60) if found[n] != n])",
+        "[9]",
+    ),
     // A chunk in the format of version 0.7.
     (
         "import json, marshal, pickle\nfrom _bramble.jobs import connection, task\n\

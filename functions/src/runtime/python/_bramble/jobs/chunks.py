@@ -1,8 +1,8 @@
 """The caller's side of the protocol: builds chunks, and turns the responses into results and exceptions."""
 
+import _pickle
 import functools
 import os
-import pickle
 
 from _bramble import Mistake, in_check, jobs
 from _bramble.jobs import explained, notice, settings, task, values
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 MAX_KIB = 512
 # A worker that runs version 0.7 reads only these fields, and responds with no results.
-OLD_FIELDS = {"task": f"{task.VERSION} {task.to_text(pickle.dumps(None, 3))}", "calls": ()}
+OLD_FIELDS = {"task": f"{task.VERSION} {task.to_text(_pickle.dumps(None, 3))}", "calls": ()}
 
 
 def is_nested() -> bool:
@@ -96,7 +96,7 @@ class Chunk:
 
     def body(self) -> bytes:
         program = {"program": self.program.text, "settings": self.program.settings, "exact": self.program.is_exact}
-        return values.encoder.encode({**OLD_FIELDS, **program, "items": self.items, "stops": self.stops, "token": self.token}).encode()
+        return values.encode({**OLD_FIELDS, **program, "items": self.items, "stops": self.stops, "token": self.token})
 
     def run_here(self, is_live: bool) -> "Any":
         from _bramble.jobs import worker
@@ -104,7 +104,7 @@ class Chunk:
         program = self.program
         function, objects = (program.function, program.shared) if is_live and program.is_exact else program.copy
         shared, calls = worker.read_items(values.parse(self.body()), objects, restores_modules=False)
-        return values.parse(values.encoder.encode(worker.run(function, shared, calls, program.is_exact, self.stops)).encode())
+        return values.parse(values.encode(worker.run(function, shared, calls, program.is_exact, self.stops)))
 
     def response(self, line: "Any", is_live: bool) -> "Any":
         if "status" not in line:

@@ -7,7 +7,7 @@ import select
 
 from _bramble import Mistake, calls, folder
 from _bramble.jobs import explained
-from _bramble.jobs.values import encoder, parse
+from _bramble.jobs.values import encode, parse
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -102,6 +102,6 @@ def receive(response: "BinaryIO") -> "Iterator[Any]":
         *lines, rest = (rest + piece).split(b"\n")
         for line in map(parse, lines):
             if "index" not in line:
-                translation = {"x-bramble-i18n": encoder.encode(line["error_i18n"])} if "error_i18n" in line else {}
+                translation = {"x-bramble-i18n": encode(line["error_i18n"]).decode()} if "error_i18n" in line else {}
                 raise bramble.refusal(line["status"], translation, line["error"].encode())
             yield line

@@ -4,13 +4,13 @@ cloudpickle takes classes and the interpreter's special types apart. It is slow 
 not used for functions, because it drops their file names and separates the variables that closures share.
 """
 
+import _pickle
 import dis
 import functools
 import importlib
 import io
 import marshal
 import os
-import pickle
 import sys
 import types
 from enum import Enum
@@ -53,7 +53,7 @@ class Output(io.BytesIO):
     def write(self, data: "Any") -> int:
         if self.tell() + memoryview(data).nbytes > self.limit:
             raise TooLarge
-        return super().write(data.raw() if isinstance(data, pickle.PickleBuffer) else data)
+        return super().write(data.raw() if isinstance(data, vars(_pickle)["PickleBuffer"]) else data)
 
 
 class Call:
@@ -132,7 +132,7 @@ def contains_instances(value: "Any") -> bool:
     return False
 
 
-class Packer(pickle.Pickler):
+class Packer(_pickle.Pickler):
     """Writes a series of pickles: the value, the assignments that were postponed, and the state of the function's other files.
 
     That state is included only with `fingerprints`, which is a cache.
@@ -141,7 +141,7 @@ class Packer(pickle.Pickler):
     def __init__(self, fingerprints: "Fingerprints | None" = None, limit: int = sys.maxsize) -> None:
         self.output, self.fingerprints = Output(), fingerprints
         self.output.limit = limit
-        super().__init__(self.output, pickle.HIGHEST_PROTOCOL)
+        super().__init__(self.output, protocol=-1)
         self.scopes: dict[int, dict[str, Any]] = {}
         self.postponed: list[Call] = []
         self.hooks: list[Call] = []

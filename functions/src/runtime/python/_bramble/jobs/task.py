@@ -1,10 +1,10 @@
 """Rebuilds what `packer` has packed. Pickles from version 0.7 also refer to this module and its functions by name."""
 
+import _pickle
 import binascii
 import functools
 import io
 import marshal
-import pickle
 import sys
 from types import CellType, CodeType, FunctionType, ModuleType
 
@@ -55,7 +55,7 @@ def unpack(text: str, shared: "Shared | None" = None, restores_modules: bool = F
     return value, objects
 
 
-class Unpacker(pickle.Unpickler):
+class Unpacker(_pickle.Unpickler):
     shared: "Any"
 
     def persistent_load(self, key: object) -> object:

@@ -3,9 +3,9 @@
 With `map_mode=exact`, a value that JSON would change is pickled. Otherwise, it is converted or refused as in 0.7.
 """
 
+import _pickle
 import binascii
-import json
-import pickle
+from types import SimpleNamespace
 
 from _bramble import Mistake
 from _bramble.jobs import explained, task
@@ -17,6 +17,9 @@ if TYPE_CHECKING:
 
     from _bramble.jobs.modules import Fingerprints
     from _bramble.jobs.shared import Shared
+
+# The type annotations of this module are incomplete.
+_json: "Any" = __import__("_json")
 
 # Marks bytes, or a list with a huge integer in hexadecimal. It is the only key that version 0.7 reserves.
 BYTES = "$bytes"
@@ -73,7 +76,7 @@ def is_grid(value: "Any", shared: "Shared") -> bool:
 def pickled(value: object, shared: "Shared", fingerprints: "Fingerprints | None" = None) -> "tuple[object, dict[int, Any]]":
     """Returns the JSON for any value, and the objects that were copied."""
     if is_constant(value, shared):
-        return {"constant": task.to_text(pickle.dumps(value, 3))}, {}
+        return {"constant": task.to_text(_pickle.dumps(value, 3))}, {}
     from _bramble.jobs.packer import ReferringPacker
 
     packer = ReferringPacker(shared.references(), fingerprints)
@@ -94,7 +97,7 @@ def unpickled(sent: "Any", shared: "Shared", restores_modules: bool = False) -> 
     if type(sent) is not dict:
         return sent, {}
     if "constant" in sent:
-        return pickle.loads(binascii.a2b_base64(sent["constant"])), {}
+        return _pickle.loads(binascii.a2b_base64(sent["constant"])), {}
     try:
         return task.unpack(sent["pickle"], shared, restores_modules)
     except Exception as reason:
@@ -111,9 +114,23 @@ def decoded(found: "dict[str, Any]") -> object:
     return int(found[BYTES][0], 16) if isinstance(found[BYTES], list) else binascii.a2b_base64(found[BYTES])
 
 
-decoder = json.JSONDecoder(object_hook=decoded)
-encoder = json.JSONEncoder(separators=(",", ":"))
+def refuse(value: object) -> None:
+    raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
+
+
+scan = _json.make_scanner(
+    SimpleNamespace(strict=True, object_hook=decoded, object_pairs_hook=None, parse_float=float, parse_int=int, parse_constant=float)
+)
 
 
 def parse(text: bytes) -> "Any":
-    return decoder.decode(text.decode())
+    try:
+        return scan(text.decode().lstrip(), 0)[0]
+    except StopIteration:
+        raise ValueError("the text is not JSON") from None
+
+
+def encode(value: object) -> bytes:
+    """Equivalent to `json.dumps` without spaces."""
+    encoder = _json.make_encoder({}, refuse, _json.encode_basestring_ascii, None, ":", ",", sort_keys=False, skipkeys=False, allow_nan=True)
+    return "".join(encoder(value, 0)).encode()

@@ -3,6 +3,7 @@
 import _thread
 import functools
 import sys
+from time import monotonic
 
 from _bramble import interactive, jobs, main
 from _bramble.jobs import files, settings, task, values
@@ -15,6 +16,11 @@ if TYPE_CHECKING:
 
 # The runtime's threads have small stacks. If the caller has changed the recursion limit, a chunk gets one as large as a script's.
 LARGE_STACK_BYTES = 8 << 20
+# A worker asks for a batch of chunks (node/src/jobs/batches.rs) if they take less than this on average.
+QUICK_SECONDS = 0.1
+# At either limit, it hands back the rest of a batch.
+BATCH_SECONDS = 0.5
+BATCH_BYTES = 64 << 10
 
 
 def respond(head: str, body: bytes) -> tuple[str, bytes]:
@@ -22,15 +28,27 @@ def respond(head: str, body: bytes) -> tuple[str, bytes]:
         jobs.is_worker = True
         main.package()
         interactive.install()
-    chunk = values.parse(body)
-    old_program = task.without_version(chunk["task"])
     job = head.partition("\nx-bramble-job: ")[2].partition("\n")[0]
+    chunks, output, count = body.split(b"\n"), b"", 0
+    began = monotonic()
+    for chunk in map(values.parse, chunks):
+        response = response_to(chunk, job)
+        encoded, seconds, count = values.encode(response), monotonic() - began, count + 1
+        output += b"%d %b\n" % (seconds * 1000, encoded) if len(chunks) > 1 else encoded
+        if seconds >= BATCH_SECONDS or len(output) >= BATCH_BYTES or (chunk.get("stops") and response.get("errors")):
+            break
+    wants_batch = seconds < QUICK_SECONDS * count and len(encoded) < BATCH_BYTES
+    return "200\ncontent-type: application/json" + ("; next=batch" if wants_batch else ""), output
+
+
+def response_to(chunk: "dict[str, Any]", job: str) -> "dict[str, Any]":
+    old_program = task.without_version(chunk["task"])
     if "program" not in chunk:
         response = run(load_old(old_program, job), Shared(), chunk["calls"], is_exact=False, stops=False)
     else:
         response = with_large_stack(lambda: serve(chunk, job)) if "recursion" in chunk["settings"] else serve(chunk, job)
         response["receipt"] = chunk["token"]
-    return "200\ncontent-type: application/json", values.encoder.encode(response).encode()
+    return response
 
 
 def serve(chunk: "dict[str, Any]", job: str) -> "dict[str, Any]":

@@ -1,0 +1,221 @@
+//! Sends several quick items of `bramble.map` in one call, because a call can cost more than the item itself.
+//!
+//! A worker asks for that with a parameter in its response's content type, so older workers never get a batch. The
+//! request has one item per line. The worker may stop early, and responds with a line for each item that it has run: the
+//! milliseconds since it began the batch, a space, and the result.
+
+use std::collections::BTreeSet;
+
+use api::jobs::{JobSpan, protocol::Worker};
+use bytes::Bytes;
+use gateway::{ItemResponse, NoResponse};
+
+use super::{input::Item, ledger::Ledger};
+
+const WANTS_BATCH: &str = "; next=batch";
+
+/// A batch is full when it reaches either limit.
+const MAX_ITEMS: u64 = 16;
+const MAX_BYTES: usize = 128 << 10;
+
+#[derive(Debug, Default)]
+pub(super) struct Batches {
+    are_allowed: bool,
+    /// The workers whose last response asked for a batch.
+    asking: BTreeSet<Worker>,
+}
+
+impl Batches {
+    pub(super) fn new(are_allowed: bool) -> Self {
+        Self {
+            are_allowed,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the next items for one of the job's `workers`. Batches shrink towards the end, so that all finish together.
+    pub(super) fn take(&self, ledger: &mut Ledger, worker: Worker, workers: usize) -> Vec<Item> {
+        let size = match self.are_allowed && self.asking.contains(&worker) {
+            true => (ledger.waiting() / (2 * workers as u64)).clamp(1, MAX_ITEMS),
+            false => 1,
+        };
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        while (items.len() as u64) < size
+            && bytes < MAX_BYTES
+            && let Some(item) = ledger.take()
+        {
+            bytes += item.body.len();
+            items.push(item);
+        }
+        items
+    }
+
+    /// Records the outcome of a call, and puts back the items that have no result.
+    pub(super) fn record(
+        &mut self,
+        ledger: &mut Ledger,
+        worker: Worker,
+        items: Vec<Item>,
+        call: &JobSpan,
+        outcome: Result<ItemResponse, NoResponse>,
+    ) {
+        match &outcome {
+            Ok(response) if response.content_type.ends_with(WANTS_BATCH) => self.asking.insert(worker),
+            _ => self.asking.remove(&worker),
+        };
+        let outcomes = match outcome {
+            Ok(response) if items.len() > 1 => split(&response, call).unwrap_or_default(),
+            outcome => vec![(call.clone(), outcome)],
+        };
+        // Only separate calls can show which item ran out of time, or killed its worker.
+        if items.len() > 1 && matches!(outcomes[..], [] | [(_, Err(NoResponse::Lost))]) {
+            self.are_allowed = false;
+        }
+        let mut outcomes = outcomes.into_iter();
+        for item in items {
+            let (mut span, outcome) = outcomes
+                .next()
+                .unwrap_or_else(|| (call.clone(), Err(NoResponse::Refused)));
+            span.index = item.index;
+            ledger.record(item, span, outcome);
+        }
+    }
+}
+
+/// Returns the request body for one or more items.
+pub(super) fn body(items: &[Item]) -> Bytes {
+    match items {
+        [item] => item.body.clone(),
+        _ => items
+            .iter()
+            .map(|item| &item.body[..])
+            .collect::<Vec<_>>()
+            .join(&b'\n')
+            .into(),
+    }
+}
+
+/// Returns the span and the outcome of each item in the response to a batch, or `None` if the whole batch failed.
+fn split(
+    response: &ItemResponse,
+    call: &JobSpan,
+) -> Option<Vec<(JobSpan, Result<ItemResponse, NoResponse>)>> {
+    let text = str::from_utf8(&response.body)
+        .ok()
+        .filter(|_| response.status == 200)?;
+    let mut end = 0;
+    let part = |line: &str| {
+        let (ms, result) = line.split_once(' ')?;
+        let start = end;
+        end = ms.parse::<u64>().ok()?.clamp(start, call.ms);
+        let span = JobSpan {
+            start_ms: call.start_ms + start,
+            ms: end - start,
+            ..call.clone()
+        };
+        let response = ItemResponse {
+            status: 200,
+            content_type: "application/json".to_owned(),
+            body: response.body.slice_ref(result.as_bytes()),
+        };
+        Some((span, Ok(response)))
+    };
+    text.lines().map(part).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use api::{NodeId, ReplicaId};
+
+    use super::*;
+    use crate::jobs::{Options, input::Input};
+
+    const ASKS: &str = "application/json; next=batch";
+
+    struct Job(Batches, Ledger);
+
+    fn response(status: u16, content_type: &str, body: &'static str) -> Result<ItemResponse, NoResponse> {
+        Ok(ItemResponse {
+            status,
+            content_type: content_type.to_owned(),
+            body: body.into(),
+        })
+    }
+
+    impl Job {
+        /// Returns a job whose only worker has responded to item 0 with this content type.
+        fn new(are_allowed: bool, total: Option<u64>, content_type: &str) -> Self {
+            let mut input = Input::new("");
+            (0..100).for_each(|number| input.push(Some(format!("{number}\n").as_bytes())));
+            let options = Options {
+                total,
+                ..Options::default()
+            };
+            let mut job = Self(Batches::new(are_allowed), Ledger::new(input, &options));
+            assert_eq!(job.call(response(200, content_type, "0")), "0");
+            job
+        }
+
+        /// Makes a call that lasts from 100 to 110 ms, and returns its request body.
+        fn call(&mut self, outcome: Result<ItemResponse, NoResponse>) -> Bytes {
+            let worker = Worker {
+                node: NodeId::from_number(1),
+                replica: ReplicaId(1),
+            };
+            let span = JobSpan {
+                index: 0,
+                node: String::new(),
+                lane: 0,
+                start_ms: 100,
+                ms: 10,
+                status: 0,
+                result: None,
+            };
+            let items = self.0.take(&mut self.1, worker, 1);
+            let body = body(&items);
+            self.0.record(&mut self.1, worker, items, &span, outcome);
+            body
+        }
+    }
+
+    #[test]
+    fn a_batch_needs_a_worker_that_asks_and_enough_items() {
+        for (are_allowed, total, content_type, expected) in [
+            (true, Some(100), ASKS, 16),
+            (true, Some(7), ASKS, 3),
+            (true, None, ASKS, 1),
+            (true, Some(100), "application/json", 1),
+            (false, Some(100), ASKS, 1),
+        ] {
+            let body = Job::new(are_allowed, total, content_type).call(Err(NoResponse::Refused));
+            assert_eq!(body.split(|byte| *byte == b'\n').count(), expected);
+        }
+    }
+
+    #[test]
+    fn each_item_gets_a_span_and_those_that_did_not_run_come_next() {
+        let mut job = Job::new(true, Some(9), ASKS);
+        assert_eq!(job.call(response(200, ASKS, "4 [1]\n99 [2]\n")), "1\n2\n3\n4");
+        let spans = job.1.spans[1..]
+            .iter()
+            .map(|span| (span.index, span.start_ms, span.ms));
+        assert!(spans.eq([(1, 100, 4), (2, 104, 6)]));
+        assert!(job.1.output().ends_with("\"result\":[2]}\n"));
+        assert_eq!(job.call(Err(NoResponse::Refused)), "3\n4\n5");
+    }
+
+    #[test]
+    fn after_a_failed_batch_items_run_separately() {
+        for failure in [
+            response(504, "text/plain", "10 seconds have passed"),
+            response(200, ASKS, "no time"),
+            response(200, ASKS, ""),
+            Err(NoResponse::Lost),
+        ] {
+            let mut job = Job::new(true, Some(100), ASKS);
+            job.call(failure);
+            assert_eq!([(); 2].map(|()| job.call(response(200, ASKS, "0"))), ["1", "2"]);
+            assert_eq!(job.1.progress.failed, 0);
+        }
+    }
+}
