@@ -59,19 +59,6 @@ impl Bench {
         format!("/function/{name}.{namespace}")
     }
 
-    /// Waits until exactly `replicas` of the worksheet are running, and the pools have stopped growing.
-    fn settle(&self, replicas: usize) {
-        let demo = self.bramble.demo();
-        demo.wait("the replicas", || {
-            demo.wait_for_stable_containers();
-            self.replicas() == replicas
-        });
-    }
-
-    fn replicas(&self) -> usize {
-        self.bramble.demo().containers("primes").concat().len()
-    }
-
     /// Starts the runs at a fixed rate, and compares the time until the last response with the shortest possible.
     fn thirty_runs(&self, layout: &str, namespaces: &[String]) {
         table::heading(&format!(
@@ -90,7 +77,7 @@ impl Bench {
         let paths: Vec<_> = (0..RUNS)
             .map(|at| self.deploy(&format!("primes-{at}"), &namespaces[at], ANSWER))
             .collect();
-        self.settle(RUNS);
+        self.bramble.demo().wait_for_stable_containers();
         // A core is slower while the others are busy too.
         let cpu_time = |path: &str| self.client.get(path).text().parse().expect("it returns a number");
         let cpu_times = [(); ROUNDS].map(|()| staggered(&stopwatches, Duration::ZERO, cpu_time));
@@ -116,13 +103,12 @@ impl Bench {
             outcomes.iter().filter(|is_correct| !**is_correct).count(),
         );
         table::row("Cost per run", meter.read().per_call(&before, RUNS));
-        table::row("Extra workers at the end", self.replicas().saturating_sub(RUNS));
     }
 
     /// Returns the seconds that a new function's first run takes on this many nodes, including the start of its workers.
     fn first_run(&self, name: &str, nodes: usize) -> f64 {
         let path = self.deploy(name, &namespace(0), ANSWER);
-        self.settle(1);
+        self.bramble.demo().wait_for_stable_containers();
         let client = self
             .client
             .clone()
