@@ -145,7 +145,7 @@ pub(crate) struct LogFormat {
 impl LogFormat {
     /// Whether the output passes through the watchdog. If not, the process writes directly to our streams.
     pub(crate) fn is_relayed(self) -> bool {
-        self.prefix || self.rate > 0
+        self.prefix || self.rate > 0 || crate::log_sink::has_tag()
     }
 }
 

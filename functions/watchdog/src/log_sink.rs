@@ -7,11 +7,12 @@
 //!
 //! The lines of requests that end in one turn of the event loop are one write, since each write wakes the reader.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io::IoSlice;
 use std::os::fd::BorrowedFd;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -33,6 +34,12 @@ const LAST_LINES: Duration = Duration::from_secs(1);
 
 /// The maximum size of a batch: writes to a pipe are atomic up to this size (`PIPE_BUF`).
 const BATCH: usize = 4096;
+
+/// Docker splits lines at 16 KiB, and the second part would lack its tag.
+const LONGEST_TAGGED: usize = 16_000;
+
+/// The prefix by which the node tells this function's lines from those of others in a recycled sandbox.
+static TAG: OnceLock<Vec<u8>> = OnceLock::new();
 
 static OUTLET: LogSink = LogSink {
     state: Mutex::new(State {
@@ -61,6 +68,27 @@ impl Stream {
             Self::Stderr => stderr(),
         }
     }
+}
+
+/// Starts every line with `tag` from now on.
+pub(crate) fn set_tag(tag: Vec<u8>) {
+    _ = TAG.set(tag);
+}
+
+pub(crate) fn has_tag() -> bool {
+    TAG.get().is_some()
+}
+
+fn tagged(lines: &[u8]) -> Cow<'_, [u8]> {
+    let Some(tag) = TAG.get() else { return lines.into() };
+    let lines = lines.split_inclusive(|byte| *byte == b'\n');
+    let mut text = Vec::new();
+    for chunk in lines.flat_map(|line| line.chunks(LONGEST_TAGGED)) {
+        text.extend_from_slice(tag);
+        text.extend_from_slice(chunk.strip_suffix(b"\n").unwrap_or(chunk));
+        text.push(b'\n');
+    }
+    text.into()
 }
 
 /// Writes a line, its end included, now or later. One whose stream is gone is dropped: the program still has work to
@@ -153,7 +181,8 @@ impl State {
     }
 
     /// Writes as many lines as possible immediately and queues the rest.
-    fn write(&mut self, stream: Stream, mut lines: &[u8]) {
+    fn write(&mut self, stream: Stream, lines: &[u8]) {
+        let mut lines = &*tagged(lines);
         if !self.is_busy && !lines.is_empty() {
             lines = &lines[self.write_now(stream, lines)..];
         }
@@ -285,7 +314,7 @@ impl Queue {
                     format!("{lost} lines of this log were lost because it was not read fast enough\n");
                 self.add(Line {
                     stream: Stream::Stderr,
-                    text: text.into_bytes().into(),
+                    text: tagged(text.as_bytes()).into(),
                 });
             }
         }

@@ -42,6 +42,7 @@ mod metrics;
 mod mode;
 mod request;
 mod sandbox;
+mod scratch;
 mod server;
 mod service;
 mod upload;
@@ -65,11 +66,13 @@ use crate::duration::GoDuration;
 use crate::log::log;
 use crate::log_sink::Stream;
 use crate::mode::{Forked, Runner};
+use crate::sandbox::Occupied;
 use crate::server::Server;
 use crate::service::{ListenerKind, Service};
 
 fn main() -> ExitCode {
     let mut arguments = env::args().skip(1);
+    let mut is_sandbox = false;
     match arguments
         .next()
         .as_deref()
@@ -84,8 +87,10 @@ fn main() -> ExitCode {
                 ExitCode::FAILURE
             };
         }
-        Some("sandbox") => {
-            let Err(why) = sandbox::wait(arguments.next().unwrap_or_default().as_ref()) else {
+        Some("occupied") => is_sandbox = true,
+        Some(flag @ ("sandbox" | "vacant")) => {
+            let Err(why) = sandbox::wait(arguments.next().unwrap_or_default().as_ref(), flag == "sandbox")
+            else {
                 return ExitCode::SUCCESS;
             };
             eprintln!("fwatchdog: this sandbox did not receive its function: {why}");
@@ -111,13 +116,6 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     }
-    let config = match Config::from_env(env::vars_os(), env::temp_dir()) {
-        Ok(config) => config,
-        Err(why) => {
-            eprintln!("fwatchdog: {why}");
-            return ExitCode::FAILURE;
-        }
-    };
     let runtime = match Builder::new_current_thread()
         .enable_all()
         .build_local(LocalOptions::default())
@@ -129,7 +127,19 @@ fn main() -> ExitCode {
         }
     };
     let children = Rc::new(Children::default());
-    let ended = runtime.block_on(run(&config, &children));
+    // This follows the runtime, whose sockets for signals are never closed.
+    let sandbox = is_sandbox.then(Occupied::enter).flatten();
+    let mut is_recalled = false;
+    let ended = runtime.block_on(async {
+        let config = Config::from_env(env::vars_os(), env::temp_dir()).map_err(io::Error::other)?;
+        tokio::select! {
+            ended = run(&config, &children) => ended,
+            Some(()) = async { sandbox.as_ref()?.recalled().await } => {
+                is_recalled = true;
+                Ok(ExitCode::SUCCESS)
+            }
+        }
+    });
     // The remaining processes were started for requests that will not be answered any more.
     children.kill_all();
     let code = ended.unwrap_or_else(|why| {
@@ -140,6 +150,10 @@ fn main() -> ExitCode {
     drop(runtime);
     log::release_held();
     log_sink::finish();
+    if let Some(sandbox) = sandbox.filter(|_| is_recalled) {
+        let Err(why) = sandbox.vacate();
+        log!("This sandbox cannot be recycled: {why}");
+    }
     code
 }
 

@@ -14,7 +14,6 @@ mod frame;
 mod interpreter;
 pub(super) mod jobs;
 mod pool;
-mod scratch;
 mod time_limits;
 
 use std::cell::{Cell, RefCell};
@@ -38,7 +37,6 @@ use self::failure::Failure;
 use self::frame::{CALL, Frame, LOAD, MOST};
 use self::jobs::{JOB, TASK, Workers};
 use self::pool::{Launcher, Pool};
-use self::scratch::Scratch;
 use self::time_limits::Client;
 use super::http::{START_PATIENCE, keep_end_to_end, time_limit};
 use super::{failed_with, set_duration};
@@ -49,6 +47,7 @@ use crate::deadline::Deadline;
 use crate::log::log;
 use crate::log_sink::{self, Stream};
 use crate::request::{Head, Request};
+use crate::scratch::{self, Scratch};
 
 /// The file with the handler, in each language.
 const HANDLERS: [&str; 3] = ["handler.py", "handler.js", "handler.sh"];

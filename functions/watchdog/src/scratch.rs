@@ -21,10 +21,10 @@ const LOCK: &str = ".lock";
 const MIN_FREE_BYTES: u64 = 1 << 20;
 const MIN_FREE_FILES: u64 = 64;
 
-pub(super) struct Scratch(pub(super) Vec<PathBuf>);
+pub(crate) struct Scratch(pub(crate) Vec<PathBuf>);
 
 impl Scratch {
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.0.iter().flat_map(statvfs).any(|room| {
             (room.f_blocks > 0 && room.f_bavail.saturating_mul(room.f_frsize) < MIN_FREE_BYTES)
                 || (room.f_files > 0 && room.f_ffree < MIN_FREE_FILES)
@@ -32,14 +32,14 @@ impl Scratch {
     }
 
     /// Whether the function's code has left anything behind.
-    pub(super) fn is_used(&self) -> bool {
+    pub(crate) fn is_used(&self) -> bool {
         self.0.iter().flat_map(|root| entries(root)).any(|path| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             name != LOCK && !name.starts_with(OWN)
         })
     }
 
-    pub(super) fn clear(&self) {
+    pub(crate) fn clear(&self) {
         for root in &self.0 {
             let mut pending = entries(root);
             let (own, lock) = (root.join(OWN), root.join(LOCK));
@@ -57,6 +57,18 @@ impl Scratch {
                 log!("Cannot empty {}: {error}", root.display());
             }
         }
+    }
+}
+
+/// Removes everything in `root`, including the runtimes' own files.
+pub(crate) fn empty(root: &Path) -> io::Result<()> {
+    let mut pending = entries(root);
+    while let Some(path) = pending.pop() {
+        remove(root, &path, &mut pending)?;
+    }
+    match fs::read_dir(root)?.next() {
+        Some(_) => Err(io::ErrorKind::DirectoryNotEmpty.into()),
+        None => Ok(()),
     }
 }
 
@@ -98,7 +110,7 @@ fn remove(root: &Path, path: &Path, pending: &mut Vec<PathBuf>) -> io::Result<()
 
 /// Kills the processes of all calls, which could refill the folders or keep deleted files open. Console runs have their
 /// own sessions, and are spared. Does nothing outside a container, where the session has other members.
-pub(super) fn kill_writers() {
+pub(crate) fn kill_writers() {
     if !getpid().is_init() || fs::read_link("/proc/self").ok().as_deref() != Some(Path::new("1")) {
         return;
     }

@@ -1,0 +1,129 @@
+//! Runs one function after another in a pre-started container (docs/internals/decisions/0041-sandboxes.md).
+//!
+//! ```text
+//! -sandbox ──► -occupied ──► -vacant ──► -occupied ──► …
+//! ```
+//!
+//! Each arrow is an `exec`, so no memory or open file survives it. The node assigns a function by opening the pipe
+//! `start`, writing the file `environment`, and closing the pipe. It ends the function by opening and closing `stop`.
+
+mod cleanup;
+
+use std::convert::Infallible;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fs, io};
+
+use rustix::process::{DumpableBehavior, getpid, set_dumpable_behavior};
+use tokio::io::AsyncReadExt;
+use tokio::net::unix::pipe;
+use tokio::runtime::Builder;
+use tokio::signal::unix::{SignalKind, signal};
+
+use self::cleanup::Baseline;
+use crate::log_sink;
+
+/// Becomes the watchdog of the assigned function. Returns if the container is stopped first. A new container may
+/// already have its function.
+///
+/// # Errors
+/// Fails if the node closed the pipe without completing the assignment.
+pub(crate) fn wait(folder: &Path, is_new: bool) -> io::Result<()> {
+    let environment = folder.join("environment");
+    if !(is_new && environment.exists()) {
+        let runtime = Builder::new_current_thread().enable_io().build()?;
+        if !runtime.block_on(is_assigned(folder))? {
+            return Ok(());
+        }
+    }
+    let environment = fs::read(environment)?;
+    let original = env::vars_os().map(|(name, value)| [name, value].join(OsStr::new("=")));
+    Err(restart("-occupied", folder)?
+        .args(original)
+        .envs(environment.split(|byte| *byte == 0).filter_map(variable))
+        .exec())
+}
+
+fn restart(flag: &str, folder: &Path) -> io::Result<Command> {
+    let mut command = Command::new(env::current_exe()?);
+    command.arg0("fwatchdog").arg(flag).arg(folder);
+    Ok(command)
+}
+
+fn variable(entry: &[u8]) -> Option<(&OsStr, &OsStr)> {
+    let mut parts = entry.splitn(2, |byte| *byte == b'=').map(OsStr::from_bytes);
+    parts.next().zip(parts.next())
+}
+
+async fn is_assigned(folder: &Path) -> io::Result<bool> {
+    // A container's first process ignores signals that it does not handle, which would delay a shutdown.
+    let mut terminate = signal(SignalKind::terminate())?;
+    let start = open(folder, "start")?;
+    // The node cannot test `start` for a reader without ending the wait.
+    let _vacant = open(folder, "vacant");
+    tokio::select! {
+        closed = until_closed(start) => closed.map(|()| true),
+        _ = terminate.recv() => Ok(false),
+    }
+}
+
+fn open(folder: &Path, pipe: &str) -> io::Result<pipe::Receiver> {
+    pipe::OpenOptions::new().open_receiver(folder.join(pipe))
+}
+
+async fn until_closed(mut pipe: pipe::Receiver) -> io::Result<()> {
+    // Linux reports the pipe as readable only after a writer has opened it.
+    pipe.read(&mut [0]).await.map(drop)
+}
+
+/// A sandbox that has a function.
+pub(crate) struct Occupied {
+    folder: PathBuf,
+    /// The container's own variables, as `NAME=value`.
+    environment: Vec<OsString>,
+    baseline: Baseline,
+}
+
+impl Occupied {
+    /// Prepares for a function, before any of its code runs. Returns `None` if the sandbox cannot be recycled.
+    pub(crate) fn enter() -> Option<Self> {
+        let mut arguments = env::args_os().skip(2);
+        let folder = PathBuf::from(arguments.next()?);
+        if let Ok(tag) = fs::read(folder.join("tag")) {
+            log_sink::set_tag(tag);
+        }
+        // Anywhere else, the clean-up would kill unrelated processes and delete their files.
+        getpid().is_init().then_some(())?;
+        // The function has the same user id, and must not be able to change this process's memory.
+        set_dumpable_behavior(DumpableBehavior::NotDumpable).ok()?;
+        Some(Self {
+            folder,
+            environment: arguments.collect(),
+            baseline: Baseline::read().ok()?,
+        })
+    }
+
+    /// Waits until the node wants the sandbox back. Returns `None` if it never will.
+    pub(crate) async fn recalled(&self) -> Option<()> {
+        until_closed(open(&self.folder, "stop").ok()?).await.ok()
+    }
+
+    /// Removes every trace of the function, and waits for the next one.
+    ///
+    /// # Errors
+    /// Fails if anything remains, in which case the container must exit.
+    pub(crate) fn vacate(self) -> io::Result<Infallible> {
+        self.baseline.restore()?;
+        let variables = self
+            .environment
+            .iter()
+            .filter_map(|entry| variable(entry.as_bytes()));
+        Err(restart("-vacant", &self.folder)?
+            .env_clear()
+            .envs(variables)
+            .exec())
+    }
+}
