@@ -22,7 +22,7 @@ use transport::Peer;
 
 use super::{
     Clock, claims::PendingClaims, drafts::DraftBuffer, progress::ProgressBuffer,
-    standstill::StandstillMonitor,
+    standstill::StandstillMonitor, sync_server::PendingPhases,
 };
 
 /// This controller's view of the bramble: the replicated state, the leadership and the leader's memory. Clones share everything.
@@ -42,6 +42,7 @@ pub(crate) struct Bramble {
     pub(crate) wake: Arc<Notify>,
     /// Wakes the held sync requests while calls are waiting for replicas to start.
     pub(super) urgent: watch::Sender<()>,
+    pub(super) pending_phases: PendingPhases,
     pub(super) claims: PendingClaims,
     pub(super) drafts: DraftBuffer,
     pub(super) progress: ProgressBuffer,
@@ -63,6 +64,7 @@ impl Bramble {
             closing: CancellationToken::new(),
             wake: Arc::default(),
             urgent: watch::Sender::default(),
+            pending_phases: PendingPhases::default(),
             claims: PendingClaims::default(),
             drafts: DraftBuffer::default(),
             progress: ProgressBuffer::default(),

@@ -3,19 +3,32 @@
 //! The decisions are made by `cluster::leader::sync`; this module does the waiting. A request is held until there is news for
 //! its node, at most [`MAX_WAIT`].
 
-use std::time::Duration;
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
 use api::{
     NodeId,
     sync::{BRIEF_WAIT, MAX_WAIT, Orders, SyncAnswer, SyncRequest},
 };
-use cluster::{Action, NodeAction, State, leader::sync};
+use cluster::{Action, NodeAction, PlacementAction, State, leader::sync};
 use tokio::time::{Instant, timeout_at};
 
 use super::Bramble;
 
 /// Held requests end at a multiple of this period, when the leader wakes for Raft's heartbeat anyway.
 const TICK: Duration = Duration::from_millis(125);
+
+/// The reported phases that are being committed. Nodes repeat them in every request until then.
+#[derive(Clone, Debug, Default)]
+pub(super) struct PendingPhases(Arc<Mutex<Vec<Action>>>);
+
+impl PendingPhases {
+    fn lock(&self) -> MutexGuard<'_, Vec<Action>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 /// Processes an agent's report, and responds when there are new orders for it.
 pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) -> SyncAnswer {
@@ -43,7 +56,11 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
         if let Action::Node(NodeAction::AdmitNode { id, controller, .. }) = &mut action {
             *controller = *id == bramble.id;
         }
-        bramble.propose_and_log(action).await;
+        if matches!(action, Action::Placement(PlacementAction::ReplicaPhases { .. })) {
+            propose_in_background(bramble, action);
+        } else {
+            bramble.propose_and_log(action).await;
+        }
     }
     let mut urgent = bramble.urgent.subscribe();
     loop {
@@ -80,6 +97,22 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
     };
     add_leaders_knowledge(bramble, &mut orders, &seen, from);
     SyncAnswer::Orders(orders)
+}
+
+/// Proposes phases once, without making the node's next orders wait for the cards.
+fn propose_in_background(bramble: &Bramble, action: Action) {
+    let mut pending = bramble.pending_phases.lock();
+    if !pending.contains(&action) {
+        pending.push(action.clone());
+        let bramble = bramble.clone();
+        tokio::spawn(async move {
+            bramble
+                .closing
+                .run_until_cancelled(bramble.propose_and_log(action.clone()))
+                .await;
+            bramble.pending_phases.lock().retain(|other| *other != action);
+        });
+    }
 }
 
 /// Adds what only the leader knows.
