@@ -14,6 +14,9 @@ use tokio::time::Instant;
 /// The number of functions that may always wait. It covers a whole class, and any slow image pulls.
 const FLOOR: usize = 32;
 
+/// The namespaces that are waiting share [`FLOOR`], but each gets at least this much.
+const MIN_SHARE: usize = 4;
+
 /// The period over which the pace is measured. A backlog must last this long before it refuses calls, so neither a burst
 /// nor an election does.
 const WINDOW: Duration = Duration::from_secs(15);
@@ -25,16 +28,19 @@ struct Backlog {
     waiting: HashMap<String, usize>,
     /// When functions started, oldest first.
     starts: VecDeque<Instant>,
-    /// When the backlog reached [`FLOOR`], unless it has since dropped to half of that.
+    /// When the backlog reached its `floor`, unless it has since dropped to half of that.
     long_since: Option<Instant>,
+    /// Its share of [`FLOOR`] at the last call.
+    floor: usize,
 }
 
 impl Backlog {
     /// Adds a call that can wait for `limit`, or returns `false` if it should be refused.
-    fn join(&mut self, function: &str, limit: Duration, now: Instant) -> bool {
+    fn join(&mut self, function: &str, limit: Duration, namespaces: usize, now: Instant) -> bool {
+        self.floor = (FLOOR / namespaces.max(1)).max(MIN_SHARE);
         self.starts
             .drain(..self.starts.partition_point(|at| now - *at > WINDOW));
-        if self.waiting.len() >= FLOOR && !self.waiting.contains_key(function) {
+        if self.waiting.len() >= self.floor && !self.waiting.contains_key(function) {
             let is_measured = now - *self.long_since.get_or_insert(now) >= WINDOW;
             // A quarter of the limit is kept in reserve, because the pace varies.
             let expected_starts =
@@ -55,7 +61,7 @@ impl Backlog {
         }
         self.waiting.remove(function);
         self.starts.extend(started);
-        if self.waiting.len() <= FLOOR / 2 {
+        if self.waiting.len() <= self.floor / 2 {
             self.long_since = None;
         }
     }
@@ -69,9 +75,10 @@ impl Backlogs {
     /// Adds a call that can wait for `limit`, or returns `None` if it should be refused.
     pub(crate) fn join<'a>(&'a self, function: &'a FunctionName, limit: Duration) -> Option<Waiter<'a>> {
         let mut all = self.0.lock().expect("no panic while held");
+        let namespaces = all.len();
         let backlog = all.entry(function.namespace().to_owned()).or_default();
         backlog
-            .join(function.name(), limit, Instant::now())
+            .join(function.name(), limit, namespaces, Instant::now())
             .then(|| Waiter {
                 backlogs: self,
                 function,
@@ -120,7 +127,7 @@ mod tests {
         for second in 0..300 {
             let now = began + Duration::from_secs(second);
             for function in (0..calls(second)).map(|call| format!("{second}-{call}")) {
-                match backlog.join(&function, LIMIT, now) {
+                match backlog.join(&function, LIMIT, 1, now) {
                     true => queue.push_back((function, now)),
                     false => refusals += 1,
                 }
@@ -146,6 +153,17 @@ mod tests {
         let bursts = simulate(|second| if second % 100 == 0 { 200 } else { 0 }, |_| 5);
         let elections = simulate(|_| 20, |second| if second % 100 < 10 { 0 } else { 25 });
         assert_eq!([pulls.0, bursts.0, elections.0], [0; 3]);
+    }
+
+    #[test]
+    fn a_short_backlog_is_refused_if_many_namespaces_are_waiting() {
+        for (namespaces, is_admitted) in [(1, true), (30, false)] {
+            let (mut backlog, now) = (Backlog::default(), Instant::now());
+            for function in ["a", "b", "c", "d", "e"] {
+                assert!(backlog.join(function, LIMIT, namespaces, now));
+            }
+            assert_eq!(backlog.join("f", LIMIT, namespaces, now + WINDOW), is_admitted);
+        }
     }
 
     #[tokio::test(start_paused = true)]
