@@ -53,6 +53,7 @@ use std::env;
 use std::io;
 use std::process::ExitCode;
 use std::rc::Rc;
+use std::time::Duration;
 
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -69,6 +70,9 @@ use crate::mode::{Forked, Runner};
 use crate::sandbox::Occupied;
 use crate::server::Server;
 use crate::service::{ListenerKind, Service};
+
+/// How long a sandbox lets the node's first probe wait for the code to load, which saves dozens of further probes.
+const PROBE_DELAY: Duration = Duration::from_millis(400);
 
 fn main() -> ExitCode {
     let mut arguments = env::args().skip(1);
@@ -133,7 +137,7 @@ fn main() -> ExitCode {
     let ended = runtime.block_on(async {
         let config = Config::from_env(env::vars_os(), env::temp_dir()).map_err(io::Error::other)?;
         tokio::select! {
-            ended = run(&config, &children) => ended,
+            ended = run(&config, &children, is_sandbox) => ended,
             Some(()) = async { sandbox.as_ref()?.recalled().await } => {
                 is_recalled = true;
                 Ok(ExitCode::SUCCESS)
@@ -167,7 +171,7 @@ enum Stop {
     FunctionEnded(Ended),
 }
 
-async fn run(config: &Config, children: &Rc<Children>) -> io::Result<ExitCode> {
+async fn run(config: &Config, children: &Rc<Children>, is_sandbox: bool) -> io::Result<ExitCode> {
     log!(
         "Watchdog mode: {}\tfprocess: {:?}",
         config.mode.name(),
@@ -200,9 +204,16 @@ async fn run(config: &Config, children: &Rc<Children>) -> io::Result<ExitCode> {
         spawn_local(async move { metrics.serve(&service).await });
     }
 
+    let (ready, when_ready) = oneshot::channel();
+    let serve = async {
+        if is_sandbox {
+            _ = tokio::time::timeout(PROBE_DELAY, when_ready).await;
+        }
+        server.serve(&service).await
+    };
     let stop = tokio::select! {
-        never = server.serve(&service) => match never {},
-        failed = announce(&service, config) => {
+        never = serve => match never {},
+        failed = announce(&service, config, ready) => {
             let why = failed.expect_err("announcing ends only when it fails");
             return Err(io::Error::new(why.kind(), format!("cannot write the lock file: {why}")));
         }
@@ -255,7 +266,7 @@ fn metrics_server(config: &Config) -> Option<Server> {
 }
 
 /// Writes the lock file once the function is ready, and then waits for ever.
-async fn announce(service: &Service, config: &Config) -> io::Result<()> {
+async fn announce(service: &Service, config: &Config, ready: oneshot::Sender<()>) -> io::Result<()> {
     match &service.runner {
         Runner::Http(http) => http.started().await,
         Runner::Source(source) => source.started().await,
@@ -269,6 +280,7 @@ async fn announce(service: &Service, config: &Config) -> io::Result<()> {
     } else {
         service.lock.set()?;
     }
+    _ = ready.send(());
     std::future::pending().await
 }
 
