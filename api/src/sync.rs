@@ -389,6 +389,9 @@ pub struct Orders {
     /// The sandboxes to keep ready if memory allows, most important first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pools: Vec<Pool>,
+    /// The memory that apps have reserved on this node, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app_memory: Option<Memory>,
     /// The functions that are waiting for jobs, and whose calls must therefore not time out.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub job_callers: BTreeSet<FunctionName>,

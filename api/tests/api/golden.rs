@@ -369,6 +369,7 @@ fn a_sync_answer_is_written_as_it_always_was() {
         route_changes: None,
         job_callers: [].into(),
         job_limit_s: None,
+        app_memory: None,
         accepts_brief: false,
         brief: false,
         power: None,
@@ -440,6 +441,13 @@ fn a_sync_answer_is_written_as_it_always_was() {
         ..orders.clone()
     };
     matches_golden("sync-answer-orders-starts", &SyncAnswer::Orders(with_starts));
+    let with_apps = Orders {
+        app_memory: Some(api::Memory::from_mib(256)),
+        desired: None,
+        routes: None,
+        ..orders.clone()
+    };
+    matches_golden("sync-answer-orders-app-memory", &SyncAnswer::Orders(with_apps));
     let with_jobs = Orders {
         job_callers: [name()].into(),
         desired: None,

@@ -48,7 +48,11 @@ impl ServingCounts {
 
 /// Adds the status light signal to the `orders` for `node`, and records it.
 pub fn add_light(orders: &mut Orders, state: &State, memory: &mut LeaderMemory, node: NodeId, now: Now) {
-    orders.light = light(state, memory, node, now);
+    // A node with many replicas keeps its signal until its next complete request, at most a second later.
+    let last = memory
+        .light(node)
+        .filter(|last| orders.brief && last.replicas.len() == REPLICA_PIXELS);
+    orders.light = last.cloned().unwrap_or_else(|| light(state, memory, node, now));
     memory.record_light(node, orders.light.clone());
 }
 

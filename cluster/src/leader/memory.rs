@@ -38,7 +38,7 @@ use crate::{
         FunctionPrecondition,
         autoscale::{Autoscaler, Load, decision},
         occupancy::{OccupancyRecord, occupancy},
-        plan::{Rebalancer, plan},
+        plan::{Rebalancer, drain_unwelcome_guests, plan},
         sandboxes::pools,
         schedule::{Draft, Reason},
         sleep::{Calls, Idle},
@@ -277,6 +277,7 @@ impl LeaderMemory {
             );
             if self.pools.0 != state.revision() {
                 self.pools = (state.revision(), pools(state));
+                actions.extend(drain_unwelcome_guests(state));
             }
         }
         if is_due
@@ -299,7 +300,10 @@ impl LeaderMemory {
             actions.extend(self.rebalancer.decide(state, unavailable, now));
         }
         actions.extend(plan.actions);
-        actions.extend(self.failures.judge(state, now));
+        // This visits every function that has been called, which would delay the starts.
+        if is_due || observed.waiting.is_empty() {
+            actions.extend(self.failures.judge(state, now));
+        }
         let actions = actions.into_iter();
         actions.map(|action| with_preconditions(state, action)).collect()
     }
@@ -348,6 +352,10 @@ impl LeaderMemory {
             orders.totals = self.totals.news(state);
         }
         orders.urgent = self.urgent.get(&to).cloned().unwrap_or_default();
+        // These orders may contain a replica that no pass has seen yet.
+        orders
+            .urgent
+            .extend(urgent(state, &self.waiting_since).remove(&to).unwrap_or_default());
         orders.pools.clone_from(&self.pools.1);
         orders.job_callers = self.jobs.callers();
         images::add_image_holders(orders, state, &self.reports, to);
@@ -431,6 +439,12 @@ impl LeaderMemory {
                 counters.waiting = 0;
             }
         }
+    }
+
+    /// Whether `request` has waiting calls that the last pass did not know about.
+    pub fn has_new_callers(&self, request: &SyncRequest) -> bool {
+        let mut all = request.counters.iter();
+        all.any(|counters| counters.waiting > 0 && !self.waiting_since.contains_key(&counters.function))
     }
 
     /// Whether calls are waiting for any replica to start.

@@ -26,6 +26,7 @@ use crate::{
     nodes::{Node, NodePhase},
     placement::{
         PhaseChange, Replica,
+        guests::app_memory,
         routes::{route_changes, routes},
     },
     state::{State, action::Action},
@@ -214,6 +215,7 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
         holders: BTreeMap::new(),
         urgent: BTreeSet::new(),
         pools: Vec::new(),
+        app_memory: Some(app_memory(state, from)).filter(|memory| memory.bytes() > 0),
         job_callers: BTreeSet::new(),
         job_limit_s: Some(state.job_limits().time_limit_s)
             .filter(|limit| *limit != api::jobs::JobLimits::default().time_limit_s),

@@ -50,9 +50,11 @@ impl ReplicaIndex {
         self.by_id.values_mut()
     }
 
-    /// Returns the function of each replica, sorted by name.
-    pub(super) fn functions(&self) -> impl Iterator<Item = &FunctionName> {
-        self.by_function.iter().map(|(function, _)| function)
+    /// Returns all replicas, sorted by the name of their function.
+    pub(super) fn by_function(&self) -> impl Iterator<Item = (ReplicaId, &Replica)> {
+        self.by_function
+            .iter()
+            .map(|(_, id)| (*id, self.by_id[id].as_ref()))
     }
 
     pub(super) fn on(&self, node: NodeId) -> impl Iterator<Item = (ReplicaId, &Replica)> {

@@ -5,6 +5,7 @@ pub(crate) mod apply;
 pub mod autoscale;
 pub mod capacity;
 pub mod fit;
+pub(crate) mod guests;
 pub(crate) mod index;
 pub mod occupancy;
 pub mod packages;

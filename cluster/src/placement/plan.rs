@@ -18,10 +18,11 @@ pub use rebalance::Rebalancer;
 
 use crate::{
     NodeAction, PlacementAction,
-    functions::Function,
+    functions::{Function, Mobility},
     nodes::NodePhase,
     placement::{
         Replica, capacity,
+        guests::{self, Hosts},
         occupancy::Occupancy,
         schedule::{Draft, Reason},
         sleep::can_make_room,
@@ -81,12 +82,25 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         .with_failed_cards(observed.failed_cards.clone())
         .with_occupancy(observed.occupancy.clone())
         .while_all_start(observed.all_start);
-    // Most functions of a large bramble are asleep, and need no rollout.
-    let mut placed = state.replicas.functions().peekable();
-    let mut is_placed = |name: &FunctionName| {
+    // Most functions of a large bramble are asleep or have one healthy replica, and need no rollout.
+    let stays = |id: ReplicaId, replica: &Replica, function: &Function| {
+        replica.version == function.version
+            && state.is_serving(replica)
+            && state.node(replica.node).is_some_and(|node| !node.is_emptied())
+            && !observed.failed_cards.contains(&replica.node)
+            && !evicted.contains(&id)
+            && !observed.workers.contains_key(&replica.function)
+            && matches!(Mobility::of(&function.spec), Mobility::Free)
+    };
+    let mut placed = state.replicas.by_function().peekable();
+    let mut needs_rollout = |name: &FunctionName, function: &Function| {
         // Both lists are sorted by name.
-        while placed.next_if(|other| *other < name).is_some() {}
-        placed.peek() == Some(&name)
+        while placed.next_if(|(_, other)| other.function < *name).is_some() {}
+        match [(); 2].map(|()| placed.next_if(|(_, replica)| replica.function == *name)) {
+            [None, _] => function.wanted > 0,
+            [Some((id, only)), None] => state.wanted(function) != 1 || !stays(id, only, function),
+            _ => true,
+        }
     };
     // Functions with waiting calls have the first claim on free capacity, in the order in which they were called.
     let mut called: Vec<_> = observed.waiting.keys().collect();
@@ -98,13 +112,17 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         .functions()
         .iter()
         .map(|(name, function)| (name, woken.get(name).unwrap_or(function)))
-        .filter(|(name, function)| function.wanted > 0 || is_placed(name))
+        .filter(|(name, function)| needs_rollout(name, function))
         .filter(|(name, _)| !observed.waiting.contains_key(name));
+    let mut hosts = Hosts::default();
     for (name, function) in called.chain(others) {
         let its: Vec<_> = state.replicas_of(name).collect();
         let is_moving = observed.moving.as_ref() == Some(name);
-        let done = rollout::Rollout::new(name, function, &its, &evicted, &mut draft)
-            .next_step(is_moving, observed.workers.get(name));
+        let done = rollout::Rollout::new(name, function, &its, &evicted, &mut draft).next_step(
+            is_moving,
+            observed.workers.get(name),
+            &mut hosts,
+        );
         plan.actions.extend(done.assign);
         if !done.refusals.is_empty() {
             if observed.waiting.contains_key(name) && its.is_empty() {
@@ -114,6 +132,14 @@ pub fn plan(state: &State, observed: &Observed) -> Plan {
         }
     }
     plan
+}
+
+/// Drains the guests that cannot stay. Checking them all is too slow for every plan.
+pub(crate) fn drain_unwelcome_guests(state: &State) -> Vec<Action> {
+    let draft = Draft::new(state);
+    guests::unwelcome(state)
+        .map(|(id, function)| rollout::assign(&draft, &function.spec.name, function, Vec::new(), [id].into()))
+        .collect()
 }
 
 /// Reserves the room that is being freed for a called `function`, so that smaller ones do not take it bit by bit.
@@ -157,13 +183,15 @@ fn evicted(state: &State) -> BTreeSet<ReplicaId> {
         }
         let mut its: Vec<_> = state
             .replicas_on(*node_id)
-            .filter(|(_, replica)| !replica.is_draining() && is_replaced(state, replica) != Some(false))
+            .filter(|(_, replica)| {
+                !replica.is_draining() && !replica.is_guest() && is_replaced(state, replica) != Some(false)
+            })
             .collect();
         its.sort_by_key(|(id, replica)| (is_replaced(state, replica), *id));
-        let mut of_apps = capacity::Amounts::default();
-        for (_, memory) in state.apps().reservations().filter(|(node, _)| node == node_id) {
-            of_apps.memory = of_apps.memory.saturating_add(memory);
-        }
+        let of_apps = capacity::Amounts {
+            memory: guests::app_memory(state, *node_id),
+            ..Default::default()
+        };
         let mut kept = its.iter().fold(of_apps, |sum, (_, replica)| {
             sum.plus(capacity::request_of(replica))
         });

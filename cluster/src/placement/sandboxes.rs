@@ -7,13 +7,19 @@ use std::{
 
 use api::sandboxes::{Pool, SandboxKind};
 
-use crate::state::State;
+use crate::{placement::guests::is_crowded, state::State};
 
 /// The sizes of a node's pools, from the most widely used kind downwards.
 const SIZES: [u8; 4] = [3, 1, 1, 1];
 
 /// The sizes while a lesson is open. With four nodes, thirty pupils can each start a function at once.
 const LESSON_SIZES: [u8; 4] = [8, 2, 1, 1];
+
+/// The number of functions from which a kind gets a lesson's pool even without a lesson.
+const MANY_FUNCTIONS: usize = 30;
+
+/// The size for a kind with more functions than fit. Each namespace needs a sandbox before it can recycle one.
+const CROWDED_SIZE: u8 = 16;
 
 /// Returns the pools for the source code functions and classes in `state`. Closed classes need none.
 ///
@@ -44,7 +50,12 @@ pub fn pools(state: &State) -> Vec<Pool> {
         let is_expected = has_class && *kind == SandboxKind::for_lessons();
         Reverse((pupils, is_expected, namespaces.len(), *functions))
     });
-    let sizes = if has_class { LESSON_SIZES } else { SIZES };
+    let mut sizes = if has_class { LESSON_SIZES } else { SIZES };
+    match ranked.first().map(|(_, (_, functions))| *functions) {
+        Some(functions) if is_crowded(state, functions) => sizes[0] = CROWDED_SIZE,
+        Some(MANY_FUNCTIONS..) => sizes[0] = LESSON_SIZES[0],
+        _ => {}
+    }
     ranked
         .into_iter()
         .zip(sizes)
@@ -72,6 +83,16 @@ mod tests {
         let world = world.deployed(r#"javascript,"annotations":{"bramble.devices":"gpio"}"#);
         assert_eq!(sizes(&world), []);
         assert_eq!(sizes(&world.deployed("python")), [(Python, 3)]);
+    }
+
+    #[test]
+    fn the_pool_grows_with_the_number_of_functions() {
+        for (functions, size) in [(29, 3), (30, 8), (41, 16)] {
+            let world = (0..functions).fold(bramble().current_node(1), |world, number| {
+                world.deployed(&format!(r#"f{number},"image":"bramble/python""#))
+            });
+            assert_eq!(sizes(&world), [(Python, size)]);
+        }
     }
 
     #[test]

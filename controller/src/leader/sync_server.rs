@@ -47,7 +47,7 @@ pub(crate) async fn sync(bramble: &Bramble, from: NodeId, request: SyncRequest) 
     let Ok(actions) = received else {
         return SyncAnswer::NotAdmitted;
     };
-    if request.counters.iter().any(|counters| counters.waiting > 0) {
+    if bramble.memory().has_new_callers(&request) {
         bramble.wake.notify_one();
     }
     // Release the state: an `Arc` held while a command is applied costs a copy of it.

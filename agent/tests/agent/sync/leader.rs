@@ -131,6 +131,7 @@ impl Leader {
             route_changes: None,
             job_callers: [].into(),
             job_limit_s: None,
+            app_memory: None,
             accepts_brief: false,
             brief: false,
             light: Light::default(),

@@ -15,7 +15,7 @@ use super::rollout::{Replicas, assign, choose, placement};
 use crate::{
     functions::{Function, Mobility},
     placement::{
-        Replica, capacity,
+        Replica, capacity, guests,
         schedule::{self, Draft, PlacementRequest},
     },
     state::{State, action::Action},
@@ -165,7 +165,7 @@ fn better_node(draft: &Draft<'_>, name: &FunctionName, function: &Function) -> O
     let much = Memory::from_bytes(of.bytes() / MUCH);
     let spreads = count(from) > count(to) + 1;
     let relieves = count(from) > count(to) && free_there >= free_here.saturating_add(much);
-    (spreads || relieves).then_some(to)
+    (spreads || relieves && !guests::belongs_on(state, function, from, to)).then_some(to)
 }
 
 #[cfg(test)]

@@ -16,7 +16,9 @@ use crate::{
     functions::{Function, Mobility},
     nodes::NodePhase,
     placement::{
-        FunctionPrecondition, NodePrecondition, Placement, Preconditions, Replica, capacity, packages,
+        FunctionPrecondition, NodePrecondition, Placement, Preconditions, Replica, capacity,
+        guests::Hosts,
+        packages,
         schedule::{self, Draft, PlacementRequest, Reason},
         workers::{Workers, most_workers},
     },
@@ -112,11 +114,16 @@ impl<'a, 'd> Rollout<'a, 'd> {
     }
 
     /// Takes the next step. `is_moving` is whether a replica is being moved to another node ([`super::rebalance`]).
-    pub(super) fn next_step(mut self, is_moving: bool, workers: Option<&Workers>) -> Done {
+    pub(super) fn next_step(
+        mut self,
+        is_moving: bool,
+        workers: Option<&Workers>,
+        hosts: &mut Hosts<'a>,
+    ) -> Done {
         if let Some(workers) = workers {
             self.place_workers(workers);
         }
-        self.place_missing();
+        self.place_missing(hosts);
         if !self.refusals.is_empty() && self.place.is_empty() {
             self.take_place();
         }
@@ -155,7 +162,7 @@ impl<'a, 'd> Rollout<'a, 'd> {
         }
     }
 
-    fn place_missing(&mut self) {
+    fn place_missing(&mut self, hosts: &mut Hosts<'a>) {
         let surge = match Mobility::of(&self.function.spec) {
             // A new replica may run alongside the one that it replaces.
             Mobility::Free | Mobility::DeviceBound => usize::from(!self.old.is_empty()),
@@ -164,6 +171,17 @@ impl<'a, 'd> Rollout<'a, 'd> {
         let allowed = (self.wanted() + surge).saturating_sub(self.fresh.len() + self.old.len());
         let number = missing.min(allowed).saturating_sub(self.place.len());
         if number == 0 {
+            return;
+        }
+        if self.wanted() == 1
+            && let Some((node, reserved)) = hosts.place(self.draft, self.function)
+        {
+            self.draft.add(node, reserved);
+            self.place.push(Placement {
+                memory: reserved.memory,
+                cpu: reserved.cpu,
+                ..placement(self.name, self.function, node)
+            });
             return;
         }
         let mut counts: BTreeMap<NodeId, u32> = BTreeMap::new();

@@ -154,6 +154,7 @@ impl<'a> Eviction<'a> {
         for replica in state.replicas().values().rev() {
             if let Some(quiet) = idle.0.get(&replica.function)
                 && !replica.is_draining()
+                && !replica.is_guest()
                 && is_wanted(replica)
             {
                 let idle = if starts_uncalled(&replica.function) {
