@@ -452,7 +452,7 @@ impl Agent {
             source_code
                 .clone()
                 .follow(orders.needed_source_code(), leaving, fetched, stop.clone());
-        let delayed = source_code.delayed();
+        let (sources, delayed) = (source_code.written(), source_code.delayed());
         let updater = self.updates.map(|updates| {
             let channels = updates::Channels {
                 order: self.sync_outputs.update_order.subscribe(),
@@ -498,6 +498,7 @@ impl Agent {
         let inputs = channels::Inputs {
             report,
             usage,
+            sources,
             delayed,
             vitals,
             controller_warning: self.controller_warning,

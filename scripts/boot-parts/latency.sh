@@ -26,7 +26,7 @@ has_pool() {
   local names
   sleep 2
   names=$(on one 'docker ps --all --format "{{.Names}} {{.State}}"')
-  [[ $names != *bramble-timed* && $(grep -c '^bramble-sandbox-.* running' <<<"$names") == "$1" ]]
+  [[ $names != *bramble-timed* && $names != *bramble-reused* && $(grep -c '^bramble-sandbox-.* running' <<<"$names") == "$1" ]]
 }
 
 call_timed() { responds one "$1.lab" hello hello >/dev/null; }

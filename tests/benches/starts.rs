@@ -85,7 +85,9 @@ impl Bench {
     /// Waits until the timed replicas are gone and the pools are full.
     fn settle(&self) {
         self.demo.wait("the replicas to stop", || {
-            self.demo.containers("timed").concat().is_empty().then_some(())
+            ["timed", "reused"]
+                .iter()
+                .all(|name| self.demo.containers(name).concat().is_empty())
         });
         self.demo.wait_for_stable_containers();
     }

@@ -21,12 +21,17 @@ use std::{
     os::unix::fs::PermissionsExt as _,
     path::Path,
     sync::Arc,
-    time::{Duration, SystemTime},
+    time::{Duration, Instant, SystemTime},
 };
 
 use api::{
-    FunctionName, Generation, Memory, Message, Platform, ReplicaId, Timestamp, ToMessage, images::HeldImage,
-    message, namespaces::Egress, sandboxes::Pool, source::Runtime, sync::DesiredReplica,
+    FunctionName, Generation, Memory, Message, Platform, ReplicaId, Timestamp, ToMessage,
+    images::HeldImage,
+    message,
+    namespaces::Egress,
+    sandboxes::{Pool, SandboxKind},
+    source::Runtime,
+    sync::DesiredReplica,
 };
 use futures_util::stream::BoxStream;
 use tokio_util::sync::CancellationToken;
@@ -58,6 +63,24 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Sets the policy for starts. Processes start quickly, so only Docker needs one.
     fn set_start_policy(&self, _policy: StartPolicy) {}
+
+    /// Returns the sandboxes that a replica of `desired` could take. An engine that needs none never runs out.
+    fn supply(&self, _desired: &DesiredReplica) -> Supply {
+        Supply {
+            unused: usize::MAX,
+            ..Supply::default()
+        }
+    }
+
+    /// Whether stopping the replica identified by [`Seen::run`] would free a sandbox for its namespace.
+    fn can_recycle(&self, _run: &str) -> bool {
+        false
+    }
+
+    /// Returns when the recycled sandbox at `address` last received a function.
+    fn address_reused_at(&self, _address: IpAddr) -> Option<Instant> {
+        None
+    }
 
     /// Lowers or restores the CPU priority of the replica identified by [`Seen::run`]. Plain processes need only their
     /// own niceness.
@@ -128,6 +151,30 @@ pub struct StartPolicy {
     pub urgent: BTreeSet<ReplicaId>,
     /// The sandboxes to keep ready.
     pub pools: Vec<Pool>,
+    /// The stopping replicas that no call can reach any more, whose sandboxes may be recycled.
+    pub retired: BTreeSet<ReplicaId>,
+    /// Whether jobs need the processor more than the pools do.
+    pub has_jobs: bool,
+}
+
+/// The numbers of sandboxes that suit a replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Supply {
+    /// Those that its namespace has used before.
+    pub recycled: usize,
+    /// Those that have never been used.
+    pub unused: usize,
+    /// How many of the unused ones are only for urgent starts.
+    pub reserved: usize,
+}
+
+/// Returns the kind of sandbox that suits `desired`, or `None` if it needs a container of its own.
+pub(crate) fn sandbox_kind(desired: &DesiredReplica) -> Option<SandboxKind> {
+    // The names of apps are fixed when a container is created.
+    desired
+        .source
+        .filter(|_| !desired.spec.labels.contains_key(api::apps::HOSTS_LABEL))?;
+    SandboxKind::of(&desired.spec, desired.egress.clone())
 }
 
 /// Identifies the replica that sent a request.
@@ -195,6 +242,15 @@ pub(crate) fn open_folder(folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     // The permissions are set explicitly, because the appliance's umask denies other users all access.
     fs::set_permissions(folder, Permissions::from_mode(0o755))
+}
+
+/// Atomically replaces an in-memory file that every user may read. It need not survive a reboot, so it is not synced.
+pub(crate) fn publish_file(path: &Path, contents: &[u8]) -> io::Result<()> {
+    let unfinished = path.with_file_name(".~unfinished");
+    _ = fs::remove_file(&unfinished);
+    fs::write(&unfinished, contents)?;
+    fs::set_permissions(&unfinished, Permissions::from_mode(0o444))?;
+    fs::rename(unfinished, path)
 }
 
 /// The capabilities of an engine on this node.
@@ -306,7 +362,7 @@ pub struct Seen {
     pub memory: Memory,
     /// The destinations that it was allowed at its start, besides the gateway.
     pub egress: Egress,
-    /// Identifies one run of the program: the container id or process id.
+    /// Identifies one run of the program: the process id or container id, and its tag in a recycled sandbox.
     pub run: String,
     /// Its state.
     pub state: State,
@@ -316,7 +372,8 @@ impl Seen {
     /// Returns whether this is the desired replica. A different version or egress makes it a different replica, even
     /// with the same number.
     pub fn is(&self, desired: &DesiredReplica) -> bool {
-        self.version == desired.version && self.egress == egress(desired)
+        self.version == desired.version
+            && (desired.egress.as_ref() == Some(&self.egress) || self.egress == egress(desired))
     }
 }
 

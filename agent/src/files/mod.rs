@@ -138,6 +138,8 @@ struct Inner<K: Kind> {
     installer: Installer,
     /// The versions that were written. Starts empty, so the files of an earlier agent are fetched again.
     have: Mutex<Needed<K>>,
+    /// A copy of `have` that can be read during a fetch.
+    written: watch::Sender<Needed<K>>,
     /// The functions whose latest files are waiting for wheels or data, each with the reason.
     delayed: watch::Sender<BTreeMap<FunctionName, Message>>,
 }
@@ -156,6 +158,7 @@ impl<K: Kind> FunctionFiles<K> {
             gateway,
             installer,
             have: Mutex::default(),
+            written: watch::Sender::default(),
             delayed: watch::Sender::default(),
         }))
     }
@@ -165,7 +168,7 @@ impl<K: Kind> FunctionFiles<K> {
     /// mounted.
     ///
     /// `leaving` returns the functions whose replicas are still shutting down, or `None` if that is unknown. `fetched` is
-    /// called after each round of fetching.
+    /// called after an attempt to update the files of a running function.
     pub(crate) async fn follow(
         self,
         mut wanted: watch::Receiver<Option<Needed<K>>>,
@@ -173,15 +176,22 @@ impl<K: Kind> FunctionFiles<K> {
         fetched: impl Fn(),
         stop: CancellationToken,
     ) {
+        let mut present = None::<Needed<K>>;
         loop {
             let mut all = self.forget_unwanted(&mut wanted, &leaving).await;
             let now = wanted.borrow().clone().unwrap_or_default();
+            let mut has_news = false;
             for (function, versions) in &now {
+                // A new replica is reported when it has started.
+                has_news |= present
+                    .as_ref()
+                    .is_none_or(|all| all.get(function).is_some_and(|old| old != versions));
                 all &= self.fetch(function, versions).await.is_ok();
             }
-            if !now.is_empty() {
+            if has_news {
                 fetched();
             }
+            present = all.then_some(now);
             // After a failure, the next attempt needs the files that have already arrived.
             if all {
                 let (_have, home) = (self.0.have.lock().await, self.0.home.clone());
@@ -198,6 +208,11 @@ impl<K: Kind> FunctionFiles<K> {
     /// Returns a receiver of the functions whose latest files are delayed, each with the reason.
     pub(crate) fn delayed(&self) -> watch::Receiver<BTreeMap<FunctionName, Message>> {
         self.0.delayed.subscribe()
+    }
+
+    /// Returns a receiver of the versions that this agent has written.
+    pub(crate) fn written(&self) -> watch::Receiver<Needed<K>> {
+        self.0.written.subscribe()
     }
 
     /// Waits until another attempt to fetch is worthwhile.
@@ -250,6 +265,9 @@ impl<K: Kind> FunctionFiles<K> {
             source: source.into(),
         })?;
         let missing = K::missing(wanted, &versions);
+        self.0
+            .written
+            .send_modify(|written| _ = written.insert(function.clone(), versions.clone()));
         have.insert(function.clone(), versions);
         match missing {
             Some(reason) => Err(EngineError::Refused(reason)),
@@ -288,6 +306,9 @@ impl<K: Kind> FunctionFiles<K> {
             return true;
         };
         have.retain(|function, _| wanted.contains_key(function));
+        if have.len() < self.0.written.borrow().len() {
+            self.0.written.send_replace(have.clone());
+        }
         self.0
             .delayed
             .send_modify(|delayed| delayed.retain(|function, _| wanted.contains_key(function)));

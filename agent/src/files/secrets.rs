@@ -6,9 +6,7 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, Permissions},
-    io::{self, Write as _},
-    os::unix::fs::PermissionsExt,
+    fs, io,
     path::{Path, PathBuf},
 };
 
@@ -16,11 +14,10 @@ use api::{
     FunctionName, Message, NodeId, message,
     secrets::{MAX_SECRET_BYTES, SECRETS_PATH, SecretsAnswer, SecretsRequest, check_name},
     sync::DesiredReplica,
-    text::replace,
 };
 
 use crate::{
-    engine::EngineError,
+    engine::{EngineError, publish_file},
     files::{FunctionFiles, Kind, Needed, in_memory},
 };
 
@@ -128,10 +125,7 @@ impl Kind for SecretFiles {
         let secrets = &answer.secrets;
         for (name, secret) in secrets {
             check_name(name).map_err(io::Error::other)?;
-            replace(&directory.join(name), 0o444, |file| {
-                file.write_all(&secret.value.0)?;
-                file.set_permissions(Permissions::from_mode(0o444))
-            })?;
+            publish_file(&directory.join(name), &secret.value.0)?;
         }
         for entry in fs::read_dir(directory)? {
             let entry = entry?;
@@ -146,6 +140,8 @@ impl Kind for SecretFiles {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use std::os::unix::fs::MetadataExt;
 
     use api::secrets::{OpenSecret, SecretBytes};

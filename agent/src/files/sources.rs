@@ -10,7 +10,7 @@
 use std::{
     collections::BTreeMap,
     fs::{self, Permissions},
-    io::{self, Write as _},
+    io,
     os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
 };
@@ -23,11 +23,10 @@ use api::{
         folders,
     },
     sync::DesiredReplica,
-    text::replace,
 };
 
 use crate::{
-    engine::{EngineError, Progress},
+    engine::{EngineError, Progress, publish_file},
     files::{FunctionFiles, Kind, Needed, data::Cache, in_memory, open_folder, packages},
 };
 
@@ -171,10 +170,7 @@ impl Kind for SourceFiles {
             remove(&version)?;
             fs::rename(&unfinished, &version)?;
         }
-        replace(&directory.join("current"), 0o444, |file| {
-            write!(file, "{}", answer.version)?;
-            file.set_permissions(Permissions::from_mode(0o444))
-        })?;
+        publish_file(&directory.join("current"), answer.version.to_string().as_bytes())?;
         remove_old(directory, answer.version)
     }
 }

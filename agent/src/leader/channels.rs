@@ -25,6 +25,8 @@ use crate::{
 /// The state that this node reports to the leader.
 #[derive(Debug)]
 pub(crate) struct Inputs {
+    /// The version of each function's source code that this agent has written.
+    pub(crate) sources: watch::Receiver<BTreeMap<FunctionName, u64>>,
     /// Written by the reconciler. A change triggers a new request.
     pub(crate) report: watch::Receiver<Report>,
     /// Written by the usage meter.

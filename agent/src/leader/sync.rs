@@ -36,7 +36,7 @@ use crate::{
     },
     machine::{facts::Machine, light::Stage},
     publish::publish,
-    replicas::handles::Report,
+    replicas::{Advice, handles::Report},
 };
 
 /// The time limit for a response, which the leader delays by up to a second. It must leave time to reach another leader
@@ -50,9 +50,9 @@ const RETRY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_
 /// retried eventually, because the others may never learn of one. A removed node's own controller does not.
 const SKIP_FOR: Duration = SILENCE;
 
-/// The first change replaces a request at once. Each further replacement without a response waits longer by the first
-/// duration, up to the second, so that responses arrive even during constant changes.
-const REPLACE_AFTER: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(30));
+/// The first change replaces a request at once. Further replacements without a response wait for the first duration,
+/// which doubles up to the second, so that even a slow leader's responses arrive during constant changes.
+const REPLACE_AFTER: (Duration, Duration) = (Duration::from_millis(3), BRIEF_WAIT);
 
 /// How long a newly admitted node tries to reach the leader before its screen reports the problem.
 const JOIN_PATIENCE: Duration = Duration::from_secs(15);
@@ -169,7 +169,7 @@ impl Sync {
             };
             match exchange {
                 Exchange::News => {
-                    self.replace_after = (self.replace_after + REPLACE_AFTER.0).min(REPLACE_AFTER.1)
+                    self.replace_after = (self.replace_after * 2).clamp(REPLACE_AFTER.0, REPLACE_AFTER.1)
                 }
                 Exchange::Heard => (self.pause, self.replace_after) = (RETRY.0, Duration::ZERO),
                 Exchange::Last => return stop.cancelled().await,
@@ -190,11 +190,11 @@ impl Sync {
         };
         self.inputs.triggered.mark_unchanged();
         let report = self.inputs.report.borrow_and_update().clone();
-        let request = versioned::encode(&self.request(report, peer));
+        let request = versioned::encode(&self.request(report.clone(), peer));
         let began = Instant::now();
         let has_news = async {
             tokio::select! {
-                Ok(()) = self.inputs.report.changed() => {}
+                true = async { self.inputs.report.wait_for(|new| new.is_news(&report)).await.is_ok() } => {}
                 Ok(()) = self.inputs.triggered.changed() => {}
                 () = self.gateway.woken() => {}
             }
@@ -335,7 +335,8 @@ impl Sync {
         let usage = self.inputs.usage.borrow();
         for (id, replica) in report.replicas.iter_mut().flatten() {
             replica.usage = usage.get(id).copied();
-            replica.source = sources::current(self.config.node, &replica.function);
+            let written = self.inputs.sources.borrow().get(&replica.function).copied();
+            replica.source = written.or_else(|| sources::current(self.config.node, &replica.function));
             // The replica keeps serving the previous code, so its phase does not show the delay.
             let delay = self.inputs.delayed.borrow().get(&replica.function).cloned();
             if let Some(reason) = delay.filter(|_| replica.phase == Phase::Ready) {
@@ -460,6 +461,7 @@ impl Sync {
             self.shown_code.clone_from(&orders.first_visit_code);
         }
         self.leader_knows = orders.holdings;
+        let has_jobs = !orders.job_callers.is_empty();
         self.gateway.note_job_callers(orders.job_callers);
         self.gateway.set_job_limit(orders.job_limit_s);
         if !orders.brief {
@@ -473,7 +475,12 @@ impl Sync {
         });
         // The holders must be known before the replicas that need their images start.
         publish(&self.outputs.holders, orders.holders);
-        self.outputs.orders.advise(orders.urgent, orders.pools);
+        self.outputs.orders.advise(Advice {
+            urgent: orders.urgent,
+            pools: orders.pools,
+            app_memory: orders.app_memory.unwrap_or_default(),
+            has_jobs,
+        });
         let Some(desired) = orders.desired else {
             return true;
         };

@@ -31,15 +31,21 @@ pub(super) fn waiting(
     let mut waiting = BTreeSet::new();
     let ending = known.iter().filter_map(|(replica, known)| {
         let seen = known.actual.seen.as_ref()?;
-        let stays = wanted.replicas.get(replica).is_some_and(|it| seen.is(it));
+        let stays = || wanted.replicas.get(replica).is_some_and(|it| seen.is(it));
         let has_memory = !matches!(seen.state, State::Unloaded | State::Ended(_));
-        (has_memory && !stays).then_some(seen.memory)
+        let is_giving_way = known.turn.is_displaced && known.actual.busy.is_some();
+        (has_memory && !stays() || is_giving_way).then_some(seen.memory)
     });
     let Some(ending) = ending.reduce(Memory::saturating_add) else {
         return waiting;
     };
-    // A sleeping or crashed replica retains its memory reservation, so that calls never wait for it.
-    let (begun, new): (Vec<_>, Vec<_>) = wanted.replicas.iter().partition(|(replica, desired)| {
+    let is_displaced = |replica| known.get(replica).is_some_and(|known| known.turn.is_displaced);
+    let present = wanted
+        .replicas
+        .iter()
+        .filter(|(replica, _)| !is_displaced(*replica));
+    // Any other sleeping or crashed replica retains its memory reservation, so that calls never wait for it.
+    let (begun, new): (Vec<_>, Vec<_>) = present.partition(|(replica, desired)| {
         known.get(replica).is_some_and(|Known { actual, .. }| {
             matches!(actual.busy, Some(Busy::Starting(_) | Busy::Settling))
                 || actual.seen.as_ref().is_some_and(|seen| seen.is(desired))

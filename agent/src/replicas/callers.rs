@@ -3,10 +3,13 @@
 use std::{
     fmt,
     net::IpAddr,
+    os::fd::AsFd,
     sync::{Arc, OnceLock},
+    time::Instant,
 };
 
 use api::FunctionName;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::engine::{CallerIdentity, Engine};
 
@@ -14,6 +17,7 @@ use crate::engine::{CallerIdentity, Engine};
 trait IdentifyCallers: Send + Sync {
     fn function(&self, identity: CallerIdentity<'_>) -> Option<FunctionName>;
     fn is_confined(&self, address: IpAddr) -> bool;
+    fn reused_at(&self, address: IpAddr) -> Option<Instant>;
 }
 
 impl<E: Engine> IdentifyCallers for E {
@@ -24,11 +28,20 @@ impl<E: Engine> IdentifyCallers for E {
     fn is_confined(&self, address: IpAddr) -> bool {
         self.is_on_closed_network(address)
     }
+
+    fn reused_at(&self, address: IpAddr) -> Option<Instant> {
+        self.address_reused_at(address)
+    }
 }
 
 /// Identifies calling functions. Clones share the same engine.
 #[derive(Clone, Default)]
-pub struct Callers(Arc<OnceLock<Arc<dyn IdentifyCallers>>>);
+pub struct Callers {
+    engine: Arc<OnceLock<Arc<dyn IdentifyCallers>>>,
+    connected_at: Option<Instant>,
+    /// Whether the client had already left, in which case it may have connected much earlier.
+    was_closed: bool,
+}
 
 impl fmt::Debug for Callers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -39,17 +52,77 @@ impl fmt::Debug for Callers {
 impl Callers {
     /// Starts identifying the replicas of `engine`.
     pub(crate) fn identify_with(&self, engine: Arc<impl Engine>) {
-        _ = self.0.set(engine);
+        _ = self.engine.set(engine);
+    }
+
+    /// Limits this clone to a connection that was accepted `at` this time. Requests that a function has left on it are
+    /// then never attributed to the next occupant of its sandbox.
+    pub fn set_connection(&mut self, socket: &impl AsFd, at: Instant) {
+        self.was_closed = poll(
+            &mut [PollFd::new(socket, PollFlags::RDHUP)],
+            Some(&Timespec::default()),
+        ) == Ok(1);
+        self.connected_at = Some(at);
     }
 
     /// Returns the function that a request with this identity comes from.
     pub fn function(&self, identity: CallerIdentity<'_>) -> Option<FunctionName> {
-        self.0.get()?.function(identity)
+        let engine = self.engine.get()?;
+        engine
+            .function(identity)
+            .filter(|_| match (identity, self.connected_at) {
+                (CallerIdentity::Address(address), Some(at)) => engine
+                    .reused_at(address)
+                    .is_none_or(|reused| reused <= at && !self.was_closed),
+                _ => true,
+            })
     }
 
     /// Returns whether `address` belongs to a replica with network rules, even if [`Self::function`] does not currently
     /// know it.
     pub fn is_confined(&self, address: IpAddr) -> bool {
-        self.0.get().is_some_and(|engine| engine.is_confined(address))
+        self.engine
+            .get()
+            .is_some_and(|engine| engine.is_confined(address))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{os::unix::net::UnixStream, time::Duration};
+
+    use super::*;
+
+    struct ReusedAt(Instant);
+
+    impl IdentifyCallers for ReusedAt {
+        fn function(&self, _: CallerIdentity<'_>) -> Option<FunctionName> {
+            "next".parse().ok()
+        }
+
+        fn is_confined(&self, _: IpAddr) -> bool {
+            true
+        }
+
+        fn reused_at(&self, _: IpAddr) -> Option<Instant> {
+            Some(self.0)
+        }
+    }
+
+    #[test]
+    fn an_earlier_occupants_connection_does_not_get_the_next_ones_identity() {
+        let [before, reused, after] = [0, 1, 2].map(|seconds| Instant::now() + Duration::from_secs(seconds));
+        let mut callers = Callers::default();
+        _ = callers.engine.set(Arc::new(ReusedAt(reused)));
+        let (client, server) = UnixStream::pair().unwrap();
+        let mut is_identified = |at| {
+            callers.set_connection(&server, at);
+            callers
+                .function(CallerIdentity::Address([172, 20, 0, 2].into()))
+                .is_some()
+        };
+        assert!(is_identified(after) && !is_identified(before));
+        client.shutdown(std::net::Shutdown::Write).unwrap();
+        assert!(!is_identified(after));
     }
 }

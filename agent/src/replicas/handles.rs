@@ -10,15 +10,14 @@ use std::{
 
 use api::{
     FunctionName, Generation, Memory, ReplicaId,
-    sandboxes::Pool,
-    sync::{DesiredReplica, ReplicaReport},
+    sync::{DesiredReplica, Phase, ReplicaReport},
 };
 use tokio::{
     sync::{Notify, watch},
     time::Instant,
 };
 
-use super::{LAST_GENERATION, OlderGeneration, Replicas, plan::Now};
+use super::{Advice, LAST_GENERATION, OlderGeneration, Replicas, plan::Now};
 use crate::{
     engine::EngineFacts,
     files::{
@@ -30,7 +29,7 @@ use crate::{
     publish::publish,
 };
 
-/// The reconciler's report on the engine and its replicas. Each change is sent to the leader immediately.
+/// The reconciler's report on the engine and its replicas.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Report {
     /// `None` while the engine's replicas are unknown.
@@ -38,6 +37,21 @@ pub(crate) struct Report {
     /// `None` until the images have been listed.
     pub(crate) images: Option<Arc<ImageList>>,
     pub(crate) engine_facts: EngineFacts,
+}
+
+impl Report {
+    /// Whether the leader needs this report at once, having received `sent`. Sleeping and waking can wait.
+    pub(crate) fn is_news(&self, sent: &Self) -> bool {
+        let is_same = |((id, new), (sent_id, old)): ((_, &ReplicaReport), (_, &ReplicaReport))| {
+            id == sent_id
+                && (new == old || [new.phase, old.phase] == [Phase::Ready; 2] && new.restarts == old.restarts)
+        };
+        let has_same_replicas = match (&self.replicas, &sent.replicas) {
+            (Some(new), Some(old)) => new.len() == old.len() && new.iter().zip(old).all(is_same),
+            (new, old) => new == old,
+        };
+        !has_same_replicas || self.images != sent.images || self.engine_facts != sent.engine_facts
+    }
 }
 
 /// This node's replicas, shared between the reconciler, the sleep task and the usage meter.
@@ -137,8 +151,8 @@ impl OrderSink {
     }
 
     /// Accepts the leader's advice on which replicas to start first, and which sandboxes to keep.
-    pub(crate) fn advise(&self, urgent: BTreeSet<ReplicaId>, pools: Vec<Pool>) {
-        if self.replicas.lock().advise(urgent, pools) {
+    pub(crate) fn advise(&self, advice: Advice) {
+        if self.replicas.lock().advise(advice) {
             self.replicas.wake_reconciler();
         }
     }

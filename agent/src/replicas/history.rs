@@ -81,6 +81,15 @@ impl History {
         self.ready_since.is_some()
     }
 
+    pub(super) fn ready_since(&self) -> Option<Now> {
+        self.ready_since
+    }
+
+    /// Returns whether it has exited or failed to start since it was last healthy.
+    pub(super) fn has_failed(&self) -> bool {
+        self.deaths > 0
+    }
+
     /// Returns whether the replica is being restarted for a call, and has not responded yet.
     pub(super) fn wakes(&self) -> bool {
         self.wakes

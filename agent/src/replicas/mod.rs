@@ -22,6 +22,7 @@ mod prober;
 mod reasons;
 pub(crate) mod reconciler;
 pub(crate) mod renewal;
+mod rotation;
 pub(crate) mod runs;
 pub(crate) mod sleep;
 mod starts;
@@ -44,10 +45,11 @@ use api::{
 
 use crate::{
     bounded,
-    engine::{Seen, StartPolicy, State, egress},
+    engine::{Seen, State, egress},
     replicas::plan::{Actual, Busy, DesiredSet, Now, Step, drained_at, plan},
 };
 use history::History;
+pub use starts::Advice;
 
 /// The generation of the orders with which a node leaves its bramble.
 const LAST_GENERATION: Generation = Generation {
@@ -82,12 +84,14 @@ pub struct Replicas {
     /// The total memory that replicas may request.
     room: Memory,
     wanted: Option<DesiredSet>,
+    /// The wanted replicas that take part in the rotation.
+    rotating: BTreeSet<ReplicaId>,
     /// The newest generation that created a local replica. Earlier orders are outdated, even after a restart.
     floor: Generation,
     known: BTreeMap<ReplicaId, Known>,
     looked: bool,
     /// The leader's latest advice, before it is adapted to this node.
-    advice: StartPolicy,
+    advice: Advice,
     is_short_of_memory: bool,
 }
 
@@ -96,6 +100,7 @@ struct Known {
     actual: Actual,
     history: History,
     runs: runs::RunCounts,
+    turn: rotation::Turn,
 }
 
 impl Replicas {
@@ -127,6 +132,8 @@ impl Replicas {
                 known,
             });
         }
+        let rotating = replicas.iter().filter(|(_, desired)| rotation::rotates(desired));
+        self.rotating = rotating.map(|(replica, _)| *replica).collect();
         self.wanted = Some(DesiredSet { generation, replicas });
         self.mark_unwanted(now);
         Ok(())
@@ -151,13 +158,14 @@ impl Replicas {
         }
         for (replica, known) in &mut self.known {
             let shown = seen.remove(replica);
+            known.actual.busy.take_if(|busy| *busy == Busy::Settling);
+            if known.turn.is_displaced {
+                continue;
+            }
             if let Some(seen) = &shown {
                 self.floor = self.floor.max(seen.generation);
                 // Replicas that ran before this agent did may be in any gateway's routes.
                 known.actual.routable |= adopting && matches!(seen.state, State::Running { .. });
-            }
-            if known.actual.busy == Some(Busy::Settling) {
-                known.actual.busy = None;
             }
             known
                 .history
@@ -221,7 +229,10 @@ impl Replicas {
     pub fn asleep(&mut self, is_held: impl Fn(ReplicaId) -> bool, is_called: impl Fn(ReplicaId) -> bool) {
         for (replica, known) in &mut self.known {
             known.actual.is_asleep = match known.is_stopped() {
-                true => allows_sleep(&self.wanted, *replica) && !is_called(*replica),
+                true => {
+                    (self.rotating.contains(replica) || allows_sleep(&self.wanted, *replica))
+                        && !is_called(*replica)
+                }
                 false => is_held(*replica),
             };
         }
@@ -270,7 +281,7 @@ impl Replicas {
         let Some(known) = self.known.get_mut(&replica) else {
             return;
         };
-        if known.actual.seen.as_ref().is_some_and(|seen| seen.run == run) {
+        if !known.turn.is_displaced && known.actual.seen.as_ref().is_some_and(|seen| seen.run == run) {
             known
                 .history
                 .answered(&mut known.actual, question, answer, &probes, now);
@@ -294,13 +305,21 @@ impl Replicas {
         let actual = self
             .known
             .iter()
-            .map(|(replica, known)| (*replica, known.actual.clone()))
+            .map(|(replica, known)| (*replica, &known.actual))
             .collect();
         let waiting = admission::waiting(wanted, &self.known, self.room);
         let mut steps = plan(wanted, &actual, now);
-        steps.retain(|step| !(matches!(step, Step::Start { .. }) && waiting.contains(&step.replica())));
+        let must_wait = |replica| {
+            waiting.contains(&replica)
+                || self
+                    .known
+                    .get(&replica)
+                    .is_some_and(|known| known.turn.queued_at.is_some())
+        };
+        steps.retain(|step| !(matches!(step, Step::Start { .. }) && must_wait(step.replica())));
         for step in &steps {
             let known = self.known.entry(step.replica()).or_default();
+            known.turn.is_displaced = false;
             known.actual.busy = Some(match step {
                 Step::Start { .. } => Busy::Starting(Message::default()),
                 _ => Busy::Changing,
@@ -327,6 +346,8 @@ impl Replicas {
             return;
         };
         known.actual.busy = Some(Busy::Settling);
+        // After a failure, the container may still exist.
+        known.turn.is_displaced &= result.is_ok();
         known.history.step_ended(&mut known.actual, step, result, now);
     }
 
@@ -414,7 +435,10 @@ impl Replicas {
                 (None, None) => continue,
             };
             let wanted = desired.is_some() || self.wanted.is_none();
-            let (phase, reason) = if wanted {
+            let (phase, reason) = if wanted && known.turn.is_displaced {
+                // There may be hundreds, so a reason would double the size of the report.
+                (Phase::Ready, Message::default())
+            } else if wanted {
                 known.history.phase(&known.actual, now)
             } else {
                 (Phase::Draining, Message::default())

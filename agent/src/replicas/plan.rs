@@ -62,13 +62,13 @@ pub enum Busy {
 }
 
 /// The steps from `actual` to `wanted` that are due at `now`. Stops come first, to free memory.
-pub fn plan(wanted: &DesiredSet, actual: &BTreeMap<ReplicaId, Actual>, now: Now) -> Vec<Step> {
+pub fn plan(wanted: &DesiredSet, actual: &BTreeMap<ReplicaId, &Actual>, now: Now) -> Vec<Step> {
     let stops = actual
         .iter()
         .filter_map(|(replica, actual)| stop(*replica, wanted.replicas.get(replica), actual, now));
     let nothing = Actual::default();
     let rest = wanted.replicas.iter().filter_map(|(replica, desired)| {
-        let actual = actual.get(replica).unwrap_or(&nothing);
+        let actual = actual.get(replica).copied().unwrap_or(&nothing);
         start(*replica, desired, wanted.generation, actual, now)
     });
     stops.chain(rest).collect()

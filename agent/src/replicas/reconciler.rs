@@ -10,8 +10,8 @@ use std::{
     time::Duration,
 };
 
-use api::{Message, ReplicaId, ToMessage, message, spec::Probe};
-use gateway::Gateway;
+use api::{Message, ReplicaId, ToMessage, message, spec::Probe, sync::DesiredReplica};
+use gateway::{Gateway, Hold};
 use tokio::{
     sync::{mpsc, watch},
     task::AbortHandle,
@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::{
-    engine::{Engine, EngineError, EngineFacts, Progress},
+    engine::{Engine, EngineError, EngineFacts, Progress, Supply},
     files::{secrets::Secrets, sources::SourceCode},
     images::listing::{ImageList, ListRequest},
     publish::publish,
@@ -30,7 +30,7 @@ use crate::{
         handles::{Report, SharedReplicas},
         plan::Step,
         probe::ask,
-        prober,
+        prober, rotation,
     },
 };
 
@@ -40,6 +40,9 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The interval between checks of a draining replica's remaining invocations.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The interval between checks for an idle replica while another is waiting for its turn.
+const QUEUE_INTERVAL: Duration = Duration::from_millis(15);
 
 /// The time limit for a listing, after which the engine is considered unreachable.
 const LOOK_LIMIT: Duration = Duration::from_secs(30);
@@ -109,6 +112,37 @@ pub(crate) struct Reconciler<E> {
     pending_lists: Vec<ListRequest>,
 }
 
+/// Connects the rotation to the gateway and the engine for one pass.
+struct Host<'a, E> {
+    gateway: &'a Gateway,
+    engine: &'a E,
+    holds: &'a mut Vec<Hold>,
+}
+
+impl<E: Engine> rotation::Host for Host<'_, E> {
+    fn calls(&self, replica: ReplicaId) -> (u64, bool) {
+        (
+            self.gateway.local_calls(replica),
+            self.gateway.local_in_flight(replica) > 0,
+        )
+    }
+
+    fn hold(&mut self, replica: ReplicaId) -> bool {
+        let hold = self.gateway.hold(replica);
+        // If the replica is frozen, this ends the task that holds it.
+        self.gateway.wake(replica);
+        hold.map(|hold| self.holds.push(hold)).is_some()
+    }
+
+    fn supply(&self, desired: &DesiredReplica) -> Supply {
+        self.engine.supply(desired)
+    }
+
+    fn can_recycle(&self, run: &str) -> bool {
+        self.engine.can_recycle(run)
+    }
+}
+
 impl<E: Engine> Reconciler<E> {
     pub(crate) fn new(
         engine: Arc<E>,
@@ -152,8 +186,6 @@ impl<E: Engine> Reconciler<E> {
                 looked_at = Instant::now();
             }
             self.act();
-            // Publishing comes first, because calls may be waiting for an address.
-            self.publish();
             self.refresh_images().await;
             let wait = if look { self.pause } else { self.next_pass() };
             tokio::select! {
@@ -247,7 +279,20 @@ impl<E: Engine> Reconciler<E> {
             }
             replicas.in_flight(&counts);
         }
-        let steps = replicas.steps(now);
+        let mut host = Host {
+            gateway: &self.gateway,
+            engine: &*self.engine,
+            holds: &mut holds,
+        };
+        let mut steps = replicas.rotate(&mut host, now);
+        steps.extend(replicas.steps(now));
+        // Logging every turn of a rotating replica would wear the card.
+        for step in steps
+            .iter()
+            .filter(|step| !replicas.is_taking_turns(step.replica()))
+        {
+            info!(replica = %step.replica(), function = step.function().map(tracing::field::display), step = step.name());
+        }
         if let Some(policy) = replicas.start_policy() {
             self.engine.set_start_policy(policy);
         }
@@ -260,10 +305,9 @@ impl<E: Engine> Reconciler<E> {
             })
             .collect();
         drop(replicas);
-        if !holds.is_empty() {
-            self.publish();
-            drop(holds);
-        }
+        // The gateway must drop a replica's address before its sandbox can be recycled. Calls may also be waiting.
+        self.publish();
+        drop(holds);
         for step in steps {
             self.begin(step);
         }
@@ -271,7 +315,6 @@ impl<E: Engine> Reconciler<E> {
     }
 
     fn begin(&mut self, step: Step) {
-        info!(replica = %step.replica(), function = step.function().map(tracing::field::display), step = step.name());
         self.next_task += 1;
         let (task, replica) = (self.next_task, step.replica());
         let (engine, events) = (self.engine.clone(), self.event_sender.clone());
@@ -353,7 +396,7 @@ impl<E: Engine> Reconciler<E> {
                 self.tasks.remove(&step.replica());
                 // Listing the images would delay the first call. The engine reports when it has created a runtime's image.
                 self.look_at_images |=
-                    !matches!(&step, Step::Start { desired, .. } if desired.source.is_some());
+                    matches!(&step, Step::Start { desired, .. } if desired.source.is_none());
                 true
             }
             TaskEvent::Answered {
@@ -432,7 +475,9 @@ impl<E: Engine> Reconciler<E> {
         let due = replicas
             .due(now)
             .map_or(LOOK_INTERVAL, |due| due.saturating_sub(now));
-        let longest = if replicas.is_draining() {
+        let longest = if replicas.has_queue() {
+            QUEUE_INTERVAL
+        } else if replicas.is_draining() {
             DRAIN_INTERVAL
         } else {
             LOOK_INTERVAL

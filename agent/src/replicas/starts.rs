@@ -10,10 +10,23 @@ use api::{
 use super::{LAST_GENERATION, Replicas};
 use crate::engine::StartPolicy;
 
+/// What the leader tells a node about starts, besides its orders.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Advice {
+    /// The replicas that calls are waiting for.
+    pub urgent: BTreeSet<ReplicaId>,
+    /// The sandboxes to keep ready if memory allows.
+    pub pools: Vec<Pool>,
+    /// The memory that apps have reserved on this node.
+    pub app_memory: Memory,
+    /// Whether functions are waiting for jobs.
+    pub has_jobs: bool,
+}
+
 impl Replicas {
     /// Records the leader's advice, and returns whether it has changed.
-    pub fn advise(&mut self, urgent: BTreeSet<ReplicaId>, pools: Vec<Pool>) -> bool {
-        std::mem::replace(&mut self.advice, StartPolicy { urgent, pools }) != self.advice
+    pub fn advise(&mut self, advice: Advice) -> bool {
+        std::mem::replace(&mut self.advice, advice) != self.advice
     }
 
     /// Records whether the node is short of memory, and returns whether that has changed.
@@ -29,19 +42,22 @@ impl Replicas {
             .known
             .iter()
             .filter(|(replica, _)| !wanted.replicas.contains_key(replica));
+        let leaving = leaving.filter(|(_, known)| !known.is_stopped());
         let leaving = leaving.filter_map(|(_, known)| Some(known.actual.seen.as_ref()?.memory));
         let requests = wanted.replicas.iter().map(|(replica, desired)| {
-            let has_container = self
-                .known
-                .get(replica)
-                .is_some_and(|known| known.actual.seen.is_some());
-            match desired.source.is_some() && !has_container {
+            let request = desired.spec.memory_request();
+            match self.known.get(replica) {
+                Some(known) if known.turn.is_displaced && known.actual.busy.is_none() => Memory::ZERO,
+                Some(known) if known.actual.seen.is_some() || known.history.wakes() => request,
+                // It is waiting for its turn, and may never get a sandbox of its own.
+                Some(known) if known.turn.queued_at.is_some() => Memory::ZERO,
                 // Its request covers the sandbox that it is about to take.
-                true => desired.spec.memory_request().saturating_sub(SANDBOX_MEMORY),
-                false => desired.spec.memory_request(),
+                _ if desired.source.is_some() => request.saturating_sub(SANDBOX_MEMORY),
+                _ => request,
             }
         });
-        let free = requests.chain(leaving).fold(self.room, Memory::saturating_sub);
+        let room = self.room.saturating_sub(self.advice.app_memory);
+        let free = requests.chain(leaving).fold(room, Memory::saturating_sub);
         let fitting = u8::try_from(free.bytes() / SANDBOX_MEMORY.bytes()).unwrap_or(u8::MAX);
         let mut left = if self.is_short_of_memory || wanted.generation == LAST_GENERATION {
             0
@@ -49,7 +65,17 @@ impl Replicas {
             fitting
         };
 
-        let mut policy = self.advice.clone();
+        let retired = self.known.iter().filter(|(_, known)| {
+            let is_drained = known.is_ending() && known.actual.in_flight == 0;
+            (is_drained || known.turn.is_displaced && known.actual.busy.is_some())
+                && wanted.generation != LAST_GENERATION
+        });
+        let mut policy = StartPolicy {
+            urgent: self.advice.urgent.clone(),
+            pools: self.advice.pools.clone(),
+            retired: retired.map(|(replica, _)| *replica).collect(),
+            has_jobs: self.advice.has_jobs,
+        };
         for pool in &mut policy.pools {
             pool.size = pool.size.min(left);
             left -= pool.size;

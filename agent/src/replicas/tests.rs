@@ -3,6 +3,7 @@
 mod admission;
 mod outages;
 mod probes;
+mod rotation;
 mod unloading;
 
 use super::*;

@@ -88,6 +88,10 @@ impl KeyValueRequests {
         &self.callers
     }
 
+    pub(crate) fn callers_mut(&mut self) -> &mut Callers {
+        &mut self.callers
+    }
+
     /// Handles a request from `client`.
     pub(crate) async fn answer(&self, request: Request<DrainedBody>, client: IpAddr) -> Response<Body> {
         let (parts, body) = request.into_parts();

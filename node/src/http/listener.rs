@@ -8,7 +8,7 @@ use std::{
     net::{IpAddr, SocketAddr},
     pin::pin,
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result};
@@ -84,6 +84,7 @@ struct Accepted {
     listener: Arc<Shared>,
     client: SocketAddr,
     place: Place,
+    at: Instant,
 }
 
 impl Shared {
@@ -112,6 +113,7 @@ impl Shared {
                         listener: Arc::clone(self),
                         client,
                         place,
+                        at: Instant::now(),
                     };
                     match self.router.listener_kind() {
                         ListenerKind::Encrypted => {
@@ -169,7 +171,11 @@ impl Accepted {
         if let Some(mut rest) = listener.router.gateway().serve(stream, &caller, &self).await {
             let serve = async move {
                 rest.get_mut().move_here();
-                serve_requests(rest, self.client, self.place, self.listener.router.clone()).await;
+                let router = self
+                    .listener
+                    .router
+                    .for_connection(rest.get_mut().socket(), self.at);
+                serve_requests(rest, self.client, self.place, router).await;
             };
             listener.serving.spawn_on(serve, &listener.others);
         }

@@ -158,6 +158,13 @@ impl RequestRouter {
                 .any(|base| below(path, base).is_some())
     }
 
+    /// Returns the router for a connection that was accepted `at` this time.
+    pub(crate) fn for_connection(&self, socket: &tokio::net::TcpStream, at: std::time::Instant) -> Self {
+        let mut router = self.clone();
+        router.kv.callers_mut().set_connection(socket, at);
+        router
+    }
+
     /// Handles a request from `client`, which is for `app` if that is set. Unless it is streamed, `in_progress` is dropped
     /// once the request has been read.
     pub(crate) async fn answer(

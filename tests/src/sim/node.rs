@@ -228,7 +228,11 @@ impl Node {
             *most = totals.total().max(*most);
         }
         agent.told = orders.totals;
-        agent.replicas.advise(orders.urgent, orders.pools);
+        agent.replicas.advise(agent::replicas::Advice {
+            urgent: orders.urgent,
+            pools: orders.pools,
+            ..Default::default()
+        });
         let name = &self.facts.name;
         if let Some(routes) = orders.routes {
             if agent.routed && routes.revision < agent.routes.revision {

@@ -7,6 +7,7 @@ use std::{
     collections::{BTreeMap, HashMap},
     net::IpAddr,
     sync::Mutex,
+    time::Instant,
 };
 
 use api::{FunctionName, ReplicaId};
@@ -25,8 +26,17 @@ pub(super) struct Callers {
 struct Known {
     /// The function and the id of each container.
     containers: HashMap<IpAddr, (FunctionName, String)>,
+    /// The recycled sandboxes. They take precedence, because a listing may still show an earlier occupant.
+    recycled: HashMap<IpAddr, Recycled>,
     /// Whether any control groups were found. Rootless Docker puts them elsewhere.
     finds_groups: bool,
+}
+
+#[derive(Debug)]
+struct Recycled {
+    container: String,
+    occupant: Option<FunctionName>,
+    since: Instant,
 }
 
 impl Callers {
@@ -50,6 +60,9 @@ impl Callers {
         let has_group = |(_, id): &(_, String)| usage::has_group(&self.cgroups, id);
         let mut known = self.known.lock().expect("the lock is not poisoned");
         known.finds_groups |= containers.values().any(has_group);
+        known.recycled.retain(|address, recycled| {
+            containers.contains_key(address) || usage::has_group(&self.cgroups, &recycled.container)
+        });
         // A sandbox may have been assigned since the listing began.
         let assigned = known
             .containers
@@ -65,9 +78,34 @@ impl Callers {
         known.containers.insert(address, (function, id));
     }
 
+    /// Sets the function in a recycled sandbox, or `None` while it is vacant.
+    pub(super) fn set_occupant(&self, address: IpAddr, occupant: Option<FunctionName>, container: String) {
+        let mut known = self.known.lock().expect("the lock is not poisoned");
+        let since = Instant::now();
+        known.recycled.insert(
+            address,
+            Recycled {
+                container,
+                occupant,
+                since,
+            },
+        );
+    }
+
+    /// Returns when the occupant of a sandbox with this address last changed.
+    pub(super) fn reused_at(&self, address: IpAddr) -> Option<Instant> {
+        let known = self.known.lock().expect("the lock is not poisoned");
+        Some(known.recycled.get(&address)?.since)
+    }
+
     /// The function whose container has this address.
     pub(super) fn at(&self, address: IpAddr) -> Option<FunctionName> {
         let known = self.known.lock().expect("the lock is not poisoned");
+        if let Some(recycled) = known.recycled.get(&address)
+            && usage::has_group(&self.cgroups, &recycled.container)
+        {
+            return recycled.occupant.clone();
+        }
         let (function, id) = known.containers.get(&address)?;
         let is_there = !known.finds_groups || usage::has_group(&self.cgroups, id);
         is_there.then(|| function.clone())
@@ -121,6 +159,18 @@ mod tests {
             None,
             "Docker still lists the container briefly"
         );
+    }
+
+    #[test]
+    fn an_outdated_listing_does_not_restore_an_earlier_occupant() {
+        let cgroups = tempfile::tempdir().unwrap();
+        fs::create_dir_all(cgroups.path().join("docker/id-1")).unwrap();
+        let callers = Callers::new(Cgroups::new(cgroups.path()));
+        for occupant in [None, "b".parse().ok()] {
+            callers.set_occupant(ADDRESS.into(), occupant.clone(), "id-1".into());
+            callers.renew(&[running(1, "a")].into());
+            assert_eq!(callers.at(ADDRESS.into()), occupant);
+        }
     }
 
     #[test]

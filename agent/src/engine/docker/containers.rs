@@ -16,9 +16,13 @@ use super::{
     DockerEngine, FUNCTION_PORT, Open,
     client::{ignore_statuses, status},
     labels::{self, Labels},
-    network, sleep,
+    network, sandboxes, sleep,
 };
 use crate::engine::{EngineError, Seen, State};
+
+pub(super) fn label<'a>(container: &'a ContainerSummary, name: &str) -> Option<&'a String> {
+    container.labels.as_ref()?.get(name)
+}
 
 impl DockerEngine {
     /// Lists this node's containers, running or not, optionally only those of `replica`.
@@ -40,23 +44,51 @@ impl DockerEngine {
             .all(true)
             .filters(&filters)
             .build();
+        let version = self.listing.version();
         let mut containers = docker.list_containers(Some(options)).await.map_err(|error| {
             self.failed(
                 message!("engine.list-containers", "failed to list the containers"),
                 error,
             )
         })?;
+        self.freezer.forget();
+        if replica.is_none() {
+            self.listing.set(version, &containers);
+        }
         self.sandboxes.add_labels(&mut containers);
         if let Some(replica) = replica.map(|replica| replica.to_string()) {
-            containers.retain(|container| {
-                container
-                    .labels
-                    .as_ref()
-                    .and_then(|labels| labels.get(labels::REPLICA))
-                    == Some(&replica)
-            });
+            containers.retain(|container| label(container, labels::REPLICA) == Some(&replica));
         }
         Ok(containers)
+    }
+
+    /// Lists this node's containers, without asking Docker if nothing is known to have changed.
+    pub(super) async fn recent_containers(
+        &self,
+        docker: &Docker,
+    ) -> Result<Vec<ContainerSummary>, EngineError> {
+        let Some(listed) = self.listing.get() else {
+            return self.containers(docker, None).await;
+        };
+        let mut containers = listed.to_vec();
+        self.sandboxes.add_labels(&mut containers);
+        Ok(containers)
+    }
+
+    /// Lists the containers of `replica`, without asking Docker if it is known to have none.
+    pub(super) async fn containers_of(
+        &self,
+        docker: &Docker,
+        replica: ReplicaId,
+    ) -> Result<Vec<ContainerSummary>, EngineError> {
+        let name = replica.to_string();
+        let is_other = |container: &ContainerSummary| label(container, labels::REPLICA) != Some(&name);
+        if !self.sandboxes.is_assigned(replica)
+            && self.listing.get().is_some_and(|all| all.iter().all(is_other))
+        {
+            return Ok(Vec::new());
+        }
+        self.containers(docker, Some(replica)).await
     }
 
     /// Removes containers that carry this node's label but are not replicas of this bramble. They remain after a node
@@ -82,6 +114,7 @@ impl DockerEngine {
     }
 
     pub(super) async fn remove(&self, docker: &Docker, id: &str) -> Result<(), EngineError> {
+        let _change = self.listing.change();
         self.log_shares.detach(id);
         // With cgroup v1, a frozen process cannot even be killed.
         _ = self.freezer.set(id, false).await;
@@ -108,7 +141,10 @@ impl DockerEngine {
             .lock()
             .expect("the lock is not poisoned")
             .remove(&replica);
-        for container in self.containers(&open.docker, Some(replica)).await? {
+        if self.recycle(open, replica).await? {
+            return Ok(());
+        }
+        for container in self.containers_of(&open.docker, replica).await? {
             self.end(open, &container, grace).await?;
             self.remove(&open.docker, container.id.as_deref().unwrap_or_default())
                 .await?;
@@ -124,6 +160,7 @@ impl DockerEngine {
         grace: Duration,
     ) -> Result<(), EngineError> {
         let id = container.id.as_deref().unwrap_or_default();
+        let _change = self.listing.change();
         // A frozen process does not receive signals.
         _ = self.resume(open, container).await;
         if matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED)) {
@@ -156,8 +193,9 @@ impl DockerEngine {
         };
         let id = container.id.clone().unwrap_or_default();
         let address = self.address(container, &labels.egress);
+        let tag = label(container, labels::TAG).map(String::as_str);
         let state = match (container.state, address) {
-            (Some(Shown::RUNNING | Shown::STOPPING), Some(address)) if !self.freezer.is_frozen(&id) => {
+            (Some(Shown::RUNNING | Shown::STOPPING), Some(address)) if !self.freezer.was_frozen(&id) => {
                 State::Running { address }
             }
             (Some(Shown::RUNNING | Shown::STOPPING | Shown::PAUSED), Some(address)) => {
@@ -165,7 +203,7 @@ impl DockerEngine {
             }
             (Some(Shown::EXITED), _) if sleep::is_unloaded(container) => State::Unloaded,
             (Some(Shown::EXITED | Shown::DEAD), _) => {
-                let ending = self.endings.of(&open.docker, &id).await;
+                let ending = self.endings.of(&open.docker, &id, tag).await;
                 if ending.as_ref().err().and_then(status) == Some(404) {
                     // It has been removed since it was listed.
                     return Ok(None);
@@ -192,7 +230,7 @@ impl DockerEngine {
             grace: labels.grace,
             memory: labels.memory,
             egress: labels.egress,
-            run: id,
+            run: sandboxes::run(&id, tag),
             state,
         };
         Ok(Some((labels.replica, seen)))

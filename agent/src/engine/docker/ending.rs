@@ -7,11 +7,12 @@ use bollard::{
     Docker,
     errors::Error,
     models::{ContainerSummary, ContainerSummaryStateEnum as Shown},
-    query_parameters::{InspectContainerOptions, LogsOptionsBuilder},
+    query_parameters::InspectContainerOptions,
 };
 use futures_util::StreamExt;
 
-use crate::engine::{Ending, last_output};
+use super::logs;
+use crate::engine::{Ending, LogsWanted, last_output};
 
 /// The cached exit details of existing containers.
 #[derive(Debug, Default)]
@@ -33,7 +34,7 @@ impl Endings {
     }
 
     /// Returns how the container exited.
-    pub(super) async fn of(&self, docker: &Docker, id: &str) -> Result<Ending, Error> {
+    pub(super) async fn of(&self, docker: &Docker, id: &str, tag: Option<&str>) -> Result<Ending, Error> {
         if let Some(known) = self.0.lock().expect("the lock is not poisoned").get(id) {
             return Ok(known.clone());
         }
@@ -43,7 +44,7 @@ impl Endings {
         let state = found.state.unwrap_or_default();
         let limit = found.host_config.and_then(|host| host.memory).unwrap_or(0);
         let limit = u64::try_from(limit).ok().filter(|bytes| *bytes > 0);
-        let last_output = read_last_output(docker, id).await;
+        let last_output = read_last_output(docker, id, tag).await;
         let ending = Ending {
             code: state
                 .exit_code
@@ -70,18 +71,16 @@ fn function_was_killed(last_output: &str) -> bool {
 }
 
 /// Returns the container's last output, or an empty string if a custom log driver makes it unreadable.
-async fn read_last_output(docker: &Docker, id: &str) -> String {
-    let options = LogsOptionsBuilder::default()
-        .stdout(true)
-        .stderr(true)
-        .tail("5")
-        .build();
-    let mut logs = std::pin::pin!(docker.logs(id, Some(options)));
-    let mut output = Vec::new();
-    while let Some(Ok(piece)) = logs.next().await {
-        output.extend_from_slice(&piece.into_bytes());
-    }
-    last_output::of(&output)
+async fn read_last_output(docker: &Docker, id: &str, tag: Option<&str>) -> String {
+    let wanted = LogsWanted {
+        tail: Some(5),
+        ..LogsWanted::default()
+    };
+    let lines: Vec<_> = logs::of(docker, id, tag, wanted)
+        .map(|line| line.text)
+        .collect()
+        .await;
+    last_output::of(lines.join("\n").as_bytes())
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use bollard::{Docker, query_parameters::EventsOptionsBuilder};
 use futures_util::{Stream, StreamExt};
 use tokio::{sync::Notify, task::JoinHandle, time::timeout};
 
-use super::{client::status, labels};
+use super::{client::status, labels, listing::Listing};
 
 /// The delays after the last event at which the containers are listed again. Docker reports an exit before it has
 /// released the container's network, so an immediate listing still shows the container as running.
@@ -33,6 +33,7 @@ impl Listener {
     pub(super) fn new(
         docker: Docker,
         node: NodeId,
+        listing: Listing,
         changed: Arc<Notify>,
         images_changed: Arc<Notify>,
     ) -> Self {
@@ -72,7 +73,7 @@ impl Listener {
                 is_refused = event.as_ref().err().and_then(status).is_some();
                 std::future::ready(event.is_ok())
             });
-            wake(std::pin::pin!(events), &changed).await;
+            wake(std::pin::pin!(events), &listing, &changed).await;
             ended.store(!is_refused, Ordering::Relaxed);
             changed.notify_one();
         });
@@ -88,13 +89,14 @@ impl Listener {
 }
 
 /// Notifies `changed` on each event, after the [`RECHECK_DELAYS`] of the last one, and when `events` closes.
-async fn wake(mut events: impl Stream + Unpin, changed: &Notify) {
+async fn wake(mut events: impl Stream + Unpin, listing: &Listing, changed: &Notify) {
     let mut later = [].iter();
     loop {
         let next = match later.next() {
             Some(pause) => timeout(*pause, events.next()).await,
             None => Ok(events.next().await),
         };
+        listing.invalidate();
         changed.notify_one();
         match next {
             Ok(Some(_)) => later = RECHECK_DELAYS.iter(),
@@ -121,7 +123,8 @@ mod tests {
         let began = tokio::time::Instant::now();
         let mut woken = Vec::new();
         let events = std::pin::pin!(events.chain(stream::pending()));
-        let mut waker = std::pin::pin!(wake(events, &changed));
+        let listing = Listing::default();
+        let mut waker = std::pin::pin!(wake(events, &listing, &changed));
         while began.elapsed() < Duration::from_secs(120) {
             tokio::select! {
                 biased;
@@ -153,7 +156,13 @@ mod tests {
             }
         });
         let docker = Docker::connect_with_http(&place, 120, bollard::API_DEFAULT_VERSION).unwrap();
-        let mut listener = Listener::new(docker, NodeId::from_number(1), Arc::default(), Arc::default());
+        let mut listener = Listener::new(
+            docker,
+            NodeId::from_number(1),
+            Listing::default(),
+            Arc::default(),
+            Arc::default(),
+        );
         (&mut listener.tasks[0]).await.unwrap();
         listener.has_ended()
     }

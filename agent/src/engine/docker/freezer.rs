@@ -3,7 +3,12 @@
 //! `docker pause` and `docker unpause` write the same files, but start a process to do so, which would delay calls.
 //! Docker still reports a container that is frozen this way as running.
 
-use std::{fs, io, path::PathBuf};
+use std::{
+    collections::HashMap,
+    fs, io,
+    path::PathBuf,
+    sync::{Mutex, MutexGuard},
+};
 
 use tokio::task::spawn_blocking;
 
@@ -14,18 +19,46 @@ type StateValues = [&'static str; 2];
 
 /// Freezes the containers whose control groups are in this location.
 #[derive(Debug)]
-pub(super) struct Freezer(Cgroups);
+pub(super) struct Freezer {
+    cgroups: Cgroups,
+    /// Whether each container was frozen when it was last checked.
+    known: Mutex<HashMap<String, bool>>,
+}
 
 impl Freezer {
     pub(super) fn new(cgroups: Cgroups) -> Self {
-        Self(cgroups)
+        Self {
+            cgroups,
+            known: Mutex::default(),
+        }
+    }
+
+    fn known(&self) -> MutexGuard<'_, HashMap<String, bool>> {
+        self.known.lock().expect("the lock is not poisoned")
+    }
+
+    /// Like [`Self::is_frozen`], but notices other programs' changes only after [`Self::forget`].
+    pub(super) fn was_frozen(&self, id: &str) -> bool {
+        *self
+            .known()
+            .entry(id.to_owned())
+            .or_insert_with(|| self.is_frozen(id))
+    }
+
+    pub(super) fn forget(&self) {
+        self.known().clear();
     }
 
     /// Returns the file that freezes the container `id`.
     fn file(&self, id: &str) -> Option<(PathBuf, StateValues)> {
-        let mut files = self.0.names(id).flat_map(|group| {
-            let file = self.0.root.join(&group).join("cgroup.freeze");
-            let in_version_1 = self.0.root.join("freezer").join(group).join("freezer.state");
+        let mut files = self.cgroups.names(id).flat_map(|group| {
+            let file = self.cgroups.root.join(&group).join("cgroup.freeze");
+            let in_version_1 = self
+                .cgroups
+                .root
+                .join("freezer")
+                .join(group)
+                .join("freezer.state");
             [(file, ["0", "1"]), (in_version_1, ["THAWED", "FROZEN"])]
         });
         files.find(|(file, _)| file.exists())
@@ -46,7 +79,9 @@ impl Freezer {
     pub(super) async fn set(&self, id: &str, freeze: bool) -> io::Result<()> {
         let (file, states) = self.file(id).ok_or(io::ErrorKind::NotFound)?;
         // The kernel changes one control group at a time, and may be starting a container.
-        spawn_blocking(move || fs::write(file, states[usize::from(freeze)])).await?
+        let written = spawn_blocking(move || fs::write(file, states[usize::from(freeze)])).await;
+        self.known().remove(id);
+        written?
     }
 }
 

@@ -36,6 +36,11 @@ pub const SANDBOX: &str = "bramble.sandbox";
 /// The sandbox's kind, as JSON.
 pub const SANDBOX_KIND: &str = "bramble.sandbox-kind";
 
+/// The random prefix of a replica's log lines in a recycled sandbox.
+pub const TAG: &str = "bramble.tag";
+/// The CPU time that earlier occupants of a replica's sandbox have used, in microseconds.
+pub const EARLIER_CPU_TIME: &str = "bramble.earlier-cpu-time";
+
 /// The node that an app's container or network belongs to.
 pub const APP_NODE: &str = "bramble.app-node";
 /// The app.

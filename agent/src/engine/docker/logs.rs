@@ -5,8 +5,13 @@ use futures_util::{StreamExt, stream::BoxStream};
 
 use crate::engine::{LogsWanted, Written};
 
-/// The lines of container `id`.
-pub(super) fn of(docker: &Docker, id: &str, wanted: LogsWanted) -> BoxStream<'static, Written> {
+/// Returns the lines of container `id`. If its replica has a `tag`, lines without it belong to other functions.
+pub(super) fn of(
+    docker: &Docker,
+    id: &str,
+    tag: Option<&str>,
+    wanted: LogsWanted,
+) -> BoxStream<'static, Written> {
     let since = wanted.since.map_or(0, |since| since.millis() / 1000);
     let options = LogsOptionsBuilder::default()
         .stdout(true)
@@ -23,8 +28,15 @@ pub(super) fn of(docker: &Docker, id: &str, wanted: LogsWanted) -> BoxStream<'st
     let lines = docker.logs(id, Some(options));
     // An error means that the container or Docker is gone, and ends the stream. A follower lists the replicas again.
     let lines = lines.take_while(|line| std::future::ready(line.is_ok()));
+    let tag = tag.map(|tag| format!("{tag} ")).unwrap_or_default();
+    let own = move |line: LogOutput| {
+        let mut line = read(&line);
+        // An earlier occupant may have left an unfinished line.
+        line.text.drain(..line.text.find(&tag)? + tag.len());
+        Some(line)
+    };
     lines
-        .filter_map(|line| std::future::ready(line.ok().map(|line| read(&line))))
+        .filter_map(move |line| std::future::ready(line.ok().and_then(&own)))
         .boxed()
 }
 

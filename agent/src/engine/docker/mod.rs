@@ -6,7 +6,7 @@
 //! | Modules | Purpose |
 //! | --- | --- |
 //! | `client`, `events` | connection, error messages and change notifications |
-//! | `start`, `containers` | starting, listing, stopping and removing containers |
+//! | `start`, `containers`, `listing` | starting, listing, stopping and removing containers |
 //! | `sandboxes`, `turns` | pre-started containers, and the order of starts |
 //! | `create`, `labels`, `devices` | container configuration |
 //! | `images` | finding, pulling, copying and building images |
@@ -31,6 +31,7 @@ mod freezer;
 mod host;
 mod images;
 pub mod labels;
+mod listing;
 mod log_shares;
 mod logs;
 mod network;
@@ -48,6 +49,7 @@ use std::{
     net::IpAddr,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
+    time::Instant,
 };
 
 use api::{
@@ -64,7 +66,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     CallerIdentity, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, StartPolicy,
-    Step, Written,
+    Step, Supply, Written,
     cpu_group::{CGROUPS, CpuGroup},
     platforms::node_platforms,
 };
@@ -79,6 +81,7 @@ pub use host::{DockerHost, LeftoversError, remove_leftovers};
 use images::Images;
 pub(crate) use images::build::DockerImageBuilder;
 pub use images::image_store::DockerImageStore;
+use listing::Listing;
 use log_shares::LogShares;
 use network::{ClosedInterfaces, Networks};
 use sandboxes::Sandboxes;
@@ -126,6 +129,7 @@ pub struct DockerEngine {
     config: DockerConfig,
     open: Mutex<Option<Open>>,
     images: Images,
+    listing: Listing,
     endings: Endings,
     turns: Turns,
     sandboxes: Sandboxes,
@@ -173,6 +177,7 @@ impl DockerEngine {
             closed,
             config,
             open: Mutex::default(),
+            listing: Listing::default(),
             endings: Endings::default(),
             turns: Turns::new(),
             freezer: Freezer::new(cgroups.clone()),
@@ -263,6 +268,7 @@ impl Engine for DockerEngine {
         let events = events::Listener::new(
             docker.clone(),
             self.config.node,
+            self.listing.clone(),
             self.changed.clone(),
             self.images_changed.clone(),
         );
@@ -284,7 +290,11 @@ impl Engine for DockerEngine {
     async fn list(&self) -> Result<BTreeMap<ReplicaId, Seen>, EngineError> {
         let open = self.opened()?;
         let mut list = BTreeMap::new();
-        let containers = self.containers(&open.docker, None).await?;
+        let containers = if self.sandboxes.has_just_changed() {
+            self.recent_containers(&open.docker).await?
+        } else {
+            self.containers(&open.docker, None).await?
+        };
         if open.events.has_ended() {
             let closed = std::io::Error::other("Docker restarted");
             return Err(self.failed(
@@ -319,8 +329,20 @@ impl Engine for DockerEngine {
     }
 
     fn set_start_policy(&self, policy: StartPolicy) {
-        self.turns.set_urgent(policy.urgent);
-        self.sandboxes.set_pools(policy.pools);
+        self.turns.set_urgent(policy.urgent.clone());
+        self.sandboxes.set_policy(policy);
+    }
+
+    fn supply(&self, desired: &DesiredReplica) -> Supply {
+        self.sandboxes.supply(desired)
+    }
+
+    fn can_recycle(&self, run: &str) -> bool {
+        self.sandboxes.is_recyclable(run) && usage::tasks(&self.cgroups, run).is_some()
+    }
+
+    fn address_reused_at(&self, address: IpAddr) -> Option<Instant> {
+        self.callers.reused_at(address)
     }
 
     async fn keep_sandboxes(&self, stop: CancellationToken) {
@@ -333,7 +355,9 @@ impl Engine for DockerEngine {
         desired: &DesiredReplica,
     ) -> Result<bool, EngineError> {
         let open = self.opened()?;
-        match self.containers(&open.docker, Some(replica)).await?.first() {
+        let name = replica.to_string();
+        let is_own = |container: &&_| containers::label(container, labels::REPLICA) == Some(&name);
+        match self.recent_containers(&open.docker).await?.iter().find(is_own) {
             Some(container) => self.prepare_replacement(&open, container, desired).await,
             None => Ok(false),
         }
@@ -359,8 +383,13 @@ impl Engine for DockerEngine {
         let notice = containers
             .first()
             .and_then(|container| self.log_shares.notice(container));
-        let ids = containers.into_iter().filter_map(|container| container.id);
-        let lines: Vec<_> = ids.map(|id| logs::of(&open.docker, &id, wanted)).collect();
+        let read = |container| {
+            let tag = containers::label(container, labels::TAG).map(String::as_str);
+            let lines = logs::of(&open.docker, container.id.as_ref()?, tag, wanted);
+            let vacated = self.sandboxes.vacated(container)?;
+            Some(lines.take_until(vacated.cancelled_owned()).boxed())
+        };
+        let lines: Vec<_> = containers.iter().filter_map(read).collect();
         Ok(stream::iter(notice).chain(stream::select_all(lines)).boxed())
     }
 
@@ -405,7 +434,13 @@ impl Engine for DockerEngine {
     }
 
     fn measure(&self, runs: &BTreeMap<ReplicaId, String>) -> BTreeMap<ReplicaId, Measured> {
-        let measured = |(replica, id): (&ReplicaId, &String)| Some((*replica, usage::of(&self.cgroups, id)?));
+        let measured = |(replica, run): (&ReplicaId, &String)| {
+            let mut measured = usage::of(&self.cgroups, run)?;
+            measured.cpu_time = measured
+                .cpu_time
+                .saturating_sub(self.sandboxes.earlier_cpu_time(run)?);
+            Some((*replica, measured))
+        };
         runs.iter().filter_map(measured).collect()
     }
 }

@@ -31,6 +31,7 @@ impl DockerEngine {
             if container.state == Some(Shown::RUNNING) {
                 let id = container.id.unwrap_or_default();
                 if self.freezer.set(&id, true).await.is_err() {
+                    let _change = self.listing.change();
                     let paused = open.docker.pause_container(&id).await;
                     paused.map_err(|error| {
                         self.failed(
@@ -63,12 +64,13 @@ impl DockerEngine {
             return Ok(());
         }
         let open = open?;
+        let _change = known.is_some().then(|| self.listing.change());
         if let Some(id) = &known
             && open.docker.unpause_container(id).await.is_ok()
         {
             return Ok(());
         }
-        for container in self.containers(&open.docker, Some(replica)).await? {
+        for container in self.containers_of(&open.docker, replica).await? {
             self.resume(&open, &container).await?;
         }
         Ok(())
@@ -79,6 +81,7 @@ impl DockerEngine {
         let id = container.id.as_deref().unwrap_or_default();
         let what = message!("engine.resume-container", "failed to resume the container");
         if container.state == Some(Shown::PAUSED) {
+            let _change = self.listing.change();
             // If only the control group were thawed, Docker would still consider the container paused.
             let resumed = open.docker.unpause_container(id).await;
             resumed.map_err(|error| self.failed(what, error))
@@ -95,6 +98,7 @@ impl DockerEngine {
 
     /// Stops a replica's container without removing it.
     pub(super) async fn unload(&self, open: &Open, replica: ReplicaId) -> Result<(), EngineError> {
+        self.sandboxes.forbid_recycling(replica);
         self.frozen
             .lock()
             .expect("the lock is not poisoned")
@@ -142,6 +146,7 @@ impl DockerEngine {
         container: &ContainerSummary,
         is_unloaded: bool,
     ) -> Result<(), EngineError> {
+        let _change = self.listing.change();
         let present = name(container);
         let usual = present.strip_suffix(ASLEEP).unwrap_or(present);
         let new = format!("{usual}{}", if is_unloaded { ASLEEP } else { "" });

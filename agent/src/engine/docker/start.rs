@@ -32,12 +32,12 @@ impl DockerEngine {
         generation: Generation,
         progress: &Progress,
     ) -> Result<(), EngineError> {
-        for container in self.containers(&open.docker, Some(replica)).await? {
+        for container in self.containers_of(&open.docker, replica).await? {
             let seen = self.seen(open, &container).await?;
             let is_there = match seen.filter(|(_, seen)| seen.is(desired)) {
                 Some((_, seen)) => match seen.state {
                     State::Running { .. } => true,
-                    // A sandbox runs only once, and a new one is quicker than a restart.
+                    // Another sandbox is quicker than a restart.
                     State::Unloaded
                         if sandboxes::key(&container).is_some() || self.sandboxes.has_one_for(desired) =>
                     {
@@ -79,7 +79,9 @@ impl DockerEngine {
         progress(Message::default());
         let _turn = self.turns.take(replica).await;
         // It may have become urgent while it was queued.
-        if self.start_in_sandbox(open, &labels, desired).await? {
+        if self.start_in_sandbox(open, &labels, desired).await?
+            || self.start_in_new_sandbox(open, &labels, desired).await?
+        {
             return Ok(());
         }
         // Recreates the network if it was removed.
@@ -148,6 +150,7 @@ impl DockerEngine {
         body: ContainerCreateBody,
         desired: Option<&DesiredReplica>,
     ) -> Result<(), EngineError> {
+        let _change = self.listing.change();
         let image = body.image.clone().unwrap_or_default();
         let options = CreateContainerOptionsBuilder::default().name(name).build();
         let shown = desired.map_or(&image, |desired| &desired.spec.image);

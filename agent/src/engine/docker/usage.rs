@@ -30,8 +30,9 @@ impl Cgroups {
         }
     }
 
-    /// Returns the possible names of the container's control group, with and without systemd.
+    /// Returns the possible names of the container's control group, with and without systemd. `id` may be a run.
     pub(super) fn names(&self, id: &str) -> impl Iterator<Item = String> {
+        let id = id.split(' ').next().unwrap_or(id);
         let shared = self.parent.as_deref().map(|parent| (parent, parent));
         let parents = shared.into_iter().chain([("system.slice", "docker")]);
         parents
@@ -45,6 +46,16 @@ pub(super) fn has_group(cgroups: &Cgroups, id: &str) -> bool {
     cgroups
         .names(id)
         .any(|group| trees.iter().any(|tree| tree.join(&group).exists()))
+}
+
+/// Returns the number of processes and threads in the container `id`.
+pub(super) fn tasks(cgroups: &Cgroups, id: &str) -> Option<u64> {
+    let trees = [cgroups.root.clone(), cgroups.root.join("pids")];
+    cgroups.names(id).find_map(|group| {
+        trees
+            .iter()
+            .find_map(|tree| number(&tree.join(&group).join("pids.current")))
+    })
 }
 
 /// Returns the usage of container `id`, or `None` if its control group is not found in `cgroups`.

@@ -96,7 +96,10 @@ fn sandboxes_give_way_to_replicas_and_to_a_shortage() {
         kind: SandboxKind::for_lessons(),
         size,
     });
-    world.replicas.advise(BTreeSet::new(), pools.into());
+    world.replicas.advise(Advice {
+        pools: pools.into(),
+        ..Advice::default()
+    });
     let sizes = |world: &World| -> Vec<u8> {
         world
             .replicas

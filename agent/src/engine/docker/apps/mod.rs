@@ -366,7 +366,7 @@ impl DockerEngine {
         id: &str,
         wanted: LogsWanted,
     ) -> Result<BoxStream<'static, Written>, EngineError> {
-        Ok(logs::of(&self.opened()?.docker, id, wanted))
+        Ok(logs::of(&self.opened()?.docker, id, None, wanted))
     }
 
     /// Ensures that functions' connections to the virtual addresses of apps reach this node.

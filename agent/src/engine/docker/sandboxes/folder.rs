@@ -4,27 +4,33 @@
 //! <home>/<key>/source/, secrets/      mounted; hard links to the function's files
 //!              source.origin, …       symbolic links to the directories that they mirror
 //!              control/start          mounted; the pipe on which the watchdog waits
+//!              control/stop           mounted; the pipe that ends the function
+//!              control/vacant         mounted; the pipe that the watchdog holds open while it waits
+//!              control/tag            mounted; the prefix for log lines, from the second function on
 //!              control/environment    mounted; the function's variables
 //!              labels                 the replica's labels, which Docker cannot add to an existing container
+//!              used                   exists once the sandbox has had a function
 //! ```
 
 use std::{
     collections::HashMap,
     fs::{self, File, Permissions},
-    io::{self, Write as _},
+    io,
     os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, symlink},
     path::{Path, PathBuf},
 };
 
-use api::text::replace;
 use rustix::fs::{CWD, Mode, OFlags};
 
-use crate::engine::open_folder;
+use crate::engine::{docker::labels::TAG, open_folder, publish_file};
 
 pub(super) const SOURCE: &str = "source";
 pub(super) const SECRETS: &str = "secrets";
 pub(super) const CONTROL: &str = "control";
-const PIPE: &str = "control/start";
+pub(super) const START: &str = "control/start";
+pub(super) const STOP: &str = "control/stop";
+pub(super) const VACANT: &str = "control/vacant";
+const ENVIRONMENT: &str = "control/environment";
 
 /// Everything that turns a sandbox into a replica.
 pub(super) struct Assignment {
@@ -41,31 +47,65 @@ pub(super) fn create(folder: &Path) -> io::Result<()> {
     for part in [SOURCE, SECRETS, CONTROL] {
         open_folder(&folder.join(part))?;
     }
-    rustix::fs::mkfifoat(CWD, folder.join(PIPE), Mode::empty())?;
-    fs::set_permissions(folder.join(PIPE), Permissions::from_mode(0o644))
+    for pipe in [START, STOP, VACANT].map(|pipe| folder.join(pipe)) {
+        rustix::fs::mkfifoat(CWD, &pipe, Mode::empty())?;
+        fs::set_permissions(pipe, Permissions::from_mode(0o644))?;
+    }
+    Ok(())
 }
 
-/// Opens the sandbox's pipe. Closing it, even in a crash, ends the watchdog's wait, so no sandbox can be used twice.
+/// Opens one of the sandbox's pipes. Closing it, even in a crash, ends the watchdog's wait.
 ///
 /// # Errors
-/// Fails unless the watchdog is waiting.
-pub(super) fn open_pipe(folder: &Path) -> io::Result<File> {
+/// Fails unless a process is waiting on it.
+pub(super) fn open_pipe(folder: &Path, pipe: &str) -> io::Result<File> {
     let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    Ok(rustix::fs::open(folder.join(PIPE), flags, Mode::empty())?.into())
+    Ok(rustix::fs::open(folder.join(pipe), flags, Mode::empty())?.into())
+}
+
+/// Whether the folder exists, and its sandbox has never had a function.
+pub(super) fn is_unused(folder: &Path) -> bool {
+    folder.exists() && !folder.join("used").exists()
 }
 
 /// Writes `assignment` to the sandbox `key`. The environment comes last, because the watchdog exits if it is missing.
 pub(super) fn assign(home: &Path, key: &str, assignment: &Assignment) -> io::Result<()> {
     let (_lock, folder) = (lock(home)?, home.join(key));
+    File::create(folder.join("used"))?;
     fs::write(folder.join("labels"), serde_json::to_vec(&assignment.labels)?)?;
     for (part, origin) in &assignment.origins {
         symlink(origin, folder.join(part).with_extension("origin"))?;
         mirror(origin, &folder.join(part), &folder)?;
     }
-    replace(&folder.join(CONTROL).join("environment"), 0o444, |file| {
-        file.write_all(assignment.environment.join("\0").as_bytes())?;
-        file.set_permissions(Permissions::from_mode(0o444))
-    })
+    if let Some(tag) = assignment.labels.get(TAG) {
+        publish_file(&folder.join("control/tag"), format!("{tag} ").as_bytes())?;
+    }
+    publish_file(
+        &folder.join(ENVIRONMENT),
+        assignment.environment.join("\0").as_bytes(),
+    )
+}
+
+/// Tells the watchdog to end the function, and undoes [`assign`]. After a crash, the next agent removes the sandbox.
+pub(super) fn recall(home: &Path, key: &str) -> io::Result<()> {
+    let (_lock, folder) = (lock(home)?, home.join(key));
+    fs::remove_file(folder.join("labels"))?;
+    drop(open_pipe(&folder, STOP)?);
+    fs::remove_file(folder.join(ENVIRONMENT))?;
+    _ = fs::remove_file(folder.join("control/tag"));
+    for part in [SOURCE, SECRETS].map(|part| folder.join(part)) {
+        if part.with_extension("origin").is_symlink() {
+            fs::remove_file(part.with_extension("origin"))?;
+        }
+        for entry in fs::read_dir(part)? {
+            remove(&entry?.path())?;
+        }
+    }
+    Ok(())
+}
+
+fn remove(path: &Path) -> io::Result<()> {
+    fs::remove_file(path).or_else(|_| fs::remove_dir_all(path))
 }
 
 /// Returns the labels of all assigned sandboxes, by key.
@@ -77,8 +117,8 @@ pub(super) fn assigned(home: &Path) -> impl Iterator<Item = (String, HashMap<Str
 }
 
 /// Removes the folders of sandboxes that no longer exist.
-pub(super) fn retain(home: &Path, exists: impl Fn(&String) -> bool) -> io::Result<()> {
-    for key in keys(home).iter().filter(|key| !exists(key)) {
+pub(super) fn remove_all(home: &Path, keys: &[String]) -> io::Result<()> {
+    for key in keys {
         let _lock = lock(home)?;
         fs::remove_dir_all(home.join(key))?;
     }
@@ -103,7 +143,7 @@ pub(crate) fn write_through(
     Ok(())
 }
 
-fn keys(home: &Path) -> Vec<String> {
+pub(super) fn keys(home: &Path) -> Vec<String> {
     let entries = fs::read_dir(home).into_iter().flatten().flatten();
     entries
         .filter_map(|entry| entry.file_name().into_string().ok())
@@ -142,7 +182,7 @@ fn mirror(from: &Path, to: &Path, scratch: &Path) -> io::Result<()> {
     for entry in fs::read_dir(to)? {
         let entry = entry?;
         if !from.join(entry.file_name()).exists() {
-            fs::remove_file(entry.path()).or_else(|_| fs::remove_dir_all(entry.path()))?;
+            remove(&entry.path())?;
         }
     }
     Ok(())
@@ -177,6 +217,9 @@ mod tests {
         write_through(&home, &dice, || save("2")).unwrap();
         assert_eq!(files.map(read), ["2", "", "2"]);
         assert!(keys(&home.join("unused/source")).is_empty() && keys(&home.join("used/secrets")).is_empty());
-        assert!(open_pipe(&home.join("unused")).is_err(), "no watchdog is waiting");
+        assert!(
+            open_pipe(&home.join("unused"), START).is_err(),
+            "no watchdog is waiting"
+        );
     }
 }

@@ -1,17 +1,20 @@
 //! Starts source code functions in containers that are already running (docs/internals/decisions/0041-sandboxes.md).
 //!
-//! This module assigns sandboxes to replicas, `pool` creates and removes unused ones, and `folder` holds their files.
+//! This module tracks the sandboxes, `assign` gives them to replicas, `recycle` takes them back, `pool` creates and
+//! removes them, and `folder` holds their files.
 
+mod assign;
 mod folder;
 mod pool;
+mod recycle;
 
 use std::{
     collections::{BTreeSet, HashMap},
-    fs::File,
-    io,
+    hash::{BuildHasher, RandomState},
     net::IpAddr,
     path::PathBuf,
-    sync::{Mutex, MutexGuard},
+    sync::{Arc, Mutex, MutexGuard, Weak},
+    time::Duration,
 };
 
 use api::{
@@ -20,17 +23,14 @@ use api::{
     sync::DesiredReplica,
 };
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum as Shown};
-use tokio::{sync::Notify, task::spawn_blocking, time::Instant};
-use tracing::{info, warn};
+use tokio::{sync::Notify, time::Instant};
+use tokio_util::sync::CancellationToken;
 
-use super::{
-    DockerEngine, Open, create,
-    labels::{self, Labels},
-};
-use crate::engine::{EngineError, hostname};
+use super::{containers::label, labels};
+use crate::engine::{StartPolicy, Supply, sandbox_kind};
 pub(crate) use folder::write_through;
 
-/// This node's sandboxes. Everything here can be read again from Docker and the folders.
+/// This node's sandboxes. A new agent reads them from Docker and the folders, and removes those between two functions.
 #[derive(Debug)]
 pub(super) struct Sandboxes {
     home: PathBuf,
@@ -43,33 +43,78 @@ pub(super) struct Sandboxes {
 struct Inventory {
     /// The wanted pools, or `None` before the first orders.
     pools: Option<Vec<Pool>>,
-    unused: Vec<Unused>,
-    /// The labels of the replicas that run in sandboxes, by key.
-    assigned: HashMap<String, HashMap<String, String>>,
+    /// See [`StartPolicy::retired`].
+    retired: BTreeSet<ReplicaId>,
+    has_jobs: bool,
+    vacant: Vec<Vacant>,
+    /// The replicas that run in sandboxes, by key.
+    assigned: HashMap<String, Occupant>,
+    /// The sandboxes that are being created for a replica or recycled, which the pool must leave alone.
+    claimed: HashMap<String, Weak<()>>,
     last_assigned: Option<Instant>,
+    last_busy: Option<Instant>,
+    /// When a sandbox was last assigned or recycled.
+    changed_at: Option<Instant>,
     /// The keys in the last listing, each with whether it was running.
     listed: BTreeSet<(String, bool)>,
 }
 
-#[derive(Debug)]
-struct Unused {
+/// A running sandbox with the current runtime.
+#[derive(Clone, Debug)]
+struct Sandbox {
     key: String,
     container: String,
     kind: SandboxKind,
     address: IpAddr,
 }
 
-/// Returns the key of a container that was started as a sandbox.
-pub(super) fn key(container: &ContainerSummary) -> Option<&String> {
-    container.labels.as_ref()?.get(labels::SANDBOX)
+#[derive(Debug)]
+struct Vacant {
+    sandbox: Sandbox,
+    /// The namespace that has used it, and when it was recycled.
+    used: Option<(String, Instant)>,
 }
 
-fn kind_for(desired: &DesiredReplica) -> Option<SandboxKind> {
-    // The names of apps are fixed when a container is created.
-    desired
-        .source
-        .filter(|_| !desired.spec.labels.contains_key(api::apps::HOSTS_LABEL))?;
-    SandboxKind::of(&desired.spec, desired.egress.clone())
+#[derive(Debug, Default)]
+struct Occupant {
+    labels: HashMap<String, String>,
+    /// `None` until the sandbox has been listed, and if it is outdated.
+    sandbox: Option<Sandbox>,
+    /// Whether its container is being stopped.
+    is_unloading: bool,
+    /// Ends the streams of its log before another function can write to them.
+    vacated: CancellationToken,
+}
+
+impl Occupant {
+    fn new(labels: HashMap<String, String>, sandbox: Option<Sandbox>) -> Self {
+        Self {
+            labels,
+            sandbox,
+            ..Self::default()
+        }
+    }
+
+    fn is(&self, replica: ReplicaId) -> bool {
+        self.labels
+            .get(labels::REPLICA)
+            .and_then(|label| label.parse().ok())
+            == Some(replica)
+    }
+}
+
+/// Returns the [`crate::engine::Seen::run`] of a replica.
+pub(super) fn run(container: &str, tag: Option<&str>) -> String {
+    tag.map_or_else(|| container.to_owned(), |tag| format!("{container} {tag}"))
+}
+
+fn random_key() -> String {
+    format!("{:012x}", RandomState::new().hash_one(()) >> 16)
+}
+
+/// Returns the key of a container that was started as a sandbox.
+pub(super) fn key(container: &ContainerSummary) -> Option<&String> {
+    label(container, labels::SANDBOX)
 }
 
 impl Inventory {
@@ -78,13 +123,37 @@ impl Inventory {
         pool.map_or(0, |pool| pool.size.into())
     }
 
-    fn available(&self, kind: &SandboxKind) -> usize {
-        self.unused.iter().filter(|unused| unused.kind == *kind).count()
+    /// Returns the vacant sandboxes of `kind` that `namespace` has used, or the unused ones for `None`.
+    fn suitable(&self, kind: &SandboxKind, namespace: Option<&str>) -> impl Iterator<Item = usize> {
+        (0..self.vacant.len()).filter(move |index| {
+            let Vacant { sandbox, used } = &self.vacant[*index];
+            sandbox.kind == *kind && used.as_ref().map(|(namespace, _)| namespace.as_str()) == namespace
+        })
     }
 
-    /// Whether a start may take a sandbox. A quarter of each pool is reserved for urgent starts.
-    fn offers(&self, kind: &SandboxKind, is_urgent: bool) -> bool {
-        self.available(kind) > if is_urgent { 0 } else { self.wanted(kind) / 4 }
+    fn unused(&self, kind: &SandboxKind) -> usize {
+        self.suitable(kind, None).count()
+    }
+
+    fn supply(&self, kind: &SandboxKind, namespace: &str) -> Supply {
+        Supply {
+            recycled: self.suitable(kind, Some(namespace)).count(),
+            unused: self.unused(kind),
+            reserved: self.wanted(kind) / 4,
+        }
+    }
+
+    /// Protects a sandbox from the pool's clean-up until the result is dropped.
+    fn claim(&mut self, key: &str) -> Arc<()> {
+        let claim = Arc::new(());
+        self.claimed.insert(key.to_owned(), Arc::downgrade(&claim));
+        claim
+    }
+}
+
+impl Supply {
+    fn offers(self, is_urgent: bool) -> bool {
+        self.recycled > 0 || self.unused > if is_urgent { 0 } else { self.reserved }
     }
 }
 
@@ -92,7 +161,9 @@ impl Sandboxes {
     /// Adopts the assignments that an earlier agent left in `home`.
     pub(super) fn new(home: PathBuf) -> Self {
         let inventory = Inventory {
-            assigned: folder::assigned(&home).collect(),
+            assigned: folder::assigned(&home)
+                .map(|(key, labels)| (key, Occupant::new(labels, None)))
+                .collect(),
             ..Inventory::default()
         };
         Self {
@@ -106,9 +177,10 @@ impl Sandboxes {
         self.inventory.lock().expect("the lock is not poisoned")
     }
 
-    pub(super) fn set_pools(&self, pools: Vec<Pool>) {
+    pub(super) fn set_policy(&self, policy: StartPolicy) {
         let mut inventory = self.lock();
-        if inventory.pools.replace(pools) != inventory.pools {
+        (inventory.retired, inventory.has_jobs) = (policy.retired, policy.has_jobs);
+        if inventory.pools.replace(policy.pools) != inventory.pools {
             self.changed.notify_one();
         }
     }
@@ -132,24 +204,60 @@ impl Sandboxes {
     pub(super) fn add_labels(&self, containers: &mut [ContainerSummary]) {
         let inventory = self.lock();
         for container in containers {
-            if let Some(labels) = key(container).and_then(|key| inventory.assigned.get(key)) {
-                container.labels.get_or_insert_default().extend(labels.clone());
+            if let Some(occupant) = key(container).and_then(|key| inventory.assigned.get(key)) {
+                container
+                    .labels
+                    .get_or_insert_default()
+                    .extend(occupant.labels.clone());
             }
         }
     }
 
     /// Whether `replica` has, or recently had, a sandbox.
     pub(super) fn is_assigned(&self, replica: ReplicaId) -> bool {
-        let replica = replica.to_string();
-        self.lock()
-            .assigned
-            .values()
-            .any(|labels| labels.get(labels::REPLICA) == Some(&replica))
+        self.lock().assigned.values().any(|occupant| occupant.is(replica))
     }
 
-    /// Whether an unused sandbox suits `desired`.
+    /// Whether a sandbox has just been assigned or recycled, which is then the likely reason for a listing.
+    pub(super) fn has_just_changed(&self) -> bool {
+        self.lock()
+            .changed_at
+            .is_some_and(|at| at.elapsed() < Duration::from_millis(100))
+    }
+
+    pub(super) fn supply(&self, desired: &DesiredReplica) -> Supply {
+        let supply = |kind| self.lock().supply(&kind, desired.spec.name.namespace());
+        sandbox_kind(desired).map(supply).unwrap_or_default()
+    }
+
+    /// Whether a vacant sandbox suits `desired`.
     pub(super) fn has_one_for(&self, desired: &DesiredReplica) -> bool {
-        kind_for(desired).is_some_and(|kind| self.lock().offers(&kind, true))
+        self.supply(desired).offers(true)
+    }
+
+    /// Returns a token that is cancelled when the listed replica leaves `container`, or `None` if it already has.
+    pub(super) fn vacated(&self, container: &ContainerSummary) -> Option<CancellationToken> {
+        let Some(key) = key(container) else {
+            return Some(CancellationToken::new());
+        };
+        let inventory = self.lock();
+        let occupant = inventory.assigned.get(key)?;
+        (occupant.labels.get(labels::TAG) == label(container, labels::TAG)).then(|| occupant.vacated.clone())
+    }
+
+    /// Returns the CPU time that the container of `run` had used before it, or `None` if the run has ended.
+    pub(super) fn earlier_cpu_time(&self, run: &str) -> Option<Duration> {
+        let Some((_, tag)) = run.split_once(' ') else {
+            return Some(Duration::ZERO);
+        };
+        let inventory = self.lock();
+        let mut all = inventory.assigned.values().map(|occupant| &occupant.labels);
+        let labels = all.find(|labels| labels.get(labels::TAG).is_some_and(|other| other == tag))?;
+        labels
+            .get(labels::EARLIER_CPU_TIME)?
+            .parse()
+            .ok()
+            .map(Duration::from_micros)
     }
 
     /// Whether a pool needs the network for `egress`.
@@ -159,81 +267,5 @@ impl Sandboxes {
             .iter()
             .flatten()
             .any(|pool| pool.kind.egress == *egress)
-    }
-
-    /// Takes a waiting sandbox for the replica with these `labels`, and returns it with its open pipe.
-    fn take(
-        &self,
-        kind: &SandboxKind,
-        is_urgent: bool,
-        labels: &HashMap<String, String>,
-    ) -> Option<(Unused, File)> {
-        let mut inventory = self.lock();
-        if !inventory.offers(kind, is_urgent) {
-            return None;
-        }
-        let mut suitable = inventory
-            .unused
-            .iter()
-            .enumerate()
-            .filter(|(_, unused)| unused.kind == *kind);
-        let (index, pipe) = suitable.find_map(|(index, unused)| {
-            Some((index, folder::open_pipe(&self.home.join(&unused.key)).ok()?))
-        })?;
-        let taken = inventory.unused.swap_remove(index);
-        inventory.assigned.insert(taken.key.clone(), labels.clone());
-        inventory.last_assigned = Some(Instant::now());
-        self.changed.notify_one();
-        Some((taken, pipe))
-    }
-}
-
-impl DockerEngine {
-    /// Starts a replica in a sandbox. Returns `false` if none is available.
-    pub(super) async fn start_in_sandbox(
-        &self,
-        open: &Open,
-        labels: &Labels,
-        desired: &DesiredReplica,
-    ) -> Result<bool, EngineError> {
-        let (spec, is_urgent) = (&desired.spec, self.turns.is_urgent(labels.replica));
-        let Some(kind) = kind_for(desired).filter(|kind| self.sandboxes.lock().offers(kind, is_urgent))
-        else {
-            return Ok(false);
-        };
-        self.confirm_rules(&kind.egress).await?;
-        let mut assignment = folder::Assignment {
-            labels: create::labels(self.config.node, &self.config.bramble, labels, spec),
-            origins: vec![(
-                folder::SOURCE,
-                self.config.sources_dir.join(spec.name.to_string()),
-            )],
-            environment: vec![format!("HOSTNAME={}", hostname(labels.replica, spec.name.name()))],
-        };
-        assignment.environment.extend(create::env(spec));
-        if !spec.secrets.is_empty() {
-            assignment.origins.push((
-                folder::SECRETS,
-                self.config.secrets_dir.join(spec.name.to_string()),
-            ));
-        }
-        let Some((sandbox, pipe)) = self.sandboxes.take(&kind, is_urgent, &assignment.labels) else {
-            return Ok(false);
-        };
-        // The code may use the key-value store before the next listing.
-        self.callers
-            .add(sandbox.address, spec.name.clone(), sandbox.container.clone());
-        let home = self.sandboxes.home.clone();
-        let assigned = spawn_blocking(move || {
-            let _starts_when_closed = pipe;
-            folder::assign(&home, &sandbox.key, &assignment)
-        });
-        if let Err(error) = assigned.await.map_err(io::Error::other).flatten() {
-            warn!(%error, replica = %labels.replica, "failed to assign a sandbox");
-            self.remove(&open.docker, &sandbox.container).await?;
-            return Ok(false);
-        }
-        info!(replica = %labels.replica, "assigned a sandbox");
-        Ok(true)
     }
 }

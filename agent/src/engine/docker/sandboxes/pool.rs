@@ -1,15 +1,14 @@
-//! Keeps the wanted number of unused sandboxes running.
+//! Keeps the wanted number of unused sandboxes running, and removes recycled ones that no function has taken.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
-    hash::{BuildHasher, RandomState},
+    collections::{BTreeMap, BTreeSet, HashMap, btree_map::Entry},
     io,
     time::Duration,
 };
 
 use api::{ToMessage, sandboxes::SandboxKind};
 use bollard::{
-    models::{ContainerSummary, ContainerSummaryStateEnum as Shown},
+    models::{ContainerCreateBody, ContainerSummary, ContainerSummaryStateEnum as Shown},
     query_parameters::RenameContainerOptionsBuilder,
 };
 use tokio::{
@@ -19,20 +18,34 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::{Unused, folder, key};
+use super::{Inventory, Sandbox, Vacant, folder, key, random_key};
 use crate::engine::{
     EngineError, PACKAGES,
     docker::{
-        DockerEngine, Open, create,
+        DockerEngine, Open,
+        containers::label,
+        create,
         labels::{self, Labels},
         network,
-        sleep::name,
+        sleep::{is_unloaded, name},
     },
     packages_for_image,
 };
 
 /// The time after an assignment during which no sandbox is created, so that the new replica has the processor.
 const HEAD_START: Duration = Duration::from_millis(300);
+
+/// How long a recycled sandbox waits for another function: while its kind has a pool, and otherwise.
+const LINGER: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(2));
+
+/// A node is busy for this long after it has reused a sandbox, or assigned two within this time.
+const BUSY_FOR: Duration = Duration::from_secs(2);
+
+/// A busy node's pause before each new sandbox, which takes as much CPU time as ten starts.
+const BUSY_PAUSE: Duration = Duration::from_secs(20);
+
+/// The interval between rounds while something is left to do later.
+const RECHECK: Duration = Duration::from_secs(1);
 
 /// The initial and maximum delay after a failure. Every attempt writes to the card, so the delay doubles each time.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(1800));
@@ -71,38 +84,68 @@ fn kind_of(container: &ContainerSummary) -> Option<SandboxKind> {
     serde_json::from_str(container.labels.as_ref()?.get(labels::SANDBOX_KIND)?).ok()
 }
 
-fn folder_failed(source: io::Error) -> EngineError {
+pub(super) fn folder_failed(source: io::Error) -> EngineError {
     EngineError::Failed {
         what: "failed to update a sandbox's folder".into(),
         source: source.into(),
     }
 }
 
+impl Inventory {
+    pub(super) fn record_assignment(&mut self, is_reused: bool) {
+        let previous = self.last_assigned.replace(Instant::now());
+        let is_frequent = previous.is_some_and(|at| at.elapsed() < BUSY_FOR);
+        // Without recycling, an empty pool would only move the work to the next start.
+        if is_reused || is_frequent && !self.vacant.is_empty() {
+            self.last_busy = self.last_assigned;
+        }
+    }
+
+    fn is_busy(&self) -> bool {
+        self.has_jobs && !self.vacant.is_empty() || self.last_busy.is_some_and(|at| at.elapsed() < BUSY_FOR)
+    }
+
+    fn has_loose_ends(&self) -> bool {
+        !self.claimed.is_empty() || self.vacant.iter().any(|vacant| vacant.used.is_some())
+    }
+}
+
 impl DockerEngine {
     /// Maintains the pools until `stop` is cancelled. The next agent adopts the sandboxes that are still wanted.
     pub(in crate::engine::docker) async fn maintain_pools(&self, stop: CancellationToken) {
-        let mut backoff = Backoff::default();
+        let (mut backoff, mut paused_at) = (Backoff::default(), None);
         stop.run_until_cancelled(async {
             let mut next = Duration::MAX;
             loop {
                 _ = timeout(next, self.sandboxes.changed.notified()).await;
                 // The reconciler reports when Docker is unavailable.
-                next = self.tend_pools(&mut backoff).await.unwrap_or(RECONNECT);
+                next = self
+                    .tend_pools(&mut backoff, &mut paused_at)
+                    .await
+                    .unwrap_or(RECONNECT);
+                if self.sandboxes.lock().has_loose_ends() {
+                    next = next.min(RECHECK);
+                }
             }
         })
         .await;
         let has_unwanted = {
-            let inventory = self.sandboxes.lock();
+            let mut inventory = self.sandboxes.lock();
+            inventory.vacant.retain(|vacant| vacant.used.is_none());
             inventory.listed.len() > inventory.assigned.len()
                 && inventory.pools.iter().flatten().all(|pool| pool.size == 0)
         };
         if has_unwanted {
-            _ = timeout(CLEANUP_LIMIT, self.tend_pools(&mut backoff)).await;
+            _ = timeout(CLEANUP_LIMIT, self.tend_pools(&mut backoff, &mut paused_at)).await;
         }
     }
 
     /// Removes unwanted sandboxes, and creates at most one. Returns the time until the next round.
-    async fn tend_pools(&self, backoff: &mut Backoff) -> Result<Duration, EngineError> {
+    async fn tend_pools(
+        &self,
+        backoff: &mut Backoff,
+        paused_at: &mut Option<Instant>,
+    ) -> Result<Duration, EngineError> {
         if self.sandboxes.lock().pools.is_none() {
             return Ok(Duration::MAX);
         }
@@ -110,10 +153,16 @@ impl DockerEngine {
         if self.is_starting() {
             sleep(HEAD_START).await;
         }
-        let containers = self.containers(&open.docker, None).await?;
+        // A claim that ends during the listing still counts, because its container may be missing from it.
+        self.sandboxes
+            .lock()
+            .claimed
+            .retain(|_, claim| claim.strong_count() > 0);
+        let containers = self.recent_containers(&open.docker).await?;
         let listed_at = Instant::now();
         for container in self.take_stock(&containers).await? {
             if container.state == Some(Shown::EXITED)
+                && key(container).is_some_and(|key| folder::is_unused(&self.sandboxes.home.join(key)))
                 && let Some(kind) = kind_of(container)
             {
                 backoff.fail(&kind, listed_at);
@@ -124,18 +173,24 @@ impl DockerEngine {
         if self.is_starting() {
             return Ok(HEAD_START);
         }
-        self.rename_assigned(&open, &containers).await;
+        let is_busy = self.sandboxes.lock().is_busy();
+        if !is_busy {
+            self.rename_used(&open, &containers).await;
+        } else if paused_at.get_or_insert_with(Instant::now).elapsed() < BUSY_PAUSE {
+            return Ok(RECHECK);
+        }
+        *paused_at = None;
         let missing = {
             let inventory = self.sandboxes.lock();
             let kinds = inventory.pools.iter().flatten().map(|pool| &pool.kind);
-            let missing = kinds.filter(|kind| inventory.available(kind) < inventory.wanted(kind));
+            let missing = kinds.filter(|kind| inventory.unused(kind) < inventory.wanted(kind));
             missing.cloned().collect::<Vec<_>>()
         };
         let delays = missing
             .iter()
             .map(|kind| (backoff.remaining(kind, Instant::now()), kind));
         let Some((delay, kind)) = delays.min_by_key(|(delay, _)| *delay) else {
-            return Ok(Duration::MAX);
+            return Ok(if is_busy { RECHECK } else { Duration::MAX });
         };
         if delay.is_zero()
             && let Err(error) = self.create_sandbox(&open, kind).await
@@ -155,69 +210,108 @@ impl DockerEngine {
                 .is_some_and(|at| at.elapsed() < HEAD_START)
     }
 
-    /// Updates the inventory from a listing, and returns the unused sandboxes that are broken, outdated or surplus.
+    /// Updates the inventory from a listing, and returns the vacant sandboxes that are broken, outdated or surplus.
     async fn take_stock<'a>(
         &self,
         containers: &'a [ContainerSummary],
     ) -> Result<Vec<&'a ContainerSummary>, EngineError> {
-        let keys: BTreeSet<_> = containers.iter().filter_map(key).cloned().collect();
-        self.sandboxes.lock().assigned.retain(|key, _| keys.contains(key));
         let home = self.sandboxes.home.clone();
-        let cleaned = spawn_blocking(move || folder::retain(&home, |key| keys.contains(key))).await;
+        let (mut gone, listed) = (
+            folder::keys(&home),
+            containers.iter().filter_map(key).collect::<BTreeSet<_>>(),
+        );
+        {
+            let Inventory {
+                assigned, claimed, ..
+            } = &mut *self.sandboxes.lock();
+            let exists = |key: &String| listed.contains(key) || claimed.contains_key(key);
+            assigned.retain(|key, _| exists(key));
+            gone.retain(|key| !exists(key));
+        }
+        let cleaned = spawn_blocking(move || folder::remove_all(&home, &gone)).await;
         cleaned
             .map_err(io::Error::other)
             .flatten()
             .map_err(folder_failed)?;
 
-        let mut found = Vec::new();
+        let (mut found, mut runtimes) = (Vec::new(), BTreeMap::new());
         for container in containers {
             if let Some(key) = key(container) {
-                found.push((key, container, self.usable(container).await));
+                found.push((key, container, self.usable(container, &mut runtimes).await));
             }
         }
         let mut inventory = self.sandboxes.lock();
-        inventory.unused.clear();
+        let vacant = inventory.vacant.drain(..);
+        let mut recycled: HashMap<_, _> = vacant
+            .filter_map(|vacant| Some((vacant.sandbox.key, vacant.used?)))
+            .collect();
         let mut unwanted = Vec::new();
-        for (key, container, usable) in found {
-            match usable {
-                _ if inventory.assigned.contains_key(key) => {}
-                Some(unused) if inventory.available(&unused.kind) < inventory.wanted(&unused.kind) => {
-                    inventory.unused.push(unused)
+        for (key, container, sandbox) in found {
+            if let Some(occupant) = inventory.assigned.get_mut(key) {
+                occupant.sandbox = sandbox;
+                continue;
+            }
+            let used = recycled.remove(key);
+            let is_wanted = |sandbox: &Sandbox| match (&used, inventory.wanted(&sandbox.kind)) {
+                (Some((_, since)), 0) => since.elapsed() < LINGER.1,
+                (Some((_, since)), _) => since.elapsed() < LINGER.0,
+                (None, wanted) => {
+                    inventory.unused(&sandbox.kind) < wanted
+                        && !inventory.claimed.contains_key(key)
+                        && name(container) == self.sandbox_name(key)
+                        && folder::is_unused(&self.sandboxes.home.join(key))
                 }
-                _ => unwanted.push(container),
+            };
+            match sandbox.filter(is_wanted) {
+                Some(sandbox) => inventory.vacant.push(Vacant { sandbox, used }),
+                None if inventory.claimed.contains_key(key) => {}
+                None => unwanted.push(container),
             }
         }
         Ok(unwanted)
     }
 
-    /// Describes a sandbox that is running, has the current runtime, and has never been renamed for a replica.
-    async fn usable(&self, container: &ContainerSummary) -> Option<Unused> {
-        let (key, labels) = (key(container)?, container.labels.as_ref()?);
+    /// Describes a sandbox that is running and has the current runtime. `runtimes` caches each image's label.
+    async fn usable(
+        &self,
+        container: &ContainerSummary,
+        runtimes: &mut BTreeMap<&'static str, Option<String>>,
+    ) -> Option<Sandbox> {
         let kind = kind_of(container)?;
-        let is_usable = container.state == Some(Shown::RUNNING)
-            && name(container) == self.sandbox_name(key)
-            && self.sandboxes.home.join(key).exists()
-            && labels.get(labels::RUNTIME) == self.runtime(kind.runtime.image()).await.as_ref();
-        is_usable.then_some(Unused {
-            key: key.clone(),
+        let image = kind.runtime.image();
+        let current = match runtimes.entry(image) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(self.runtime(image).await),
+        };
+        let is_usable =
+            container.state == Some(Shown::RUNNING) && label(container, labels::RUNTIME) == current.as_ref();
+        is_usable.then_some(Sandbox {
+            key: key(container)?.clone(),
             container: container.id.clone()?,
             address: self.address(container, &kind.egress)?.ip(),
             kind,
         })
     }
 
-    fn sandbox_name(&self, key: &str) -> String {
+    pub(super) fn sandbox_name(&self, key: &str) -> String {
         format!("bramble-sandbox-{key}-{}", self.config.node.tail())
     }
 
-    /// Names assigned sandboxes after their replicas, for people who use `docker ps`.
-    async fn rename_assigned(&self, open: &Open, containers: &[ContainerSummary]) {
-        for container in containers {
-            if key(container).is_some_and(|key| name(container) == self.sandbox_name(key))
-                && let Some(labels) = container.labels.as_ref()
-                && let Some(labels) = Labels::read(labels, &self.config.bramble)
-            {
-                let new = create::container_name(labels.replica, labels.function.name(), self.config.node);
+    /// Names sandboxes after their first replica, for people who use `docker ps`. A rename writes to the card, so a
+    /// recycled sandbox gets one last name.
+    async fn rename_used(&self, open: &Open, containers: &[ContainerSummary]) {
+        for container in containers.iter().filter(|container| !is_unloaded(container)) {
+            let Some(key) = key(container) else { continue };
+            let labels = container.labels.as_ref();
+            let new = match labels.and_then(|labels| Labels::read(labels, &self.config.bramble)) {
+                Some(labels) if label(container, labels::TAG).is_none() => {
+                    create::container_name(labels.replica, labels.function.name(), self.config.node)
+                }
+                _ if folder::is_unused(&self.sandboxes.home.join(key)) => continue,
+                _ => self.reused_name(key),
+            };
+            if name(container) != new {
+                let _change = self.listing.change();
                 let options = RenameContainerOptionsBuilder::default().name(&new).build();
                 // Using the old name makes this fail if the container has since been marked as asleep.
                 _ = open.docker.rename_container(name(container), options).await;
@@ -225,13 +319,28 @@ impl DockerEngine {
         }
     }
 
+    fn reused_name(&self, key: &str) -> String {
+        format!("bramble-reused-{key}-{}", self.config.node.tail())
+    }
+
     async fn create_sandbox(&self, open: &Open, kind: &SandboxKind) -> Result<(), EngineError> {
-        let image = kind.runtime.image();
         self.images.ensure_runtime(&open.docker, kind.runtime).await?;
         let _turn = self.turns.take_for_sandbox().await;
+        let key = random_key();
+        let body = self.prepare_sandbox(open, kind, &key).await?;
+        self.launch(open, &self.sandbox_name(&key), body, None).await
+    }
+
+    /// Creates the network and the folder of a sandbox, and returns the configuration of its container.
+    pub(super) async fn prepare_sandbox(
+        &self,
+        open: &Open,
+        kind: &SandboxKind,
+        key: &str,
+    ) -> Result<ContainerCreateBody, EngineError> {
+        let image = kind.runtime.image();
         let gateway = self.ensure_network(&open.docker, &kind.egress).await?;
-        let key = format!("{:012x}", RandomState::new().hash_one(()) >> 16);
-        let folder = self.sandboxes.home.join(&key);
+        let folder = self.sandboxes.home.join(key);
         folder::create(&folder).map_err(folder_failed)?;
 
         let network = network::name(self.config.node, &kind.egress);
@@ -243,12 +352,15 @@ impl DockerEngine {
             kind.cpu,
             &open.can,
         );
+        // Otherwise, closed connections would stay visible for a minute, and prevent recycling.
+        let no_time_wait = ("net.ipv4.tcp_max_tw_buckets".to_owned(), "0".to_owned());
+        body.host_config.get_or_insert_default().sysctls = Some([no_time_wait].into());
         body.hostname = Some(format!("sandbox-{key}"));
         body.cmd = Some(["fwatchdog", "-sandbox", CONTROL].map(str::to_owned).into());
         let labels = [
             (labels::NODE, self.config.node.to_string()),
             (labels::BRAMBLE, self.config.bramble.clone()),
-            (labels::SANDBOX, key.clone()),
+            (labels::SANDBOX, key.to_owned()),
             (labels::SANDBOX_KIND, serde_json::json!(kind).to_string()),
             (labels::RUNTIME, self.runtime(image).await.unwrap_or_default()),
         ];
@@ -262,7 +374,7 @@ impl DockerEngine {
             create::mount(&mut body, packages, PACKAGES);
         }
         self.set_image(open, &mut body, image, false).await?;
-        self.launch(open, &self.sandbox_name(&key), body, None).await
+        Ok(body)
     }
 }
 

@@ -1,0 +1,71 @@
+//! Remembers Docker's last listing. Recycling a sandbox changes nothing in Docker, and takes less time than listing.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use bollard::models::ContainerSummary;
+use tokio::time::Instant;
+
+/// The age at which a listing expires, in case an event was missed.
+const MAX_AGE: Duration = Duration::from_secs(5);
+
+/// This node's containers, until an event or a request may have changed them. Clones share the listing.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Listing(Arc<Mutex<Inner>>);
+
+#[derive(Debug, Default)]
+struct Inner {
+    version: u64,
+    containers: Option<(Instant, Arc<[ContainerSummary]>)>,
+}
+
+/// Invalidates the listing when it is dropped.
+pub(super) struct Change<'a>(&'a Listing);
+
+impl Drop for Change<'_> {
+    fn drop(&mut self) {
+        self.0.invalidate();
+    }
+}
+
+impl Listing {
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.0.lock().expect("the lock is not poisoned")
+    }
+
+    pub(super) fn get(&self) -> Option<Arc<[ContainerSummary]>> {
+        let (at, containers) = self.lock().containers.clone()?;
+        (at.elapsed() < MAX_AGE).then_some(containers)
+    }
+
+    pub(super) fn version(&self) -> u64 {
+        self.lock().version
+    }
+
+    /// Stores a listing that was requested at `version`, unless something has changed since.
+    pub(super) fn set(&self, version: u64, containers: &[ContainerSummary]) {
+        // The mounts are the largest part, and nothing reads them.
+        let trimmed = |container: &ContainerSummary| ContainerSummary {
+            mounts: None,
+            ..container.clone()
+        };
+        let mut inner = self.lock();
+        if inner.version == version {
+            inner.containers = Some((Instant::now(), containers.iter().map(trimmed).collect()));
+        }
+    }
+
+    pub(super) fn invalidate(&self) {
+        let mut inner = self.lock();
+        inner.version += 1;
+        inner.containers = None;
+    }
+
+    /// Returns a guard to hold during a request that changes containers.
+    pub(super) fn change(&self) -> Change<'_> {
+        self.invalidate();
+        Change(self)
+    }
+}

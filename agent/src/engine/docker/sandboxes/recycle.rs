@@ -1,0 +1,104 @@
+//! Takes a sandbox back from a stopping replica, for another function of the same namespace.
+//!
+//! The watchdog cleans the container, and exits if it cannot. A function could imitate its signal that it has finished,
+//! so the signal counts only once the kernel reports that no other process is left.
+
+use std::{io, sync::Arc, time::Duration};
+
+use api::{FunctionName, ReplicaId};
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, sleep},
+};
+use tracing::info;
+
+use super::{Occupant, Sandbox, Sandboxes, Vacant, folder};
+use crate::engine::{
+    EngineError,
+    docker::{DockerEngine, Open, labels, priority, usage},
+};
+
+/// The time limit for cleaning a sandbox, after which it is removed.
+const LIMIT: Duration = Duration::from_secs(5);
+
+impl Occupant {
+    fn recyclable(&self) -> Option<&Sandbox> {
+        self.sandbox.as_ref().filter(|_| !self.is_unloading)
+    }
+}
+
+impl Sandboxes {
+    pub(in crate::engine::docker) fn is_recyclable(&self, run: &str) -> bool {
+        let inventory = self.lock();
+        let mut sandboxes = inventory.assigned.values().filter_map(Occupant::recyclable);
+        sandboxes.any(|sandbox| run.starts_with(&sandbox.container))
+    }
+
+    /// Ensures that no other function gets the container of `replica`, which is about to be stopped.
+    pub(in crate::engine::docker) fn forbid_recycling(&self, replica: ReplicaId) {
+        for occupant in self.lock().assigned.values_mut() {
+            occupant.is_unloading |= occupant.is(replica);
+        }
+    }
+
+    /// Ends the assignment of a retired `replica`. Returns its function and its sandbox, with a claim on it.
+    fn release(&self, replica: ReplicaId) -> Option<(FunctionName, Sandbox, Arc<()>)> {
+        let mut inventory = self.lock();
+        inventory.retired.get(&replica)?;
+        let occupant = inventory
+            .assigned
+            .values()
+            .find(|occupant| occupant.is(replica))?;
+        let function = occupant.labels.get(labels::FUNCTION)?.parse().ok()?;
+        let sandbox = occupant.recyclable()?.clone();
+        inventory.assigned.remove(&sandbox.key)?.vacated.cancel();
+        let claim = inventory.claim(&sandbox.key);
+        Some((function, sandbox, claim))
+    }
+}
+
+impl DockerEngine {
+    /// Stops `replica` and keeps its sandbox if that is safe. Returns `false` if it has to be stopped in the usual way.
+    pub(in crate::engine::docker) async fn recycle(
+        &self,
+        open: &Open,
+        replica: ReplicaId,
+    ) -> Result<bool, EngineError> {
+        let Some((function, sandbox, _claim)) = self.sandboxes.release(replica) else {
+            return Ok(false);
+        };
+        self.callers
+            .set_occupant(sandbox.address, None, sandbox.container.clone());
+        let cleaned = self.clean(&sandbox).await;
+        self.sandboxes.changed.notify_one();
+        if let Err(error) = cleaned {
+            info!(%replica, %error, "removing a sandbox that cannot be recycled");
+            self.remove(&open.docker, &sandbox.container).await?;
+            return Ok(true);
+        }
+        let used = Some((function.namespace().to_owned(), Instant::now()));
+        let mut inventory = self.sandboxes.lock();
+        inventory.vacant.push(Vacant { sandbox, used });
+        inventory.changed_at = Some(Instant::now());
+        Ok(true)
+    }
+
+    async fn clean(&self, sandbox: &Sandbox) -> io::Result<()> {
+        let (id, began) = (&sandbox.container, Instant::now());
+        let (home, key) = (self.sandboxes.home.clone(), sandbox.key.clone());
+        spawn_blocking(move || folder::recall(&home, &key)).await??;
+        _ = priority::set(&self.cgroups, id, false);
+        let folder = self.sandboxes.home.join(&sandbox.key);
+        while began.elapsed() < LIMIT {
+            if self.freezer.is_frozen(id) {
+                self.freezer.set(id, false).await?;
+            }
+            match usage::tasks(&self.cgroups, id) {
+                None | Some(0) => return Err(io::Error::other("its watchdog has exited")),
+                Some(1) if folder::open_pipe(&folder, folder::VACANT).is_ok() => return Ok(()),
+                Some(_) => sleep((began.elapsed() / 16).max(Duration::from_micros(200))).await,
+            }
+        }
+        Err(io::ErrorKind::TimedOut.into())
+    }
+}

@@ -1,0 +1,509 @@
+//! Lets source code functions that may sleep take turns in this node's memory and sandboxes
+//! (docs/internals/decisions/0041-sandboxes.md).
+//!
+//! A called replica that lacks either *displaces* an idle one, preferably a *sibling*: a replica with the same namespace
+//! and kind of sandbox, whose sandbox it can recycle. A displaced replica has no container, and appears as unloaded.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{Generation, Memory, ReplicaId, sync::DesiredReplica};
+
+use super::{
+    Known, Replicas,
+    plan::{Busy, Now, Step},
+};
+use crate::engine::{Seen, State, Supply, egress, sandbox_kind};
+
+/// The number of called replicas that start at once: one for each core of a Pi.
+const AT_ONCE: usize = 4;
+
+/// A start that takes longer than this no longer holds up others.
+const SLOW_START: Duration = Duration::from_secs(3);
+
+/// How long a new replica waits for its first call, which follows a commit, before it can be displaced.
+const FIRST_CALL: Duration = Duration::from_secs(1);
+
+/// How long a start waits for the call of a sibling that has just started, rather than create a container.
+const SHORT_CALL: Duration = Duration::from_millis(500);
+
+/// A replica is *warm* if it has had this many calls since it became ready, the last of them within this time.
+const WARM: (u64, Duration) = (3, Duration::from_secs(2));
+
+/// The idle time after which a replica gives up its memory to another namespace that is short of it.
+const STALE: Duration = Duration::from_secs(30);
+
+/// What the rotation needs from the gateway and the engine.
+pub(super) trait Host {
+    /// Returns the number of calls to `replica` that have started, and whether any are in progress.
+    fn calls(&self, replica: ReplicaId) -> (u64, bool);
+    /// Holds back new calls to `replica`. Returns `false` if one has just arrived.
+    fn hold(&mut self, replica: ReplicaId) -> bool;
+    /// See [`crate::engine::Engine::supply`].
+    fn supply(&self, desired: &DesiredReplica) -> Supply;
+    /// See [`crate::engine::Engine::can_recycle`].
+    fn can_recycle(&self, run: &str) -> bool;
+}
+
+/// One replica's part in the rotation.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Turn {
+    pub(super) is_displaced: bool,
+    /// Since when it has been waiting for permission to start.
+    pub(super) queued_at: Option<Now>,
+    /// The replicas that were displaced for it.
+    victims: Vec<ReplicaId>,
+    /// When it last got permission to start for a call, and the container that it was expected to take.
+    granted: Option<(Now, Container)>,
+    calls: u64,
+    /// The number of calls when it was last seen not to be ready.
+    earlier_calls: u64,
+    has_call: bool,
+    used_at: Now,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Container {
+    Recycled,
+    Unused,
+    /// One of the pool's last sandboxes, which are for namespaces that have none to recycle.
+    Reserved,
+    New,
+}
+
+#[derive(Debug)]
+enum Decision {
+    Start(Container),
+    Displace(Vec<ReplicaId>),
+    /// Report a new replica as unloaded, and start it when a call arrives.
+    Defer,
+    Wait,
+}
+
+/// `cluster::placement::guests` applies the same rule.
+pub(super) fn rotates(desired: &DesiredReplica) -> bool {
+    sandbox_kind(desired).is_some() && desired.spec.idle_limit(None).is_some()
+}
+
+impl Known {
+    fn has_memory(&self) -> bool {
+        let state = self.actual.seen.as_ref().map(|seen| &seen.state);
+        self.actual.busy.is_some() || matches!(state, Some(State::Running { .. } | State::Frozen { .. }))
+    }
+
+    fn ready_for(&self, now: Now) -> Option<Duration> {
+        Some(now.saturating_sub(self.history.ready_since()?))
+    }
+
+    fn is_starting(&self, now: Now) -> bool {
+        self.has_memory()
+            && !self.history.is_ready()
+            && self.turn.granted.is_some_and(|(at, _)| now < at + SLOW_START)
+    }
+
+    fn expects_call(&self, now: Now) -> bool {
+        self.turn.calls == 0 && self.ready_for(now).is_some_and(|time| time < FIRST_CALL)
+    }
+
+    fn is_idle(&self, now: Now) -> bool {
+        self.history.is_ready()
+            && self.actual.busy.is_none()
+            && !self.actual.must_restart
+            && !(self.turn.has_call || self.runs.claims > 0 || self.expects_call(now))
+    }
+
+    fn is_warm(&self, now: Now) -> bool {
+        self.turn.calls >= self.turn.earlier_calls + WARM.0 && now < self.turn.used_at + WARM.1
+    }
+
+    fn is_idle_soon(&self, now: Now) -> bool {
+        self.is_starting(now)
+            || self.expects_call(now)
+            || self.turn.is_displaced
+            || self.ready_for(now).is_some_and(|time| time < SHORT_CALL)
+    }
+}
+
+/// A rotating replica that has memory, or permission to start.
+#[derive(Clone, Copy)]
+struct Loaded<'a> {
+    replica: ReplicaId,
+    desired: &'a DesiredReplica,
+    known: &'a Known,
+}
+
+/// One pass over the replicas that are waiting to start.
+struct Round<'a, H> {
+    wanted: &'a BTreeMap<ReplicaId, DesiredReplica>,
+    known: &'a mut BTreeMap<ReplicaId, Known>,
+    host: &'a mut H,
+    now: Now,
+    /// The rotating replicas that have memory, the most dispensable first.
+    loaded: Vec<ReplicaId>,
+    /// The replicas that got permission to start in this round.
+    granted: Vec<ReplicaId>,
+    /// The bytes that no replica has requested.
+    free: i64,
+    steps: Vec<Step>,
+}
+
+fn bytes(memory: Memory) -> i64 {
+    memory.bytes().min(1 << 48).cast_signed()
+}
+
+impl Replicas {
+    /// Decides which rotating replicas [`Self::steps`] may start next, and returns the steps that make room for them.
+    pub(super) fn rotate(&mut self, host: &mut impl Host, now: Now) -> Vec<Step> {
+        let Some(wanted) = self.wanted.as_ref().filter(|_| self.looked) else {
+            return Vec::new();
+        };
+        let mut free = bytes(self.room) - bytes(self.advice.app_memory);
+        let mut shared = free;
+        let (mut loaded, mut queue) = (Vec::new(), Vec::new());
+        let mut last_turns: BTreeMap<&str, Now> = BTreeMap::new();
+        for replica in &self.rotating {
+            self.known.entry(*replica).or_default();
+        }
+        for (replica, known) in &mut self.known {
+            let queued_at = known.turn.queued_at.take();
+            let Some(desired) = wanted.replicas.get(replica) else {
+                let seen = known
+                    .actual
+                    .seen
+                    .as_ref()
+                    .filter(|_| known.has_memory() && !known.is_stopped());
+                free -= seen.map_or(0, |seen| bytes(seen.memory));
+                continue;
+            };
+            if !self.rotating.contains(replica) {
+                continue;
+            }
+            let namespace = desired.spec.name.namespace();
+            if let Some((at, _)) = known.turn.granted {
+                let last = last_turns.entry(namespace).or_default();
+                *last = at.max(*last);
+            }
+            if known.has_memory() {
+                known
+                    .turn
+                    .record(host.calls(*replica), known.history.is_ready(), now);
+                free -= bytes(desired.spec.memory_request());
+                loaded.push(*replica);
+            } else if !known.actual.is_asleep && now >= known.actual.retry_at {
+                known.turn.queued_at = queued_at.or(Some(now));
+                queue.push((*replica, namespace));
+            } else {
+                known.turn.victims.clear();
+            }
+        }
+        // If their functions may no longer sleep, displaced replicas start only as far as they fit.
+        let mut staying: Vec<_> = wanted
+            .replicas
+            .iter()
+            .filter(|(replica, _)| !self.rotating.contains(replica))
+            .collect();
+        staying.sort_by_key(|(replica, _)| {
+            self.known
+                .get(replica)
+                .is_some_and(|known| known.turn.is_displaced)
+        });
+        for (replica, desired) in staying {
+            let request = bytes(desired.spec.memory_request());
+            match self.known.get_mut(replica) {
+                Some(known) if known.turn.is_displaced && request > shared => {
+                    known.turn.queued_at = Some(now)
+                }
+                _ => (free, shared) = (free - request, shared - request),
+            }
+        }
+        loaded.sort_by_cached_key(|replica| {
+            (self.known[replica].is_warm(now), self.known[replica].turn.used_at)
+        });
+
+        // Replicas that have made room go first. Then namespaces take turns, each with its longest-waiting replica.
+        queue.sort_by_cached_key(|(replica, _)| self.known[replica].turn.queued_at);
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        let ranked = queue.into_iter().map(|(replica, namespace)| {
+            let position = *counts
+                .entry(namespace)
+                .and_modify(|count| *count += 1)
+                .or_default();
+            let turn = &self.known[&replica].turn;
+            (
+                turn.victims.is_empty(),
+                position,
+                last_turns.get(namespace),
+                turn.queued_at,
+                replica,
+            )
+        });
+        let mut ranked: Vec<_> = ranked.collect();
+        ranked.sort();
+
+        let mut round = Round {
+            wanted: &wanted.replicas,
+            known: &mut self.known,
+            host,
+            now,
+            loaded,
+            granted: Vec::new(),
+            free,
+            steps: Vec::new(),
+        };
+        round.shed_excess();
+        let mut starting = round
+            .loaded()
+            .filter(|other| other.known.is_starting(now))
+            .count();
+        for (.., replica) in ranked {
+            let is_waking = round.known[&replica].is_stopped();
+            let is_called = is_waking || self.advice.urgent.contains(&replica);
+            if !is_called || starting < AT_ONCE {
+                starting +=
+                    usize::from(round.advance(replica, is_called, self.is_short_of_memory) && is_called);
+            }
+        }
+        round.steps
+    }
+
+    /// Whether a rotating replica is being displaced or woken.
+    pub(super) fn is_taking_turns(&self, replica: ReplicaId) -> bool {
+        self.rotating.contains(&replica) && self.is_away(replica)
+    }
+
+    /// Whether a replica is waiting for its turn. The end of a call is not an event, so the caller must poll.
+    pub(super) fn has_queue(&self) -> bool {
+        self.known.values().any(|known| known.turn.queued_at.is_some())
+    }
+}
+
+impl Turn {
+    fn record(&mut self, (calls, has_call): (u64, bool), is_ready: bool, now: Now) {
+        if !is_ready {
+            self.earlier_calls = calls;
+        }
+        if !is_ready || has_call || self.has_call || calls != self.calls {
+            self.used_at = now;
+        }
+        (self.calls, self.has_call) = (calls, has_call);
+    }
+}
+
+impl<H: Host> Round<'_, H> {
+    fn loaded(&self) -> impl Iterator<Item = Loaded<'_>> + Clone {
+        self.loaded.iter().chain(&self.granted).map(|replica| Loaded {
+            replica: *replica,
+            desired: &self.wanted[replica],
+            known: &self.known[replica],
+        })
+    }
+
+    fn idle(&self) -> impl Iterator<Item = Loaded<'_>> + Clone {
+        self.loaded()
+            .take(self.loaded.len())
+            .filter(|other| other.known.is_idle(self.now))
+    }
+
+    fn request(&self, replica: ReplicaId) -> i64 {
+        bytes(self.wanted[&replica].spec.memory_request())
+    }
+
+    fn entry(&mut self, replica: ReplicaId) -> &mut Known {
+        self.known.entry(replica).or_default()
+    }
+
+    /// Returns the requests of the displaced replicas that are still stopping.
+    fn stopping(&self) -> impl Iterator<Item = (ReplicaId, i64)> {
+        let stopping = self
+            .loaded
+            .iter()
+            .filter(|replica| self.known[replica].turn.is_displaced);
+        stopping.map(|replica| (*replica, self.request(*replica)))
+    }
+
+    /// Frees the memory that the leader has given to apps, or to replicas that do not rotate.
+    fn shed_excess(&mut self) {
+        let lacking = -self.free - self.stopping().map(|(_, bytes)| bytes).sum::<i64>();
+        for victim in self.victims(lacking).0 {
+            self.displace(victim);
+        }
+    }
+
+    /// Returns the idle replicas that must go to free `lacking` bytes, and whether they are enough.
+    fn victims(&self, mut lacking: i64) -> (Vec<ReplicaId>, bool) {
+        let mut victims = Vec::new();
+        for other in self.idle() {
+            if lacking > 0 {
+                lacking -= self.request(other.replica);
+                victims.push(other.replica);
+            }
+        }
+        (victims, lacking <= 0)
+    }
+
+    /// Takes the next step towards starting `replica`, and returns whether its start is under way.
+    fn advance(&mut self, replica: ReplicaId, is_called: bool, is_short_of_memory: bool) -> bool {
+        let (now, request) = (self.now, self.request(replica));
+        if self.awaited(replica).is_none() {
+            match self.decide(replica, is_called, is_short_of_memory) {
+                Decision::Start(container) => {
+                    let turn = &mut self.entry(replica).turn;
+                    (turn.queued_at, turn.granted) = (None, is_called.then_some((now, container)));
+                    turn.victims.clear();
+                    self.granted.push(replica);
+                    self.free -= request;
+                    return true;
+                }
+                Decision::Displace(mut victims) => {
+                    victims.retain(|victim| self.displace(*victim));
+                    self.entry(replica).turn.victims = victims;
+                }
+                Decision::Defer => self.defer(replica),
+                Decision::Wait => {}
+            }
+        }
+        let awaited = self.awaited(replica);
+        self.free -= awaited.map_or(0, |bytes| (request - bytes).max(0));
+        awaited.is_some()
+    }
+
+    /// Returns the bytes that are being freed for `replica`, if any of its victims is still stopping.
+    fn awaited(&self, replica: ReplicaId) -> Option<i64> {
+        let victims = &self.known[&replica].turn.victims;
+        let stopping = self.stopping().filter(|(other, _)| victims.contains(other));
+        stopping.map(|(_, bytes)| bytes).reduce(i64::saturating_add)
+    }
+
+    fn decide(&self, replica: ReplicaId, is_called: bool, is_short_of_memory: bool) -> Decision {
+        let (desired, known, now) = (&self.wanted[&replica], &self.known[&replica], self.now);
+        let (name, kind) = (&desired.spec.name, sandbox_kind(desired));
+        // The leader may overcommit a node during an update, and there is then nothing to wait for.
+        let has_rivals = self.loaded().any(|other| other.desired.spec.name != *name);
+        let lacking = if has_rivals {
+            self.request(replica) - self.free
+        } else {
+            0
+        };
+        let is_sibling = |other: &Loaded<'_>| {
+            let other_name = &other.desired.spec.name;
+            other_name != name
+                && other_name.namespace() == name.namespace()
+                && sandbox_kind(other.desired) == kind
+        };
+        let container = self.container(desired);
+        let is_at_hand =
+            container == Container::Recycled || container == Container::Unused && !is_short_of_memory;
+        if lacking <= 0 && (is_at_hand || !is_called) {
+            return Decision::Start(container);
+        }
+        let sibling = self.idle().filter(is_sibling).find(|other| {
+            !other.known.is_warm(now)
+                && self.request(other.replica) >= lacking
+                && other
+                    .known
+                    .actual
+                    .seen
+                    .as_ref()
+                    .is_some_and(|seen| self.host.can_recycle(&seen.run))
+        });
+        let is_one_coming = self
+            .loaded()
+            .filter(is_sibling)
+            .any(|other| other.known.is_idle_soon(now) || self.granted.contains(&other.replica));
+        if lacking <= 0 && sibling.is_none() && !is_one_coming {
+            return Decision::Start(container);
+        }
+        // A new version must prove that it starts, or the leader would drain one that works.
+        let is_update = || {
+            self.wanted
+                .values()
+                .any(|other| other.spec.name == *name && other.version != desired.version)
+        };
+        if known.actual.seen.is_none()
+            && !known.history.has_failed()
+            && !known.history.wakes()
+            && !is_update()
+        {
+            return Decision::Defer;
+        }
+        if let Some(sibling) = sibling {
+            let is_stale = |other: &Loaded<'_>| now >= other.known.turn.used_at + STALE;
+            let is_cramped = lacking > 0 && now < sibling.known.turn.used_at + WARM.1;
+            let stale = self.idle().next().filter(|other| is_cramped && is_stale(other));
+            return Decision::Displace(
+                stale
+                    .iter()
+                    .chain([&sibling])
+                    .map(|other| other.replica)
+                    .collect(),
+            );
+        }
+        match self.victims(lacking) {
+            (victims, true) if !is_one_coming => Decision::Displace(victims),
+            _ => Decision::Wait,
+        }
+    }
+
+    /// Returns the container that `desired` would get, after the starts that have not taken theirs yet.
+    fn container(&self, desired: &DesiredReplica) -> Container {
+        let mut supply = self.host.supply(desired);
+        for other in self.loaded() {
+            let is_pending = matches!(other.known.actual.busy, Some(Busy::Starting(_)))
+                || self.granted.contains(&other.replica);
+            if !is_pending || sandbox_kind(other.desired) != sandbox_kind(desired) {
+                continue;
+            }
+            match other.known.turn.granted {
+                Some((_, Container::Unused | Container::Reserved)) => {
+                    supply.unused = supply.unused.saturating_sub(1)
+                }
+                Some((_, Container::Recycled))
+                    if other.desired.spec.name.namespace() == desired.spec.name.namespace() =>
+                {
+                    supply.recycled = supply.recycled.saturating_sub(1);
+                }
+                _ => {}
+            }
+        }
+        match supply {
+            Supply { recycled: 1.., .. } => Container::Recycled,
+            Supply { unused: 0, .. } => Container::New,
+            _ if supply.unused > supply.reserved => Container::Unused,
+            _ => Container::Reserved,
+        }
+    }
+
+    /// Stops an idle replica, unless a call has just arrived.
+    fn displace(&mut self, replica: ReplicaId) -> bool {
+        let is_held = self.host.hold(replica);
+        let known = self.entry(replica);
+        known.turn.has_call = !is_held;
+        if let Some(seen) = known.actual.seen.as_mut().filter(|_| is_held) {
+            seen.state = State::Unloaded;
+            known.turn.is_displaced = true;
+            known.actual.busy = Some(Busy::Changing);
+            self.steps.push(Step::Stop {
+                replica,
+                grace: Duration::ZERO,
+            });
+        }
+        is_held
+    }
+
+    fn defer(&mut self, replica: ReplicaId) {
+        let (desired, now) = (&self.wanted[&replica], self.now);
+        let seen = Seen {
+            function: desired.spec.name.clone(),
+            version: desired.version,
+            generation: Generation::default(),
+            grace: Duration::ZERO,
+            memory: desired.spec.memory_request(),
+            egress: egress(desired),
+            run: String::new(),
+            state: State::Unloaded,
+        };
+        let known = self.entry(replica);
+        known.history.observe(&mut known.actual, Some(&seen), false, now);
+        (known.actual.seen, known.actual.is_asleep) = (Some(seen), true);
+        (known.turn.is_displaced, known.turn.queued_at) = (true, None);
+    }
+}

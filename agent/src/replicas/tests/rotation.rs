@@ -1,0 +1,251 @@
+//! Tests that more functions than fit take turns.
+
+use super::*;
+use crate::{engine::Supply, replicas::rotation::Host};
+
+const TICK: Duration = Duration::from_millis(50);
+
+/// A gateway's counts, and an engine without unused sandboxes.
+#[derive(Default)]
+struct FakeHost {
+    calls: BTreeMap<ReplicaId, u64>,
+    called: BTreeSet<ReplicaId>,
+    recycled: BTreeMap<String, usize>,
+}
+
+impl Host for FakeHost {
+    fn calls(&self, replica: ReplicaId) -> (u64, bool) {
+        (
+            self.calls.get(&replica).copied().unwrap_or(0),
+            self.called.contains(&replica),
+        )
+    }
+
+    fn hold(&mut self, replica: ReplicaId) -> bool {
+        assert!(!self.called.contains(&replica), "{replica} has a call");
+        true
+    }
+
+    fn supply(&self, desired: &DesiredReplica) -> Supply {
+        Supply {
+            recycled: self
+                .recycled
+                .get(desired.spec.name.namespace())
+                .copied()
+                .unwrap_or(0),
+            ..Supply::default()
+        }
+    }
+
+    fn can_recycle(&self, _: &str) -> bool {
+        true
+    }
+}
+
+struct Node {
+    world: World,
+    host: FakeHost,
+    containers_created: usize,
+}
+
+impl Node {
+    /// Orders replicas 0, 1 and so on, given their namespaces and requests in MiB. The node has 824 MiB for them.
+    fn new(functions: impl IntoIterator<Item = (char, u32)>) -> Self {
+        let order = |((namespace, mib), number)| {
+            let mut desired = function(&format!(
+                r#","requests":{{"memory":"{mib}Mi"}},"limits":{{"memory":"800Mi"}}"#
+            ));
+            desired.spec.name = format!("f{number}.{namespace}").parse().unwrap();
+            desired.spec.image = api::source::Runtime::Python.image().into();
+            desired.spec.let_sleep();
+            desired.source = Some(1);
+            (ReplicaId(number), desired)
+        };
+        let mut world = World::new();
+        world.order(&functions.into_iter().zip(0..).map(order).collect::<Vec<_>>());
+        let mut node = Self {
+            world,
+            host: FakeHost::default(),
+            containers_created: 0,
+        };
+        node.run(40);
+        node.containers_created = 0;
+        node
+    }
+
+    fn call(&mut self, number: u64) {
+        *self.host.calls.entry(ReplicaId(number)).or_default() += 1;
+        self.host.called.insert(ReplicaId(number));
+    }
+
+    /// Runs passes of the reconciler. Every step and call takes one tick.
+    fn run(&mut self, ticks: u32) {
+        let Self { world, host, .. } = self;
+        for _ in 0..ticks {
+            world
+                .replicas
+                .asleep(|_| false, |replica| host.called.contains(&replica));
+            let mut steps = world.replicas.rotate(host, world.now);
+            steps.extend(world.replicas.steps(world.now));
+            for replica in world.replicas.running().into_keys() {
+                world.answer(replica, Ok(()));
+                host.called.remove(&replica);
+            }
+            // Starts come first, because a real stop may be slow.
+            for step in steps.iter().rev() {
+                let namespace = world
+                    .replicas
+                    .desired(step.replica())
+                    .unwrap()
+                    .spec
+                    .name
+                    .namespace();
+                let recycled = host.recycled.entry(namespace.into()).or_default();
+                match step {
+                    Step::Stop { .. } => {
+                        assert_eq!(world.replicas.addresses()[&step.replica()], None);
+                        *recycled += 1;
+                    }
+                    _ if *recycled > 0 => *recycled -= 1,
+                    _ => self.containers_created += 1,
+                }
+                world.engine.run(step);
+                world.replicas.ended(step, Ok(()), world.now);
+                let used: u64 = world.engine.list().values().map(|seen| seen.memory.bytes()).sum();
+                assert!(used <= memory_for_replicas(MEMORY).bytes());
+            }
+            world.wait(TICK);
+            world.look();
+        }
+    }
+
+    fn loaded(&self) -> Vec<u64> {
+        self.world.engine.list().keys().map(|replica| replica.0).collect()
+    }
+}
+
+#[test]
+fn replicas_that_do_not_fit_are_ready_without_starting() {
+    let node = Node::new([('a', 400); 3]);
+    assert_eq!(node.loaded(), [0, 1]);
+    assert_eq!(node.world.phase(R2), Phase::Ready);
+    assert_eq!(node.world.replicas.addresses()[&R2], None);
+}
+
+#[test]
+fn a_call_recycles_the_sandbox_of_the_least_recently_used_sibling() {
+    let mut node = Node::new([('b', 250), ('a', 250), ('a', 250), ('a', 250)]);
+    for number in [1, 3] {
+        node.call(number);
+        node.run(5);
+    }
+    assert_eq!((node.loaded(), node.containers_created), (vec![0, 1, 3], 0));
+}
+
+#[test]
+fn a_busy_namespace_takes_over_the_memory_of_an_idle_one() {
+    let mut node = Node::new([('b', 400), ('a', 400), ('a', 400)]);
+    node.world.wait(s(60));
+    for number in [1, 2] {
+        node.call(number);
+        node.run(5);
+    }
+    assert!(!node.loaded().contains(&0));
+}
+
+#[test]
+fn a_replica_with_a_console_run_is_never_displaced() {
+    let mut node = Node::new([('a', 500); 2]);
+    node.call(1);
+    for (claims, loaded) in [(1, 0), (0, 1)] {
+        node.world
+            .replicas
+            .known
+            .get_mut(&ReplicaId(0))
+            .unwrap()
+            .runs
+            .claims = claims;
+        node.run(100);
+        assert_eq!(node.loaded(), [loaded]);
+    }
+}
+
+#[test]
+fn displaced_replicas_do_not_all_start_when_sleep_is_switched_off() {
+    let mut node = Node::new([('a', 400); 5]);
+    let mut orders = Vec::from_iter(node.world.replicas.wanted.clone().unwrap().replicas);
+    for (_, desired) in &mut orders {
+        desired.spec.labels.clear();
+    }
+    node.world.order(&orders);
+    node.run(5);
+    assert_eq!(node.loaded(), [0, 1]);
+}
+
+#[test]
+fn a_new_version_is_ready_only_after_it_has_started() {
+    let mut node = Node::new([('a', 400); 2]);
+    let mut orders = Vec::from_iter(node.world.replicas.wanted.clone().unwrap().replicas);
+    orders.push((
+        R2,
+        DesiredReplica {
+            version: 2,
+            ..orders[1].1.clone()
+        },
+    ));
+    node.world.order(&orders);
+    node.run(1);
+    assert_eq!(node.world.phase(R2), Phase::Starting);
+    node.run(5);
+    assert_eq!((node.world.phase(R2), node.loaded()), (Phase::Ready, vec![1, 2]));
+}
+
+#[test]
+fn idle_replicas_give_way_to_an_app() {
+    let mut node = Node::new([('a', 400); 2]);
+    node.world.replicas.advise(Advice {
+        app_memory: Memory::from_mib(300),
+        ..Advice::default()
+    });
+    node.run(5);
+    assert_eq!(node.loaded().len(), 1);
+}
+
+#[test]
+fn a_flood_neither_blocks_another_namespace_nor_displaces_a_warm_function() {
+    let mut node = Node::new([('a', 100); 200].into_iter().chain([('b', 100)]));
+    for tick in 0..24 {
+        match tick {
+            10 => (1..200).for_each(|number| node.call(number)),
+            14 => node.call(200),
+            _ if tick % 3 == 0 => node.call(0),
+            _ => {}
+        }
+        node.run(1);
+        assert!(node.loaded().contains(&0));
+    }
+    assert!(!node.host.called.contains(&ReplicaId(200)) && node.host.called.len() > 100);
+}
+
+#[test]
+fn random_calls_are_all_served_without_a_change_of_phase() {
+    for seed in 0..20 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut node =
+            Node::new((0..30).map(|_| (random.char('a'..='d'), [24, 100, 100, 500][random.usize(..4)])));
+        for tick in 0..300 {
+            if tick < 100 {
+                node.call(random.u64(..30));
+            }
+            node.run(1);
+            let report = node.world.replicas.report(node.world.now).unwrap();
+            assert!(
+                report
+                    .values()
+                    .all(|one| (one.phase, one.restarts) == (Phase::Ready, 0)),
+                "seed {seed}"
+            );
+        }
+        assert_eq!(node.host.called, BTreeSet::new(), "seed {seed}");
+    }
+}
