@@ -442,7 +442,7 @@ fn a_sync_answer_is_written_as_it_always_was() {
     };
     matches_golden("sync-answer-orders-starts", &SyncAnswer::Orders(with_starts));
     let with_apps = Orders {
-        app_memory: Some(api::Memory::from_mib(256)),
+        app_memory: Some(Memory::from_mib(256)),
         desired: None,
         routes: None,
         ..orders.clone()
