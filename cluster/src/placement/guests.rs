@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::{FunctionSpec, Memory, NodeId, ReplicaId, sandboxes::SandboxKind};
 
 use crate::{
-    apps::ports,
     functions::{Function, secrets::SecretName},
     placement::{
         Replica,
@@ -44,7 +43,10 @@ pub(super) fn is_crowded(state: &State, functions: usize) -> bool {
 fn rotates(state: &State, spec: &FunctionSpec) -> bool {
     SandboxKind::of(spec, None).is_some()
         && state.idle_limit(spec).is_some()
-        && ports::hosts(state, spec.name.namespace()).is_empty()
+        && !state
+            .apps()
+            .iter()
+            .any(|(_, app)| app.namespaces.contains(spec.name.namespace()))
 }
 
 fn may_be_guest(state: &State, function: &Function, spec: &FunctionSpec) -> bool {
