@@ -437,8 +437,13 @@ impl<H: Host> Round<'_, H> {
                     .collect(),
             );
         }
+        let has_alternative = known.turn.queued_at.is_some_and(|at| now < at + SLOW_START)
+            && self.loaded().any(|other| other.known.is_idle_soon(now));
+        let is_spared = |victim: &ReplicaId| has_alternative && self.known[victim].is_warm(now);
         match self.victims(lacking) {
-            (victims, true) if !is_one_coming => Decision::Displace(victims),
+            (victims, true) if !is_one_coming && !victims.iter().any(is_spared) => {
+                Decision::Displace(victims)
+            }
             _ => Decision::Wait,
         }
     }
