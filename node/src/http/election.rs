@@ -10,7 +10,7 @@ use std::{
 use agent::Members;
 use api::v1::STALE;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use http::{Request, StatusCode};
+use http::{Request, StatusCode, response::Parts};
 use http_body_util::BodyExt as _;
 use tokio::time::{sleep, timeout};
 use transport::{Body, Client, Peer};
@@ -32,12 +32,10 @@ pub(super) async fn find_leader(client: &Client, members: &Members, patience: Du
             sleep(PAUSE).await;
         }
         loop {
-            let request = Request::get(PATH).body(Body::empty()).expect("the path is valid");
             let mut is_electing = false;
-            if let Ok(response) = client.request(peer, request).await {
-                let (head, body) = response.into_parts();
-                // Dropping the body would reset its stream.
-                _ = body.collect().await;
+            // Cancelling a request resets its stream, and a stalled peer closes the connection after twenty resets.
+            let probe = tokio::spawn(timeout(patience, probe(client.clone(), peer)));
+            if let Ok(Ok(Some(head))) = probe.await {
                 match head.status {
                     StatusCode::OK => return Some(peer),
                     _ if head.headers.contains_key(STALE) => return None,
@@ -55,4 +53,11 @@ pub(super) async fn find_leader(client: &Client, members: &Members, patience: Du
     };
     let mut asked: FuturesUnordered<_> = controllers.into_iter().enumerate().map(ask).collect();
     timeout(patience, asked.next()).await.ok()??
+}
+
+async fn probe(client: Client, peer: Peer) -> Option<Parts> {
+    let request = Request::get(PATH).body(Body::empty()).expect("the path is valid");
+    let (head, body) = client.request(peer, request).await.ok()?.into_parts();
+    _ = body.collect().await;
+    Some(head)
 }
