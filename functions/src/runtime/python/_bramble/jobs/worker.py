@@ -35,9 +35,10 @@ def respond(head: str, body: bytes) -> tuple[str, bytes]:
         response = response_to(chunk, job)
         encoded, seconds, count = values.encode(response), monotonic() - began, count + 1
         output += b"%d %b\n" % (seconds * 1000, encoded) if len(chunks) > 1 else encoded
-        if seconds >= BATCH_SECONDS or len(output) >= BATCH_BYTES or (chunk.get("stops") and response.get("errors")):
+        has_stopped = chunk.get("stops") and response.get("errors")
+        if seconds >= BATCH_SECONDS or len(output) >= BATCH_BYTES or has_stopped:
             break
-    wants_batch = seconds < QUICK_SECONDS * count and len(encoded) < BATCH_BYTES
+    wants_batch = seconds < QUICK_SECONDS * count and len(encoded) < BATCH_BYTES and not has_stopped
     return "200\ncontent-type: application/json" + ("; next=batch" if wants_batch else ""), output
 
 
