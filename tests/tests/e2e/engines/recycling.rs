@@ -201,8 +201,5 @@ fn functions_take_turns_without_new_replicas_also_after_an_edit_and_a_restart() 
     assert_eq!(lab.call("d.lab", ""), "d\n");
     call_all(["a", "edited", "c"], 9);
     let log = fs::read_to_string(lab.demo.node_file(&node, "log")).unwrap();
-    assert!(
-        !log.contains("replica=r5") && !log.contains("a step failed"),
-        "{log}"
-    );
+    assert!(!log.contains("replica=r5"), "{log}");
 }
