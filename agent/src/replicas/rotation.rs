@@ -32,7 +32,7 @@ const WARM: (u64, Duration) = (3, Duration::from_secs(2));
 /// The idle time after which a replica gives up its memory to another namespace that is short of it.
 const STALE: Duration = Duration::from_secs(30);
 
-/// What the rotation needs from the gateway and the engine.
+/// The rotation's interface to the gateway and the engine.
 pub(super) trait Host {
     /// Returns the number of calls to `replica` that have started, and whether any are in progress.
     fn calls(&self, replica: ReplicaId) -> (u64, bool);

@@ -10,7 +10,7 @@ use api::{
 use super::{LAST_GENERATION, Replicas};
 use crate::engine::StartPolicy;
 
-/// What the leader tells a node about starts, besides its orders.
+/// Scheduling hints that the leader sends with a node's orders.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Advice {
     /// The replicas that calls are waiting for.

@@ -20,7 +20,7 @@ struct Class {
     tickets: Vec<Ticket>,
     /// When each job arrived, by its id.
     arrivals: BTreeMap<String, u64>,
-    /// What every job reports, apart from its age.
+    /// The progress that every job reports, apart from its age.
     progress: JobProgress,
     grants: Vec<Grant>,
     /// A function for which a call is waiting.
