@@ -68,6 +68,9 @@ pub const MAX_WAIT: Duration = Duration::from_secs(1);
 /// therefore still at most [`MAX_WAIT`] apart.
 pub const BRIEF_WAIT: Duration = Duration::from_millis(500);
 
+/// A brief request with this many counters may omit functions that have calls in flight, but none with waiting calls.
+pub const BRIEF_COUNTERS: usize = 32;
+
 /// The silence after which the leader considers a node down, and a node considers the leader unreachable: four missed
 /// responses plus half a second for the network. Shorter gaps move no replicas.
 pub const SILENCE: Duration = Duration::from_millis(4500);

@@ -1,15 +1,18 @@
-//! Refuses a call early if its function is unlikely to start within the time limit.
+//! Paces the functions that wait to start, and refuses a call early if it is unlikely to be served in time.
 //!
 //! Namespaces take turns to start functions, so each has its own [`Backlog`], and is judged by its own recent pace.
 
 use std::{
     collections::{HashMap, VecDeque},
-    sync::Mutex,
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
 use api::FunctionName;
-use tokio::time::Instant;
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::{Instant, sleep},
+};
 
 /// The number of functions that may always wait. It covers a whole class, and any slow image pulls.
 const FLOOR: usize = 32;
@@ -21,11 +24,39 @@ const MIN_SHARE: usize = 4;
 /// nor an election does.
 const WINDOW: Duration = Duration::from_secs(15);
 
-/// The functions of one namespace that are waiting to start. Pure.
+/// The number of waiting functions that counts as overload. Below it, the leader hears about all of them at once.
+const OVERLOAD: usize = 64;
+
+/// The number of functions that the leader is asked to start at once during overload. Namespaces share it, and each
+/// gets at least one, so a newcomer never waits behind another namespace's backlog.
+const AT_ONCE: usize = 8;
+
+/// A namespace's permits for asking the leader.
+#[derive(Debug)]
+struct Turns(Arc<Semaphore>);
+
+impl Default for Turns {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(OVERLOAD)))
+    }
+}
+
+/// A waiting function.
+#[derive(Debug)]
+struct Waiting {
+    calls: usize,
+    /// Increases in order of arrival.
+    number: u64,
+}
+
+/// The functions of one namespace that are waiting to start.
 #[derive(Debug, Default)]
 struct Backlog {
-    /// The number of waiting calls, by function.
-    waiting: HashMap<String, usize>,
+    waiting: HashMap<String, Waiting>,
+    arrivals: u64,
+    /// The number of functions that have started since the backlog began.
+    started: u64,
+    turns: Turns,
     /// When functions started, oldest first.
     starts: VecDeque<Instant>,
     /// When the backlog reached its `floor`, unless it has since dropped to half of that.
@@ -49,18 +80,33 @@ impl Backlog {
                 return false;
             }
         }
-        *self.waiting.entry(function.to_owned()).or_default() += 1;
+        self.arrivals += 1;
+        let new = Waiting {
+            calls: 0,
+            number: self.arrivals,
+        };
+        self.waiting.entry(function.to_owned()).or_insert(new).calls += 1;
         true
+    }
+
+    /// Returns the number of functions that have waited longer than `function`.
+    fn ahead_of(&self, function: &str) -> usize {
+        let own = self.waiting[function].number;
+        self.waiting.values().filter(|other| other.number < own).count()
     }
 
     /// Removes a call. `started` is when its function started, if it did.
     fn leave(&mut self, function: &str, started: Option<Instant>) {
-        if let Some(calls @ 2..) = self.waiting.get_mut(function) {
+        if let Some(Waiting {
+            calls: calls @ 2.., ..
+        }) = self.waiting.get_mut(function)
+        {
             *calls -= 1;
             return;
         }
         self.waiting.remove(function);
         self.starts.extend(started);
+        self.started += u64::from(started.is_some());
         if self.waiting.len() <= self.floor / 2 {
             self.long_since = None;
         }
@@ -72,9 +118,13 @@ impl Backlog {
 pub(crate) struct Backlogs(Mutex<HashMap<String, Backlog>>);
 
 impl Backlogs {
+    fn lock(&self) -> MutexGuard<'_, HashMap<String, Backlog>> {
+        self.0.lock().expect("no panic while held")
+    }
+
     /// Adds a call that can wait for `limit`, or returns `None` if it should be refused.
     pub(crate) fn join<'a>(&'a self, function: &'a FunctionName, limit: Duration) -> Option<Waiter<'a>> {
-        let mut all = self.0.lock().expect("no panic while held");
+        let mut all = self.lock();
         let namespaces = all.len();
         let backlog = all.entry(function.namespace().to_owned()).or_default();
         backlog
@@ -82,6 +132,7 @@ impl Backlogs {
             .then(|| Waiter {
                 backlogs: self,
                 function,
+                limit,
                 has_started: false,
             })
     }
@@ -91,10 +142,47 @@ impl Backlogs {
 pub(crate) struct Waiter<'a> {
     backlogs: &'a Backlogs,
     function: &'a FunctionName,
+    limit: Duration,
     has_started: bool,
 }
 
 impl Waiter<'_> {
+    /// Waits for the call's turn to ask the leader for a replica.
+    pub(crate) async fn turn(&self) -> OwnedSemaphorePermit {
+        let (turns, at_once) = {
+            let all = self.backlogs.lock();
+            let waiting: usize = all.values().map(|backlog| backlog.waiting.len()).sum();
+            let at_once = if waiting > OVERLOAD {
+                AT_ONCE.div_ceil(all.len())
+            } else {
+                OVERLOAD
+            };
+            (all[self.function.namespace()].turns.0.clone(), at_once)
+        };
+        let permits = u32::try_from(OVERLOAD / at_once).expect("the constant is small");
+        turns
+            .acquire_many_owned(permits)
+            .await
+            .expect("the semaphore is never closed")
+    }
+
+    /// Checks the call's progress after each of the first three quarters of its time limit. Returns `true` as soon as
+    /// the functions ahead of it start too slowly for it to be served. A sudden flood joins before its pace is known.
+    pub(crate) async fn falls_behind(&self) -> bool {
+        let namespace = self.function.namespace();
+        let before = self.backlogs.lock()[namespace].started;
+        for quarters in 1..4 {
+            sleep(self.limit / 4).await;
+            let backlog = &self.backlogs.lock()[namespace];
+            let expected_starts = (backlog.started - before) * (4 - quarters) / quarters;
+            let ahead = backlog.ahead_of(self.function.name());
+            if ahead >= FLOOR && ahead as u64 > expected_starts {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Records that the function has started.
     pub(crate) fn finish(mut self) {
         self.has_started = true;
@@ -103,7 +191,7 @@ impl Waiter<'_> {
 
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
-        let mut all = self.backlogs.0.lock().expect("no panic while held");
+        let mut all = self.backlogs.lock();
         if let Some(backlog) = all.get_mut(self.function.namespace()) {
             backlog.leave(self.function.name(), self.has_started.then(Instant::now));
             if backlog.waiting.is_empty() {
@@ -175,7 +263,7 @@ mod tests {
             .iter()
             .map(|function| backlogs.join(function, LIMIT))
             .collect();
-        tokio::time::sleep(WINDOW).await;
+        sleep(WINDOW).await;
         let admits = |function| backlogs.join(&name(function), LIMIT).is_some();
         assert_eq!(["new.ada", "f0.ada", "new.ben"].map(admits), [false, true, true]);
         drop(waiters);

@@ -18,7 +18,7 @@ use std::{
 use api::text::metrics::{BUCKETS, Durations, bucket};
 use api::{FunctionName, Timestamp, sync::FunctionCounters};
 use http::StatusCode;
-use tokio::time::timeout;
+use tokio::{sync::Notify, time::timeout};
 
 use crate::{
     holding::Gate,
@@ -43,6 +43,8 @@ pub(crate) struct FunctionCounts {
     others: RwLock<BTreeMap<u16, Ended>>,
     /// The queue for calls while all replicas are at their limit.
     pub(crate) line: Arc<Line>,
+    /// Notified when the function's route changes.
+    pub(crate) routed: Arc<Notify>,
     /// The leader's last explanation of why the function cannot run.
     pub(crate) problem: Problem,
     /// The reason why the last failed call failed.
@@ -116,7 +118,12 @@ impl FunctionCounts {
 
     /// Whether any call is in flight or waiting.
     pub(crate) fn is_busy(&self) -> bool {
-        self.in_flight.load(Relaxed) > 0 || self.waiting.load(Relaxed) > 0
+        self.in_flight.load(Relaxed) > 0 || self.is_demanded()
+    }
+
+    /// Whether the leader is being asked for a replica.
+    pub(crate) fn is_demanded(&self) -> bool {
+        self.waiting.load(Relaxed) > 0
     }
 
     /// The counts in the form that is reported, without the replicas.
@@ -174,6 +181,8 @@ pub(crate) struct ReplicaLoad {
     begun: AtomicU64,
     /// Holds calls while the replica sleeps. Always open for remote replicas.
     pub(crate) gate: Gate,
+    /// Notified when the replica's local address changes.
+    pub(crate) moved: Arc<Notify>,
     /// The time until which the replica is avoided, in milliseconds since the gateway started.
     avoid_until_ms: AtomicU64,
     /// The maximum number of concurrent calls; 0 means no limit.

@@ -9,7 +9,7 @@ use std::{
 
 use api::{
     NodeId, ReplicaId,
-    sync::{FunctionCounters, RouteChanges, Routes},
+    sync::{BRIEF_COUNTERS, FunctionCounters, RouteChanges, Routes},
 };
 use arc_swap::ArcSwap;
 use http::HeaderValue;
@@ -74,7 +74,7 @@ pub(crate) struct Inner {
     pub(crate) client: Client,
     pub(crate) table: ArcSwap<Table>,
     maker: Mutex<Maker>,
-    /// Changes with every table: waiting calls check it again.
+    /// Changes with every table.
     pub(crate) changed: watch::Sender<()>,
     pub(crate) latest_revision: LatestRevision,
     /// Notified when a call starts waiting for a replica.
@@ -165,7 +165,7 @@ impl Gateway {
         let mut maker = self.maker();
         let result = change(&mut maker);
         self.0.table.store(maker.table(self.0.config.node));
-        maker.drop_replaced();
+        maker.table_published();
         drop(maker);
         self.0.changed.send_replace(());
         result
@@ -192,12 +192,13 @@ impl Gateway {
         self.counters_of(|_| true)
     }
 
-    /// Like [`Self::counters`], but only for functions with calls in flight or waiting.
+    /// Like [`Self::counters`], but only for functions with waiting calls, and up to [`BRIEF_COUNTERS`] other busy ones.
     pub fn busy_counters(&self) -> Vec<FunctionCounters> {
-        self.counters_of(FunctionCounts::is_busy)
+        let mut places = 0..BRIEF_COUNTERS;
+        self.counters_of(|counts| counts.is_demanded() || counts.is_busy() && places.next().is_some())
     }
 
-    fn counters_of(&self, wanted: fn(&FunctionCounts) -> bool) -> Vec<FunctionCounters> {
+    fn counters_of(&self, mut wanted: impl FnMut(&FunctionCounts) -> bool) -> Vec<FunctionCounters> {
         let table = self.0.table.load_full();
         let maker = self.maker();
         maker

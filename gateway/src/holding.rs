@@ -127,8 +127,8 @@ impl Inner {
     /// Waits until `target`, which is on this node, is awake. Returns `None` if it is gone.
     pub(crate) async fn awake(&self, target: &Target) -> Option<Arc<Local>> {
         target.load.gate.pass().await;
-        let mut changes = self.changed.subscribe();
         loop {
+            let moved = target.load.moved.notified();
             // Looks the replica up again, because a restart changes its address.
             let found = self.table.load().here(target.replica)?.place.clone();
             if let ReplicaLocation::Here(Some(local)) = found
@@ -137,7 +137,7 @@ impl Inner {
                 return Some(local);
             }
             self.start.notify_one();
-            changes.changed().await.ok()?;
+            moved.await;
         }
     }
 
@@ -176,15 +176,27 @@ impl Inner {
         let waiter = is_unloaded.then(|| self.waking.join(&function, patience));
         let mut refusal = match waiter {
             Some(None) => answers::too_many_starts(&function),
-            waiter => match timeout(patience, self.awake(target)).await {
-                Ok(local) => {
-                    if let Some(waiter) = waiter.flatten().filter(|_| local.is_some()) {
-                        waiter.finish();
-                    }
-                    return Ok(local);
+            waiter => {
+                let waiter = waiter.flatten();
+                tokio::select! {
+                    biased;
+                    woken = timeout(patience, self.awake(target)) => match woken {
+                        Ok(local) => {
+                            if let Some(waiter) = waiter.filter(|_| local.is_some()) {
+                                waiter.finish();
+                            }
+                            return Ok(local);
+                        }
+                        Err(_) => answers::not_woken(function.name(), patience),
+                    },
+                    true = async {
+                        match &waiter {
+                            Some(waiter) => waiter.falls_behind().await,
+                            None => false,
+                        }
+                    } => answers::too_many_starts(&function),
                 }
-                Err(_) => answers::not_woken(function.name(), patience),
-            },
+            }
         };
         headers::mark_busy(&mut refusal);
         self.name_node(&mut refusal.headers);

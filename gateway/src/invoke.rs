@@ -336,23 +336,13 @@ impl Inner {
             Wait::Replica | Wait::AfterRefusal => {
                 outgoing.enter(Step::Wait);
                 let changes = changes.as_mut().expect("a call subscribes before it waits");
-                let mut waiter = None;
                 if wait == Wait::Replica {
-                    let joined = self
-                        .starting
-                        .join(&entry.function, entry.wait_limit(self.config.wait_limit));
-                    waiter = Some(joined.ok_or_else(|| answers::too_many_starts(&entry.function))?);
-                }
-                if call.wait() {
-                    self.wake.notify_one();
-                }
-                if let Some(waiter) = waiter {
-                    if let Some(answer) = Box::pin(self.wait(changes, entry)).await {
-                        return Err(answer);
+                    Box::pin(self.wait_for_replica(call, changes.until, entry)).await?;
+                } else {
+                    self.request_replica(call);
+                    if !changes.changed_or_elapsed(REFUSED_PAUSE).await {
+                        return Err(answers::unreachable(entry.function.name()));
                     }
-                    waiter.finish();
-                } else if !changes.changed_or_elapsed(REFUSED_PAUSE).await {
-                    return Err(answers::unreachable(entry.function.name()));
                 }
             }
         }

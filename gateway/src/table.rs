@@ -15,6 +15,7 @@ use api::{
     ids::DEFAULT_NAMESPACE,
     sync::{FunctionRoute, RouteChanges, Routes},
 };
+use tokio::sync::Notify;
 use transport::Peer;
 
 use crate::{
@@ -136,6 +137,8 @@ pub(crate) struct Maker {
     entries: DoubleBuffer<Entries>,
     /// The functions whose entries are out of date.
     stale: BTreeSet<FunctionName>,
+    /// Wakes the calls that the next table affects. Waking all waiting calls would slow down the others.
+    affected: Vec<Arc<Notify>>,
 }
 
 impl Maker {
@@ -185,6 +188,8 @@ impl Maker {
                 address.map(|address| Arc::new(Local::new(address)))
             });
         }
+        let loads = changed.iter().filter_map(|id| self.loads.get(id));
+        self.affected.extend(loads.map(|load| load.moved.clone()));
         let routes = self.routes.current().functions.iter();
         let affected = routes.filter(|(_, route)| route.ready.keys().any(|id| changed.contains(id)));
         self.stale.extend(affected.map(|(function, _)| function.clone()));
@@ -208,6 +213,11 @@ impl Maker {
         }
         let mut changes = Vec::new();
         for function in std::mem::take(&mut self.stale) {
+            self.affected.extend(
+                self.counts
+                    .get(&function)
+                    .map(|(_, counts)| counts.routed.clone()),
+            );
             let full = function.to_string();
             let short = (function.namespace() == DEFAULT_NAMESPACE).then(|| function.name());
             let names = short.into_iter().chain([full.as_str()]);
@@ -226,9 +236,12 @@ impl Maker {
         Arc::new(table)
     }
 
-    /// Drops the entries that the last table replaced, with their connections. Call it after publishing that table.
-    pub(crate) fn drop_replaced(&mut self) {
+    /// Drops the entries that the last table replaced, with their connections, and wakes the affected calls.
+    pub(crate) fn table_published(&mut self) {
         self.entries.catch_up();
+        for calls in std::mem::take(&mut self.affected) {
+            calls.notify_waiters();
+        }
     }
 
     /// Builds the entry of `function` for `table`, as seen from `node`.

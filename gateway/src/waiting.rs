@@ -1,6 +1,6 @@
 //! Makes calls wait for a ready replica, and asks the leader whether the function can run at all.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use api::{Message, MessageId, NodeId, sync::PROBLEM_PREFIX};
 use bytes::Bytes;
@@ -12,7 +12,15 @@ use tokio::{
 };
 use transport::Peer;
 
-use crate::{answers, gateway::Inner, table::Entry};
+use crate::{
+    answers::{self, Answer},
+    counters::Call,
+    gateway::Inner,
+    table::Entry,
+};
+
+/// A start that takes longer than this no longer holds up the other functions of its namespace.
+const SLOW_START: Duration = Duration::from_secs(2);
 
 /// The delay before asking the leader. Most replicas are ready sooner.
 const ASK_AFTER: Duration = Duration::from_millis(250);
@@ -34,7 +42,7 @@ pub(crate) struct Problem(Mutex<Option<(Instant, Option<Message>)>>);
 /// Notifies a waiting call when the routes change.
 pub(crate) struct RouteChanges {
     changes: watch::Receiver<()>,
-    until: Instant,
+    pub(crate) until: Instant,
 }
 
 impl RouteChanges {
@@ -43,11 +51,6 @@ impl RouteChanges {
             changes: changes.subscribe(),
             until: Instant::now() + limit,
         }
-    }
-
-    /// Waits for the next change; returns `false` once the time is up.
-    async fn changed(&mut self) -> bool {
-        matches!(timeout_at(self.until, self.changes.changed()).await, Ok(Ok(())))
     }
 
     /// Waits for the next change, or for `pause`; returns `false` once the time is up.
@@ -61,29 +64,71 @@ impl RouteChanges {
 }
 
 impl Inner {
-    /// Waits until the function has a replica or is removed. Returns the response if there is no point in waiting longer.
-    pub(crate) async fn wait(&self, news: &mut RouteChanges, entry: &Entry) -> Option<answers::Answer> {
-        let name = entry.function.to_string();
-        // Other functions' changes must not interrupt the request to the leader, which would then be sent again.
-        let routed = async {
-            while news.changed().await {
-                if self
-                    .table
-                    .load()
-                    .find(&name)
-                    .is_none_or(|entry| !entry.targets.is_empty())
-                {
-                    return None;
+    /// Counts `call` as waiting, so that the leader starts its function. Returns `false` if another call already does.
+    pub(crate) fn request_replica(&self, call: &mut Call) -> bool {
+        let is_first = call.wait();
+        if is_first {
+            self.wake.notify_one();
+        }
+        is_first
+    }
+
+    /// Waits until the function has a replica or is removed.
+    ///
+    /// # Errors
+    /// Returns the response for the client if there is no point in waiting longer.
+    pub(crate) async fn wait_for_replica(
+        &self,
+        call: &mut Call,
+        until: Instant,
+        entry: &Entry,
+    ) -> Result<(), Answer> {
+        let (function, limit) = (&entry.function, entry.wait_limit(self.config.wait_limit));
+        let waiter = self
+            .starting
+            .join(function, limit)
+            .ok_or_else(|| answers::too_many_starts(function))?;
+        let problem = async {
+            let turn = if entry.counts.is_demanded() {
+                None
+            } else {
+                Some(waiter.turn().await)
+            };
+            let is_first = self.request_replica(call);
+            let hold_turn = async {
+                if is_first {
+                    sleep(SLOW_START).await;
                 }
+                drop(turn);
+                std::future::pending().await
+            };
+            tokio::select! {
+                problem = self.problem(entry) => problem,
+                never = hold_turn => never,
             }
-            Some(answers::no_replica(
-                &name,
-                entry.wait_limit(self.config.wait_limit),
-            ))
         };
         tokio::select! {
-            answer = routed => answer,
-            problem = self.problem(entry) => Some(answers::cannot_run(entry.function.name(), &problem)),
+            biased;
+            routed = timeout_at(until, self.routed(entry)) => {
+                routed.map_err(|_| answers::no_replica(&function.to_string(), limit))?;
+            }
+            problem = problem => return Err(answers::cannot_run(function.name(), &problem)),
+            true = waiter.falls_behind() => return Err(answers::too_many_starts(function)),
+        }
+        waiter.finish();
+        Ok(())
+    }
+
+    async fn routed(&self, entry: &Entry) {
+        let name = entry.function.to_string();
+        let is_unchanged =
+            |now: &Arc<Entry>| now.targets.is_empty() && Arc::ptr_eq(&now.counts, &entry.counts);
+        loop {
+            let routed = entry.counts.routed.notified();
+            if !self.table.load().find(&name).is_some_and(is_unchanged) {
+                return;
+            }
+            routed.await;
         }
     }
 

@@ -9,7 +9,7 @@ use api::{
     FunctionName, NodeId, NodeVitals, ReplicaId, Revision,
     light::Light,
     sandboxes::Pool,
-    sync::{FunctionCounters, Orders, Phase, ReplicaReport, SyncRequest},
+    sync::{BRIEF_COUNTERS, FunctionCounters, Orders, Phase, ReplicaReport, SyncRequest},
 };
 
 use crate::{
@@ -552,9 +552,12 @@ fn urgent(state: &State, waiting: &BTreeMap<FunctionName, Moment>) -> BTreeMap<N
 fn with_busy(mut counters: Vec<FunctionCounters>, busy: &[FunctionCounters]) -> Vec<FunctionCounters> {
     let names: BTreeSet<_> = busy.iter().map(|busy| &busy.function).collect();
     counters.retain(|known| !names.contains(&known.function));
-    for idle in &mut counters {
-        (idle.in_flight, idle.waiting) = (0, 0);
-        idle.replicas.clear();
+    for omitted in &mut counters {
+        omitted.waiting = 0;
+        if busy.len() < BRIEF_COUNTERS {
+            omitted.in_flight = 0;
+            omitted.replicas.clear();
+        }
     }
     counters.extend_from_slice(busy);
     counters

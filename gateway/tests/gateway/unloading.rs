@@ -147,3 +147,68 @@ async fn a_lasting_backlog_refuses_cold_functions_early_and_still_serves_warm_on
         );
     }
 }
+
+/// Calls `count` functions at once through the first node. Each call returns its status and duration.
+fn flood(bramble: &mut Bramble, count: u64, is_placed: bool) -> JoinSet<(u16, Duration)> {
+    let mut calls = JoinSet::new();
+    for id in 0..count {
+        if is_placed {
+            add_unloaded(bramble, &format!("f{id}"), id, 0);
+        } else {
+            bramble.deploy(&format!("f{id}"));
+        }
+        let gateway = bramble.nodes[0].gateway.clone();
+        calls.spawn(async move {
+            let began = tokio::time::Instant::now();
+            let response = gateway
+                .invoke_queued(get(&format!("/function/f{id}")), Duration::ZERO)
+                .await;
+            (response.status().as_u16(), began.elapsed())
+        });
+    }
+    calls
+}
+
+#[tokio::test]
+async fn a_flood_reaches_the_leader_gradually_and_does_not_delay_other_namespaces() {
+    let mut bramble = Bramble::of(1).await;
+    bramble.deploy("first.other");
+    tokio::time::pause();
+    let _flood = flood(&mut bramble, 120, false);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let gateway = bramble.nodes[0].gateway.clone();
+    let requested = || {
+        gateway
+            .busy_counters()
+            .iter()
+            .filter(|counters| counters.waiting > 0)
+            .count()
+    };
+    assert_eq!(requested(), 64);
+
+    let other = gateway.clone();
+    tokio::spawn(async move {
+        other
+            .invoke_queued(get("/function/first.other"), Duration::ZERO)
+            .await
+            .status()
+    });
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    assert_eq!(bramble.counters(0, "first.other").unwrap().waiting, 1);
+    // Slow starts give up their turns.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(requested(), 64 + 1 + 8);
+}
+
+#[tokio::test]
+async fn the_tail_of_a_sudden_flood_is_refused_after_a_quarter_of_its_time_limit() {
+    for is_placed in [false, true] {
+        let mut bramble = Bramble::of(1).await;
+        tokio::time::pause();
+        let calls = flood(&mut bramble, 100, is_placed).join_all().await;
+        tokio::time::resume();
+        let is_early = |(status, time): &&(u16, Duration)| *status == 429 && time.as_secs() <= 15;
+        let early = calls.iter().filter(is_early).count();
+        assert_eq!(early, 100 - 32, "{calls:?}");
+    }
+}
