@@ -3,7 +3,7 @@
 //! A *guest* is a replica without a reservation. Its node unloads an idle replica to run it, so calls to more functions
 //! than fit need neither the leader nor a write to the cards.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use api::{FunctionSpec, Memory, NodeId, ReplicaId, sandboxes::SandboxKind};
 
@@ -20,6 +20,9 @@ use crate::{
 
 /// The number of replicas above which a node takes no guests.
 const MAX_REPLICAS: u64 = 400;
+
+/// A node's last 50 places are for namespaces that have fewer than five replicas on it.
+const RESERVED: (u64, u64) = (50, 5);
 
 /// The maximum size of a guest's code, data and secrets, which stay in its node's memory while it is unloaded.
 const MAX_FILE_BYTES: u64 = 64 << 10;
@@ -128,23 +131,37 @@ pub(super) struct Hosts<'a>(BTreeMap<NodeId, Host<'a>>);
 struct Host<'a> {
     shared: Amounts,
     replicas: u64,
-    namespaces: BTreeSet<&'a str>,
+    /// The number of replicas in each namespace.
+    namespaces: BTreeMap<&'a str, u64>,
 }
 
 impl<'a> Host<'a> {
     fn of(state: &'a State, node: NodeId) -> Self {
-        let replicas = || {
-            state
-                .replicas_on(node)
-                .filter(|(_, replica)| !replica.is_draining())
-        };
-        Self {
+        let mut host = Self {
             shared: shared(state, node),
-            replicas: replicas().count() as u64,
-            namespaces: replicas()
-                .map(|(_, replica)| replica.function.namespace())
-                .collect(),
+            replicas: 0,
+            namespaces: BTreeMap::new(),
+        };
+        for (_, replica) in state
+            .replicas_on(node)
+            .filter(|(_, replica)| !replica.is_draining())
+        {
+            host.add(replica.function.namespace());
         }
+        host
+    }
+
+    fn add(&mut self, namespace: &'a str) {
+        self.replicas += 1;
+        *self.namespaces.entry(namespace).or_default() += 1;
+    }
+
+    fn has_place_for(&self, namespace: &str) -> bool {
+        let has_few = self
+            .namespaces
+            .get(namespace)
+            .is_none_or(|count| *count < RESERVED.1);
+        self.replicas < MAX_REPLICAS - if has_few { 0 } else { RESERVED.0 }
     }
 
     fn per_gibibyte(&self, count: u64) -> u64 {
@@ -193,7 +210,7 @@ impl<'a> Hosts<'a> {
                     && !draft.is_short_of_memory(**node)
                     && takes_guests(state, **node)
                     && request.fits(host.shared)
-                    && host.replicas < MAX_REPLICAS
+                    && host.has_place_for(namespace)
             })
         });
         let suitable: Vec<_> = suitable.collect();
@@ -203,7 +220,7 @@ impl<'a> Hosts<'a> {
             let is_replacement = state
                 .replicas_of(&spec.name)
                 .any(|(_, old)| old.node == **node && !old.is_draining());
-            let is_new = !host.namespaces.contains(namespace);
+            let is_new = !host.namespaces.contains_key(namespace);
             let namespaces = is_new.then(|| host.per_gibibyte(host.namespaces.len() as u64 + 1));
             (
                 !is_replacement,
@@ -212,8 +229,7 @@ impl<'a> Hosts<'a> {
                 host.load(),
             )
         })?;
-        host.replicas += 1;
-        host.namespaces.insert(namespace);
+        host.add(namespace);
         let is_full = refusals.contains_key(node);
         Some((*node, if is_full { Amounts::default() } else { request }))
     }
@@ -276,6 +292,18 @@ mod tests {
             .fold(world, World::does)
             .settled();
         assert_eq!(world.spread("b"), []);
+    }
+
+    #[test]
+    fn one_namespace_cannot_take_all_places_on_a_node() {
+        let world = bramble().current_node(1);
+        let mut host = Host::of(&world.state, pi(1));
+        for namespace in ["first", "second"] {
+            while host.has_place_for(namespace) {
+                host.add(namespace);
+            }
+        }
+        assert_eq!(host.namespaces, [("first", 350), ("second", 5)].into());
     }
 
     #[test]
