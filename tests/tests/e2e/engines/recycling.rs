@@ -167,7 +167,7 @@ connection.sendall(b"GET /function/inspector.lab HTTP/1.1\r\nHost: gateway\r\n\r
 }
 
 #[test]
-fn functions_take_turns_without_new_replicas_also_after_an_edit_and_a_restart() {
+fn functions_take_turns_without_new_replicas_also_after_an_edit_a_restart_and_a_restore() {
     let lab = Lab::start();
     let code = |word: &str| format!("import bramble\nprint('{word}', bramble.kv.add('calls'))");
     for name in ["a", "b", "c"] {
@@ -202,4 +202,21 @@ fn functions_take_turns_without_new_replicas_also_after_an_edit_and_a_restart() 
     call_all(["a", "edited", "c"], 9);
     let log = fs::read_to_string(lab.demo.node_file(&node, "log")).unwrap();
     assert!(!log.contains("replica=r5"), "{log}");
+
+    let passphrase = "green-otter-paper-violet";
+    let backup = lab
+        .client
+        .post("/api/v1/backup", json!({"passphrase": passphrase}).to_string());
+    for name in ["a", "b", "c"] {
+        change(
+            &lab.client,
+            "DELETE",
+            "/system/functions",
+            &json!({"functionName": name, "namespace": "lab"}),
+        );
+    }
+    let admin = lab.demo.client().with("x-bramble-passphrase", passphrase);
+    let restored = admin.post("/api/v1/restore?confirmed=true", backup.body);
+    assert_eq!(restored.status, 200, "{}", restored.text());
+    call_all(["a", "edited", "c"], 17);
 }
