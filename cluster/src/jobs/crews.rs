@@ -195,7 +195,8 @@ fn worth_using(state: &State, job: &Entry, share: Cores, taken: &Cores) -> Cores
         *count > 0
     });
     let grows = !job.is_in_rush && pays_off(job.progress, total(&staffed), total(&share));
-    if grows || existing.is_empty() {
+    // A race must use the Pis that it asked for, however short it is.
+    if grows || existing.is_empty() || job.ticket.watch.is_some() {
         share
     } else {
         staffed
