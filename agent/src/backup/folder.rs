@@ -13,7 +13,10 @@ use api::{
 };
 use bytes::Bytes;
 
-use super::rotation::{Slot, Stored, surplus};
+use super::{
+    order,
+    rotation::{Slot, Stored, surplus},
+};
 
 /// The extension of the file that accompanies a backup which lacks apps. It contains the backup's [`Footer`].
 const MISSING: &str = ".missing-apps.json";
@@ -64,7 +67,7 @@ fn stored(folder: &Path, slot: Slot) -> Stored {
     Stored { slot, missing_apps }
 }
 
-/// Returns the backups of the bramble whose current day is `today`, oldest first. Removes what remains if a stick is
+/// Returns the backups of the bramble whose current day is `today`, sorted by date. Removes what remains if a stick is
 /// unplugged too early.
 fn tidy(folder: &Path, today: &str) -> io::Result<Vec<Slot>> {
     let files = files(folder)?;
@@ -111,6 +114,7 @@ pub(super) fn save(
     has_footer: bool,
 ) -> io::Result<Latest> {
     let mut earlier = tidy(folder, &header.name)?;
+    order::sort(folder, &header.name, &mut earlier);
     if let Some(slot) = earlier.last()
         && let Some(last) = header_of(folder, slot).filter(|last| last.content == header.content)
     {
@@ -134,6 +138,8 @@ pub(super) fn save(
     })
     // With volumes, the partial file may fill the stick.
     .inspect_err(|_| _ = tidy(folder, &header.name))?;
+    let mut all = earlier.clone();
+    all.push(slot.clone());
     // A backup with a different passphrase may be the only copy of a lost bramble with the same name.
     earlier.retain(|old| header_of(folder, old).is_some_and(|old| old.salt == header.salt));
     let name = slot.name();
@@ -143,7 +149,9 @@ pub(super) fn save(
     for old in surplus(&backups) {
         fs::remove_file(path(folder, old, ENDING))?;
     }
-    tidy(folder, &header.name)?;
+    let remaining = tidy(folder, &header.name)?;
+    all.retain(|slot| remaining.contains(slot));
+    order::store(folder, &header.name, &all)?;
     Ok(Latest {
         name,
         header,

@@ -10,6 +10,7 @@
 
 mod folder;
 mod loan;
+mod order;
 mod rotation;
 mod updates;
 

@@ -11,6 +11,11 @@ const OTHERS: usize = 2;
 /// The form of the date in a name.
 const DATE: &str = "-0000-00-00";
 
+/// Returns the part of `day` before the date.
+pub(super) fn bramble_name(day: &str) -> Option<&str> {
+    day.get(..day.len().checked_sub(DATE.len())?)
+}
+
 /// A backup's place among those of its bramble.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Slot {
@@ -23,7 +28,7 @@ pub(super) struct Slot {
 impl Slot {
     /// Parses a file name without its extension, if it belongs to the same bramble as the day `today`.
     pub(super) fn parse(name: &str, today: &str) -> Option<Self> {
-        let bramble = today.get(..today.len().checked_sub(DATE.len())?)?;
+        let bramble = bramble_name(today)?;
         let (date, rest) = name.strip_prefix(bramble)?.split_at_checked(DATE.len())?;
         let number = match rest {
             "" => 1,

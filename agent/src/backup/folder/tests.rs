@@ -146,3 +146,52 @@ fn a_partial_backup_is_removed_at_once_or_by_the_next_save() {
     back_up(folder, 11, "a", &[]);
     assert_eq!(files(folder).unwrap(), ["class-4b-2026-11-11.bramble"]);
 }
+
+#[test]
+fn the_seven_latest_backups_are_kept_whatever_the_clock_showed() {
+    let ahead = [1..=3, 22..=30, 4..=12];
+    let behind = [11..=18, 1..=5, 19..=27];
+    for periods in [ahead, behind] {
+        let folder = tempfile::tempdir().unwrap();
+        let folder = folder.path();
+        let mut saved = Vec::new();
+        for day in periods.into_iter().flatten() {
+            assert!(back_up(folder, day, &day.to_string(), &[]).is_new);
+            assert!(!back_up(folder, day, &day.to_string(), &[]).is_new);
+            saved.push(format!("{day:02}"));
+            let mut latest = saved[saved.len().saturating_sub(7)..].to_vec();
+            latest.sort();
+            assert_eq!(days(folder), latest.join(" "));
+        }
+        assert_eq!(files(folder).unwrap().len(), 7, "the list is no longer needed");
+    }
+}
+
+#[test]
+fn a_damaged_order_list_falls_back_to_the_dates() {
+    let folder = tempfile::tempdir().unwrap();
+    let list = folder.path().join("class-4b.order.txt");
+    back_up(folder.path(), 20, "a", &[]);
+    fs::write(&list, [0xff; 100]).unwrap();
+    back_up(folder.path(), 10, "b", &[]);
+    assert_eq!(
+        fs::read_to_string(list).unwrap(),
+        "class-4b-2026-11-20\nclass-4b-2026-11-10\n"
+    );
+}
+
+#[test]
+fn five_years_with_summer_breaks_always_leave_seven_backups() {
+    let folder = tempfile::tempdir().unwrap();
+    let months = (2027..2032).flat_map(|year| [1, 3, 6, 9, 12].map(|month| (year, month)));
+    for (earlier, (year, month)) in months.enumerate() {
+        let name = format!("class-4b-{year}-{month:02}-01");
+        let header = Header {
+            name,
+            ..header(1, &earlier.to_string())
+        };
+        let pieces = [Ok(Bytes::from(file(&header)))];
+        save(folder.path(), header, pieces.into_iter(), false).unwrap();
+        assert_eq!(files(folder.path()).unwrap().len(), (earlier + 1).min(7));
+    }
+}

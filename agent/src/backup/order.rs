@@ -1,0 +1,43 @@
+//! Records the order in which backups were saved, if a wrong clock made it differ from the order of their dates.
+//!
+//! `BRAMBLE.order.txt` lists their names, oldest first. Without it, backups dated in the future would displace every
+//! newer one for months.
+
+use std::{
+    fs::{self, File},
+    io::{self, Read as _, Write as _},
+    path::{Path, PathBuf},
+};
+
+use api::text::replace;
+
+use super::rotation::{Slot, bramble_name};
+
+/// The most that is read from the list, in bytes.
+const MAX_BYTES: u64 = 64 << 10;
+
+fn path(folder: &Path, today: &str) -> PathBuf {
+    folder.join(format!("{}.order.txt", bramble_name(today).unwrap_or(today)))
+}
+
+/// Sorts `slots` from oldest to newest. Those that are not listed were saved later, and keep their order.
+pub(super) fn sort(folder: &Path, today: &str, slots: &mut [Slot]) {
+    let list = File::open(path(folder, today)).and_then(|file| io::read_to_string(file.take(MAX_BYTES)));
+    let list = list.unwrap_or_default();
+    slots.sort_by_cached_key(|slot| {
+        let name = slot.name();
+        list.lines().position(|line| line == name).unwrap_or(usize::MAX)
+    });
+}
+
+/// Stores the order of `slots`, or removes the list if their dates are in order.
+pub(super) fn store(folder: &Path, today: &str, slots: &[Slot]) -> io::Result<()> {
+    let path = path(folder, today);
+    if !slots.is_sorted() {
+        let list: String = slots.iter().map(|slot| slot.name() + "\n").collect();
+        replace(&path, 0o600, |file| file.write_all(list.as_bytes()))?;
+    } else if path.exists() {
+        fs::remove_file(path)?;
+    }
+    Ok(())
+}
