@@ -173,6 +173,7 @@ impl Features {
             Box::pin(founding::run(&self.bramble, &self.vault, &setup, stop)),
             infallible(self.leader.run(stop)),
             infallible(self.functions.run(stop)),
+            infallible(self.access.run(stop)),
             infallible(self.nodes.run(stop)),
             infallible(self.clocks.run(stop)),
             infallible(self.names.run(stop)),

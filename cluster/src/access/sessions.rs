@@ -13,10 +13,21 @@ use std::{
 use api::{Revision, SessionId, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{state::State, time::Moment};
+use crate::{
+    AccessAction,
+    state::State,
+    time::{Moment, has_passed},
+};
 
 /// The idle time after which a session expires: one school day.
 pub const IDLE: Duration = Duration::from_secs(8 * 3600);
+
+/// The age at which a session no longer gets a full [`IDLE`] from a new leader. Without this limit, sessions would never
+/// expire on a bramble that is switched off after each lesson.
+const OLD: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// How long a new leader waits for an [`OLD`] session to be used. An open page reconnects within seconds.
+const RECONNECT: Duration = Duration::from_secs(300);
 
 /// The maximum number of sessions, enough for several classes with two devices per pupil. `sessions::Uses` chooses
 /// which one to evict.
@@ -32,7 +43,7 @@ pub struct Session {
     /// The client that opened it, such as "Firefox on Android".
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub client: String,
-    /// The time when it was opened, for display. `None` if it was opened before this was recorded.
+    /// The time when it was opened. `None` if it was opened before this was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Timestamp>,
 }
@@ -50,6 +61,8 @@ pub struct Uses {
     /// The start of this record, which is treated as the last use of all older sessions.
     since: Moment,
     at: BTreeMap<SessionId, Moment>,
+    /// The sessions that had expired at the last call of [`Self::close_expired`].
+    expired: BTreeSet<SessionId>,
 }
 
 /// Returns the user of the session `id` without checking for expiry, which only the leader can do.
@@ -65,6 +78,7 @@ impl Uses {
         Self {
             since: now,
             at: BTreeMap::new(),
+            expired: BTreeSet::new(),
         }
     }
 
@@ -102,6 +116,22 @@ impl Uses {
         longest.into_iter().map(|(id, _)| *id).collect()
     }
 
+    /// Returns the action that closes expired sessions, so that the next leader does not accept them again.
+    ///
+    /// Two consecutive calls must find a session expired, because this record briefly lags behind an election or a
+    /// sign-in.
+    pub fn close_expired(&mut self, state: &State, now: Moment, wall: Timestamp) -> Option<AccessAction> {
+        let sessions = state.sessions().iter().filter(|(id, session)| {
+            let is_old = session.at.is_some_and(|opened| has_passed(opened, OLD, wall));
+            let is_unused = !self.at.contains_key(id) && now.since(self.since) >= RECONNECT;
+            (is_old && is_unused) || self.is_idle(**id, now)
+        });
+        let expired: BTreeSet<_> = sessions.map(|(id, _)| *id).collect();
+        let ids = &expired & &self.expired;
+        self.expired = expired;
+        (!ids.is_empty()).then_some(AccessAction::CloseSessions { ids })
+    }
+
     fn last_used(&self, id: SessionId) -> Moment {
         *self.at.get(&id).unwrap_or(&self.since)
     }
@@ -116,7 +146,6 @@ impl Uses {
 mod tests {
     use super::*;
     use crate::{
-        AccessAction,
         access::permissions::Role,
         testing::{World, bramble},
     };

@@ -6,6 +6,7 @@ pub(crate) mod auth;
 mod card_password;
 mod code_rate_limiter;
 mod codes;
+mod expiry;
 pub(crate) mod first_visit;
 mod namespaces;
 mod permits;
@@ -13,9 +14,11 @@ mod sessions;
 mod tokens;
 mod users;
 
+use tokio_util::sync::CancellationToken;
+
 use crate::{
     http::{NodeRoute, Route, bind, provides},
-    leader::Bramble,
+    leader::{Bramble, run_while_leading},
 };
 use auth::Auth;
 
@@ -47,6 +50,12 @@ impl Access {
             auth: Auth::new(bramble),
             limiter: CodeRateLimiter::default(),
         }
+    }
+
+    /// Closes expired sessions while this controller is the leader, until `stop` is cancelled.
+    pub(crate) async fn run(&self, stop: &CancellationToken) {
+        let task = run_while_leading(&self.bramble, stop, expiry::SessionExpiry(&self.bramble));
+        stop.run_until_cancelled(task).await;
     }
 
     /// Returns the feature's management API routes.
