@@ -54,7 +54,7 @@ impl ToMessage for Unusable {
             Self::Ended => message!("access.token-expired", "this token has expired: create a new one"),
             Self::NoTime => message!(
                 "access.token-needs-clock",
-                "this token's expiry date cannot be checked, because the leader's clock is not set yet: ask an admin to set it under Settings or with `bramble clock --set`"
+                "this token's expiry date cannot be checked, because the leader's clock shows a time before its creation: ask an admin to set the clock under Settings or with `bramble clock --set`, or create a new token if the clock is correct"
             ),
         }
     }
@@ -78,6 +78,17 @@ pub fn check(token: &Token, now: Timestamp) -> Result<(), Unusable> {
         Some(_) if now.after(DIFFERENCE) < token.created => Err(Unusable::NoTime),
         _ => Ok(()),
     }
+}
+
+/// Returns the token to remove before `user` creates another. At the limit, that is the one that expired first.
+///
+/// Expired tokens stay until then, because they are valid again if the clock turns out to have been ahead.
+pub fn displaced(state: &State, user: &str, now: Timestamp) -> Option<SessionId> {
+    let own = || state.tokens.iter().filter(|(_, token)| token.user == user);
+    let (expiry, id) = own()
+        .filter_map(|(id, token)| Some((token.expires?, *id)))
+        .min()?;
+    (expiry <= now && own().count() >= MAX_TOKENS).then_some(id)
 }
 
 /// Returns the expiry time of a token that is valid for `days` from `now`, or `None` if the clock is not set.

@@ -100,6 +100,11 @@ async fn create(
     // The password may have changed while we waited for the lock.
     let still = auth.identify(&Method::GET, &headers).await;
     still.map_err(|error| error.for_request(&headers))?;
+    let displaced = tokens::displaced(&bramble.state(), &user, created);
+    if let Some(expired) = displaced {
+        let ids = [expired].into();
+        bramble.change(&user, AccessAction::RemoveTokens { ids }).await?;
+    }
     bramble
         .change(&user, AccessAction::PutToken { id, token })
         .await?;
