@@ -146,7 +146,9 @@ fn has_successor(reports: &Reports, pushed: &ImageFacts, own: &[Found<'_>]) -> b
         let is_it = |image: &HeldImage| image.brought == Some(ImageOrigin::Pushed) && pushed.is(image);
         held.iter().any(is_it)
     };
-    others.any(|other| other.image.created > sent_at || took_it(other.node))
+    // An earlier push would look newer than this one if the leader's clock was behind.
+    let is_newer = |image: &HeldImage| image.brought.is_none() && image.created > sent_at;
+    others.any(|other| is_newer(other.image) || took_it(other.node))
 }
 
 /// Whether `reference` resolves to `held` on a node.

@@ -441,3 +441,19 @@ fn a_function_uses_the_image_that_was_pinned_at_deployment() {
         [("sha256:5", "hello".to_owned()), ("team/hello:1", String::new())]
     );
 }
+
+#[test]
+fn the_latest_push_wins_while_the_clock_is_behind() {
+    let [old, new] = [5, 6].map(|number| HeldImage {
+        brought: Some(ImageOrigin::Pushed),
+        ..held(number, 10_000_000 + i64::from(number), &["hello:1"])
+    });
+    let world = bramble().nodes(2);
+    // Pushing the older build again is a rollback.
+    let facts = Arc::new(pushed(&world.state, "hello:1", &old, pi(2), at()));
+    let name = "hello:1".to_owned();
+    let world = world.does(FunctionAction::PutImage { name, facts });
+    let memory = heard(&world, &[(1, vec![new]), (2, vec![old])]);
+    let resolved = found(meaning(&world.state, &memory.reports, "hello:1", at()));
+    assert_eq!(resolved.digest, "sha256:5");
+}
