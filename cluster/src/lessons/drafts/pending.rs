@@ -122,9 +122,12 @@ impl PendingDrafts {
         if !draft.has_target(state, namespace) {
             return Err(DraftError::NoTarget);
         }
-        if let Some(previous) = previous.filter(|previous| ***previous != draft) {
-            // The tag must change even if the clock has been set back.
-            draft.at = now.max(Timestamp::from_millis(previous.tag() + 1));
+        if previous.is_none_or(|previous| **previous != draft) {
+            // The draft must get a new tag and count as the pupil's latest work, even if the clock has been set back.
+            let functions = state.functions_in(namespace);
+            let saved = functions.filter_map(|(_, function)| Some(function.source.as_ref()?.at));
+            let latest = saved.chain(before.iter().map(|draft| draft.at)).max();
+            draft.at = latest.map_or(now, |latest| now.max(Timestamp::from_millis(latest.millis() + 1)));
         }
         let replaced = before
             .iter()

@@ -212,3 +212,25 @@ fn a_pupil_returns_to_a_draft_that_is_newer_than_the_saved_code() {
     class.flush();
     assert_eq!(last_edited(&class.world.state, "ada"), None);
 }
+
+#[test]
+fn the_latest_draft_comes_last_after_the_clock_is_set_back() {
+    let mut class = Class::of(&["ada"]);
+    let put_in_1970 = |class: &mut Class, editor, new| {
+        let now = Timestamp::default();
+        class
+            .pending
+            .put(&class.world.state, "ada", editor, new, now)
+            .unwrap();
+        class.flush();
+    };
+    put_in_1970(&mut class, "a", draft("", "first"));
+    assert_eq!(
+        last_edited(&class.world.state, "ada"),
+        None,
+        "it is newer than the saved code"
+    );
+    class.put("ada", "b", draft("hello", "second")).unwrap();
+    put_in_1970(&mut class, "c", draft("hello", "third"));
+    assert_eq!(class.stored("ada"), ["first", "second", "third"]);
+}

@@ -134,12 +134,26 @@ impl UnsavedProgress {
             ok: outcome.ok,
             error: error.map(RunError::shortened),
         };
+        self.backdate_future_runs(state, user, at);
         let mut progress = self.latest(state, name).cloned().unwrap_or_default();
         let is_same = |last: &LastRun| last.outcome == outcome && last.code == code;
         let repeated = progress.last_run.as_ref().filter(|last| is_same(last));
         if repeated.is_none_or(|last| self.has_run_another_since(state, name, last.at)) {
             progress.last_run = Some(LastRun { at, outcome, code });
             self.insert(state, name, Progress { at, ..progress });
+        }
+    }
+
+    /// Moves a pupil's runs from the future to just before `now`. Otherwise they would hide newer runs after the clock
+    /// has been set back.
+    fn backdate_future_runs(&mut self, state: &State, namespace: &str, now: Timestamp) {
+        let at = Timestamp::from_millis(now.millis().saturating_sub(1));
+        for (name, _) in state.functions_in(namespace) {
+            let mut progress = self.latest(state, name).cloned().unwrap_or_default();
+            if let Some(run) = progress.last_run.as_mut().filter(|run| run.at > now) {
+                run.at = at;
+                self.insert(state, name, Progress { at, ..progress });
+            }
         }
     }
 

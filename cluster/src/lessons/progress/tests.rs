@@ -163,3 +163,25 @@ fn deleting_a_function_removes_its_results_even_during_a_write() {
     assert!(state.pupil("ada").unwrap().progress.is_empty());
     assert_eq!(unsaved.batch(&state), None);
 }
+
+#[test]
+fn the_latest_run_is_the_newest_after_the_clock_is_set_back() {
+    let mut state = with_code(class().deployed("quiz.ada"));
+    write(&mut state, "quiz.ada", "print(2)");
+    let (mut unsaved, game, quiz) = (UnsavedProgress::default(), name("game.ada"), name("quiz.ada"));
+    for (function, time) in [(&game, 9_000_000), (&quiz, 9_000_001), (&game, 5)] {
+        unsaved.record_run(&state, "ada", function, crash(), at(time));
+        let batch = unsaved.batch(&state).unwrap();
+        apply(&mut state, batch);
+    }
+    let time = |function| {
+        unsaved
+            .of_function(&state, function)
+            .unwrap()
+            .last_run
+            .unwrap()
+            .at
+    };
+    assert_eq!(time(&game), at(5));
+    assert!(time(&quiz) < at(5));
+}
