@@ -224,6 +224,11 @@ impl Installer {
         };
         let mut memory = self.memory();
         memory.jobs.remove(&folder);
+        // Wheels that were never installed have no folder, so `make_room` does not forget them.
+        memory.wanted_at.retain(|_, at| at.elapsed() < RECENT);
+        memory
+            .jobs
+            .retain(|_, job| !matches!(job, Job::Failed { retry_at, .. } if *retry_at <= Instant::now()));
         memory.jobs.extend(failure.map(|(reason, pause)| {
             let retry_at = Instant::now() + pause;
             (folder, Job::Failed { reason, retry_at })

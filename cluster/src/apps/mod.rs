@@ -397,6 +397,10 @@ impl AppReports {
     pub fn record(&mut self, state: &State, node: NodeId, report: Report) {
         self.reports.insert(node, report);
         self.reports.retain(|id, _| state.node(*id).is_some());
+        // A removed node's lease still matters while an app waits to be recovered from it.
+        let is_home = |id: NodeId| state.apps.iter().any(|(_, app)| app.home.node == id);
+        self.leases
+            .retain(|id, _| state.node(*id).is_some() || is_home(*id));
     }
 
     /// The report on a copy.

@@ -161,6 +161,10 @@ impl KeyValueRequests {
     pub(super) async fn turn(&self, function: &FunctionName) -> OwnedSemaphorePermit {
         let turns = {
             let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+            if !turns.contains_key(function) {
+                // Requests hold a reference, so this drops the entries of idle and removed functions.
+                turns.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
+            }
             let its = turns.entry(function.clone());
             Arc::clone(its.or_insert_with(|| Arc::new(Semaphore::new(AT_ONCE))))
         };

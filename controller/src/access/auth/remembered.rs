@@ -9,6 +9,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use cluster::access::users::MAX_USERS;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
@@ -75,6 +76,15 @@ impl PasswordCheck {
             .is_some_and(|(mac, kept)| bool::from(mac.ct_eq(kept)))
     }
 
+    /// Caches verified credentials. The cache is cleared once removed users have made it too large.
+    fn remember(&self, user: String, mac: [u8; 32]) {
+        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        if known.len() > MAX_USERS {
+            known.clear();
+        }
+        known.insert(user, mac);
+    }
+
     /// Waits until no other password is being checked or hashed.
     async fn turn(&self) -> Result<[OwnedSemaphorePermit; 2], PasswordError> {
         let busy = |_| PasswordError::Busy;
@@ -129,8 +139,7 @@ impl PasswordCheck {
             };
             let right = password::is(&password, &hash);
             if let (true, Some(mac)) = (right, mac) {
-                let mut known = check.known.lock().unwrap_or_else(PoisonError::into_inner);
-                known.insert(user, mac);
+                check.remember(user, mac);
             }
             right
         });
@@ -172,6 +181,16 @@ mod tests {
         let (old, new) = (password::hash("old").unwrap(), password::hash("new").unwrap());
         assert_eq!(check.check("admin", "old".to_owned(), Some(old)).await, Ok(true));
         assert_eq!(check.check("admin", "old".to_owned(), Some(new)).await, Ok(false));
+    }
+
+    #[test]
+    fn removed_users_do_not_accumulate() {
+        let check = PasswordCheck::default();
+        for user in 0..3 * MAX_USERS {
+            check.remember(user.to_string(), [1; 32]);
+            assert!(check.knows(&user.to_string(), Some(&[1; 32])));
+        }
+        assert!(check.known.lock().unwrap().len() <= MAX_USERS + 1);
     }
 
     #[tokio::test]
