@@ -11,7 +11,12 @@ use api::{
 use super::{
     App, AppAction, AppChange, Content, Fate, Place, Step, Transfer, orders::orders, place::Nodes, update,
 };
-use crate::{nodes::NodePhase, state::State, time::Moment, updates};
+use crate::{
+    nodes::NodePhase,
+    state::State,
+    time::{Moment, has_passed},
+    updates,
+};
 
 /// The pause before a failed transfer is retried automatically.
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(600);
@@ -94,11 +99,6 @@ fn next(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> Option<AppCh
         .as_ref()
         .is_none_or(|(_, at)| has_passed(*at, interval, now) && !update::plan::holds_standby(app, now));
     (is_due && failure.is_none()).then_some(AppChange::Copy)
-}
-
-/// Whether `wait` has passed since `then`. A clock that was set back counts too, so that it cannot delay anything for years.
-pub(super) fn has_passed(then: Timestamp, wait: Duration, now: Timestamp) -> bool {
-    now.since(then).max(then.since(now)) >= wait
 }
 
 pub(super) fn is_up(state: &State, id: NodeId) -> bool {

@@ -13,7 +13,7 @@ use super::{
     App, Content, Fate, Place, Step, Transfer, orders::home_task, place::Nodes, plan, ports, update,
     volumes::unused,
 };
-use crate::{nodes::NodePhase, state::versions::Release};
+use crate::{nodes::NodePhase, state::versions::Release, time::has_passed};
 
 /// The daily writes that wear out a typical card within a few years.
 const HEAVY_WRITES: u64 = 1 << 30;
@@ -86,7 +86,7 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
     let failure = app
         .failure
         .as_ref()
-        .filter(|failure| !failure.is_move || !plan::has_passed(failure.at, plan::RETRY_AFTER, now));
+        .filter(|failure| !failure.is_move || !has_passed(failure.at, plan::RETRY_AFTER, now));
     let mut warnings = warnings(nodes, name, app, &volumes);
     warnings.extend(update::view::warnings(app, status).into_iter().map(Reason::from));
     v1::App {

@@ -1,5 +1,7 @@
 //! The activity list: a bounded history of recent events.
 
+mod recency;
+
 use std::{sync::Arc, time::Duration};
 
 use api::{FunctionName, Message, MessageId, NodeId, Timestamp, ToMessage};
@@ -54,11 +56,11 @@ impl Change<'_> {
     /// arguments, so that the same events count as repeats.
     pub(crate) fn record(&mut self, function: Option<FunctionName>, node: Option<NodeId>, message: Message) {
         let (text, text_i18n) = stored(message);
-        let is_repeat = |event: &Arc<Event>| self.at.since(event.time) < QUIET && event.text == text;
-        let activity = &mut self.state.activity;
-        if *self.actor == Actor::Bramble && activity.iter().rev().take(16).any(is_repeat) {
+        let is_repeat = |event: &Event| event.text == text && self.is_recent(event);
+        if *self.actor == Actor::Bramble && self.state.activity().rev().take(16).any(is_repeat) {
             return;
         }
+        let activity = &mut self.state.activity;
         while activity.len() >= MAX_EVENTS {
             activity.pop_front();
         }

@@ -31,6 +31,7 @@ use crate::{
         sleep::can_make_room,
     },
     state::{State, activity::Event},
+    time::has_passed,
 };
 
 pub use about::about;
@@ -241,8 +242,9 @@ pub fn problem(
     let mut running = state
         .replicas_of(name)
         .filter(|(_, replica)| is_up(replica.node) && !replica.is_draining());
-    let fails =
-        |replica: &Replica| replica.phase == Phase::Failing && wall.since(replica.since) >= LASTING_FAILURE;
+    let fails = |replica: &Replica| {
+        replica.phase == Phase::Failing && has_passed(replica.since, LASTING_FAILURE, wall)
+    };
     if running.any(|(_, replica)| !fails(replica)) {
         return None;
     }
@@ -251,7 +253,7 @@ pub fn problem(
         let refused = unplaceable(state, memory, name, function);
         let mut all = state.replicas().values();
         let gets_room = all.any(|replica| replica.is_draining() && is_up(replica.node))
-            || wall.since(function.updated) < UPDATES;
+            || !has_passed(function.updated, UPDATES, wall);
         let is_soon = refused.iter().any(|(node, reason)| {
             reason.is_temporary()
                 && (gets_room

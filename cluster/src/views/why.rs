@@ -111,10 +111,9 @@ pub(super) fn why(
 
 /// Returns the event that explains the current number of replicas, unless a user chose that number.
 fn scaling(state: &State, name: &FunctionName, function: &Function) -> Option<Message> {
-    let mut events = state.activity().rev();
+    let mut events = state.activity_since(function.updated).rev();
     // Events that a release stored have no id, so this matches the text.
     let event = events
         .find(|event| event.function.as_ref() == Some(name) && event.text.contains(" was scaled from "))?;
-    let is_in_force = event.actor == Actor::Bramble && event.time >= function.updated;
-    is_in_force.then(|| event.message())
+    (event.actor == Actor::Bramble).then(|| event.message())
 }

@@ -13,11 +13,11 @@ use crate::{
     apps::{
         App, AppAction, AppChange, Fate, Location, Step,
         place::{Needs, Nodes},
-        plan::{has_passed, is_available, is_up},
+        plan::{is_available, is_up},
         ports,
     },
     state::{State, versions::Release},
-    time::Moment,
+    time::{Moment, has_passed},
 };
 
 /// How long an updated app must be healthy without a restart. A broken server often exits just after it has started.

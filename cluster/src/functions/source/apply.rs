@@ -11,7 +11,7 @@ use crate::{
         source::{MAX_BYTES, SourceVersion, bytes, retained_versions, total_bytes},
     },
     state::{
-        activity::{Event, QUIET},
+        activity::Event,
         apply::{Change, Limits},
         command::Expect,
         outcome::Refusal,
@@ -228,9 +228,8 @@ impl Change<'_> {
     /// Records only one event for a series of saves by the same user.
     fn record_change(&mut self, name: &FunctionName) {
         let text = message!("source.changed", "The code of {name} was changed.", name);
-        let is_recent = |event: &Event| {
-            text == event.text && event.actor == *self.actor && self.at.since(event.time) < QUIET
-        };
+        let is_recent =
+            |event: &Event| text == event.text && event.actor == *self.actor && self.is_recent(event);
         if !self.state.activity().any(is_recent) {
             self.record(Some(name.clone()), None, text);
         }

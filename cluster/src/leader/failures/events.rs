@@ -59,9 +59,9 @@ impl Announced {
         let earlier = format!("Calls to {name} are failing.");
         let is_failure = |text: &str| text.starts_with(failing.as_str()) || text.starts_with(&earlier);
         let last = state
-            .activity()
+            .activity_since(function.created)
             .rev()
-            .filter(|event| event.function.as_ref() == Some(name) && event.time >= function.created)
+            .filter(|event| event.function.as_ref() == Some(name))
             .find(|event| is_failure(&event.text) || recovered == event.text);
         let recovery = last.filter(|event| recovered == event.text);
         Self {
