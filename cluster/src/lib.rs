@@ -63,6 +63,8 @@ mod testing;
 pub mod time;
 pub mod updates;
 pub mod views;
+#[cfg(test)]
+mod years;
 
 pub use access::AccessAction;
 pub use apps::AppAction;

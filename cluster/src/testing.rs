@@ -100,6 +100,10 @@ impl World {
             .apply(Command::by_bramble(Timestamp::from_millis(self.clock), action))
     }
 
+    pub(crate) fn set_clock(&mut self, time: Timestamp) {
+        self.clock = time.millis();
+    }
+
     pub(crate) fn wait_ms(&mut self, ms: u64) {
         self.clock += ms;
     }

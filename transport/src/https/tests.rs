@@ -164,3 +164,37 @@ fn a_certificate_that_cannot_be_served_is_refused_with_the_reason() {
         assert_eq!(check(&given, NOW), Err(error));
     }
 }
+
+#[test]
+fn certificates_for_nodes_and_apps_need_no_renewal_until_2049() {
+    let authority = new_authority("class-4b").unwrap();
+    for name in ["class-4b.local", "wiki.local"] {
+        let issued = certify(&authority, &[name.to_owned()]).unwrap();
+        for year in 2020..=2049 {
+            assert!(
+                is_trusted(&authority, &issued.chain, name, year),
+                "{name} in {year}"
+            );
+        }
+    }
+    // Browsers also check the authority's own dates, which rustls does not.
+    assert!(
+        describe(&authority.chain)
+            .unwrap()
+            .expires
+            .starts_with("2049-12-31")
+    );
+}
+
+#[test]
+fn an_uploaded_certificate_that_has_expired_does_not_stop_https() {
+    let uploaded = site("pi.example.org", 2001);
+    assert!(check(&uploaded, NOW).is_err());
+    let expired = check(&uploaded, Timestamp::default()).unwrap();
+    let own = certify(
+        &new_authority("class-4b").unwrap(),
+        &["class-4b.local".to_owned()],
+    )
+    .unwrap();
+    assert!(server_config(&own, [&expired]).is_ok());
+}

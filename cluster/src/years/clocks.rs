@@ -1,0 +1,158 @@
+//! Long breaks, and clocks that are months wrong.
+
+use api::sync::Phase;
+
+use super::{DAY, HOUR, MINUTE, Simulation};
+use crate::{testing::name, views};
+
+/// The length of the summer holidays, in days.
+const SUMMER: i64 = 60;
+
+/// The errors of a wrong clock, in days.
+const ERRORS: [i64; 2] = [-200, 200];
+
+/// Daily schedules, each with the number of runs that it catches up after a break.
+const SCHEDULES: [(&str, usize); 3] = [
+    (r#""schedule":"0 8 * * *""#, 0),
+    (r#""schedule":"0 8 * * *","bramble.missed-runs":"once""#, 1),
+    (r#""schedule":"@every 24h""#, 1),
+];
+
+#[test]
+fn a_daily_schedule_runs_once_a_day_for_five_years() {
+    let mut bramble = Simulation::new();
+    // Daylight saving time skips this hour in spring, and repeats it in autumn.
+    bramble.schedule(r#""schedule":"0 2 * * *""#);
+    bramble.run(12, HOUR);
+    let mut total = 0;
+    for day in 0..1826 {
+        let runs = bramble.run(1, 11 * HOUR) + bramble.run(3, HOUR) + bramble.run(1, 10 * HOUR);
+        assert!(runs <= 1, "day {day}");
+        total += runs;
+    }
+    assert_eq!(total, 1826 - 5);
+}
+
+#[test]
+fn a_schedule_catches_up_at_most_one_run_after_the_summer() {
+    for (schedule, caught_up) in SCHEDULES {
+        let mut bramble = Simulation::new();
+        bramble.schedule(schedule);
+        bramble.run(48, HOUR);
+        bramble.restart(SUMMER);
+        assert_eq!(bramble.run(60, MINUTE), caught_up, "{schedule}");
+        assert_eq!(bramble.run(72, HOUR), 3, "{schedule}");
+    }
+}
+
+#[test]
+fn schedules_keep_their_pace_with_a_wrong_clock_and_after_its_correction() {
+    for (schedule, _) in SCHEDULES {
+        for error in ERRORS {
+            let mut bramble = Simulation::new();
+            bramble.schedule(schedule);
+            bramble.run(48, HOUR);
+            for days in [error, -error] {
+                bramble.restart(days);
+                assert!(bramble.run(60, MINUTE) <= 1, "{schedule}, {days} days");
+                assert_eq!(bramble.run(72, HOUR), 3, "{schedule}, {days} days");
+            }
+        }
+    }
+}
+
+#[test]
+fn classes_data_and_tokens_survive_a_wrong_clock() {
+    for error in ERRORS {
+        let mut bramble = Simulation::new();
+        bramble.change(|world| world.lesson(&["ada"]));
+        bramble.save_code("game.ada", "print(1)");
+        bramble.increment("game.ada");
+        let tokens = [None, Some(30)].map(|days| bramble.create_token(days));
+        let revision = bramble.state().revision();
+
+        bramble.restart(error);
+        bramble.run(48, HOUR);
+        assert_eq!(tokens.map(|id| bramble.accepts_token(id)), [true, false]);
+        bramble.shift_clock(-error);
+        bramble.run(48, HOUR);
+        assert_eq!(tokens.map(|id| bramble.accepts_token(id)), [true, true]);
+        bramble.restart(SUMMER);
+        bramble.run(48, HOUR);
+        assert_eq!(tokens.map(|id| bramble.accepts_token(id)), [true, false]);
+
+        assert_eq!(bramble.state().revision(), revision, "nothing was written");
+        bramble.save_code("game.ada", "print(2)");
+        assert_eq!(bramble.increment("game.ada"), 2);
+    }
+}
+
+#[test]
+fn an_expired_session_stays_expired_after_a_restart() {
+    let mut bramble = Simulation::new();
+    let expired = bramble.sign_in();
+    bramble.run(7, HOUR);
+    let valid = bramble.sign_in();
+    bramble.run(62, MINUTE);
+    bramble.restart(0);
+    bramble.run(60, MINUTE);
+    assert_eq!([expired, valid].map(|id| bramble.visit(id)), [false, true]);
+}
+
+#[test]
+fn unused_sessions_expire_on_a_bramble_that_runs_for_one_lesson_at_a_time() {
+    let mut bramble = Simulation::new();
+    let (forgotten, open_page) = (bramble.sign_in(), bramble.sign_in());
+    bramble.restart(SUMMER);
+    bramble.run(2, MINUTE);
+    assert!(bramble.visit(open_page));
+    bramble.run(5, MINUTE);
+    assert_eq!([forgotten, open_page].map(|id| bramble.visit(id)), [false, true]);
+}
+
+#[test]
+fn a_new_leader_closes_no_sessions_before_it_has_reset_its_memory() {
+    let mut bramble = Simulation::new();
+    let session = bramble.sign_in();
+    bramble.run(1, DAY);
+    bramble.memory.renew(&bramble.world.state, bramble.uptime);
+    bramble.run(60, MINUTE);
+    assert!(bramble.visit(session));
+}
+
+#[test]
+fn correcting_the_clock_keeps_users_signed_in() {
+    for error in ERRORS {
+        let mut bramble = Simulation::new();
+        bramble.restart(error);
+        let session = bramble.sign_in();
+        bramble.shift_clock(-error);
+        bramble.run(60, MINUTE);
+        assert!(bramble.visit(session));
+    }
+}
+
+#[test]
+fn events_from_a_wrong_clock_do_not_suppress_later_ones() {
+    for error in ERRORS {
+        let mut bramble = Simulation::new();
+        bramble.restart(error);
+        bramble.change(|world| world.deployed("env").down(2).up(2));
+        bramble.shift_clock(-error);
+        bramble.change(|world| world.down(2).up(2).down(2));
+        let deployed = bramble.state().function(&name("env")).unwrap().created;
+        let events = bramble.state().activity_since(deployed);
+        assert_eq!(events.filter(|event| event.text.contains("unplugged")).count(), 2);
+    }
+}
+
+#[test]
+fn a_failing_function_is_reported_after_the_clock_is_corrected() {
+    for error in ERRORS {
+        let mut bramble = Simulation::new();
+        bramble.restart(error);
+        bramble.change(|world| world.deployed("env").planned().reported(Phase::Failing));
+        bramble.shift_clock(-error);
+        assert!(views::problem(bramble.state(), &bramble.memory, &name("env"), bramble.wall).is_some());
+    }
+}
