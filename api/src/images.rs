@@ -12,7 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Message, MessageId, node::Platform, units::Timestamp, versioned::Versioned};
+use crate::{
+    Message, MessageId, health_check::HealthCheckKind, node::Platform, units::Timestamp, versioned::Versioned,
+};
 
 pub use reference::{Reference, ReferenceError};
 
@@ -177,6 +179,9 @@ pub struct HeldImage {
     /// Largest memory pages that its program supports, in bytes, if that was checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page_bytes: Option<u32>,
+    /// The kind of its `HEALTHCHECK`, if it has one. Nodes before 0.8 never report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health_check: Option<HealthCheckKind>,
 }
 
 /// How Bramble brought an image to a node.
@@ -289,6 +294,7 @@ mod tests {
             digests: digests.iter().map(|text| (*text).to_owned()).collect(),
             brought: None,
             page_bytes: None,
+            health_check: None,
         }
     }
 

@@ -32,6 +32,7 @@ pub mod doctor;
 pub mod drafts;
 pub mod fit;
 pub mod gateway;
+pub mod health_check;
 pub mod history;
 pub mod https;
 pub mod ids;

@@ -350,7 +350,10 @@ impl FunctionSpec {
 
     /// The liveness probe of a running replica.
     pub fn liveness(&self) -> Probe {
-        Probe::read(&self.annotations, "health")
+        Probe {
+            runs_health_check: self.runs_health_check(),
+            ..Probe::read(&self.annotations, "health")
+        }
     }
 
     /// How many calls each replica takes at once, if its label limits them, or else the variable that watchdogs read.

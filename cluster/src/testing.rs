@@ -489,6 +489,7 @@ pub(crate) fn held(number: u32, created: i64, names: &[&str]) -> HeldImage {
         digests: BTreeSet::new(),
         brought: None,
         page_bytes: None,
+        health_check: None,
     }
 }
 

@@ -128,6 +128,24 @@ pub trait Engine: Send + Sync + 'static {
     /// Returns whether the replica has written `/tmp/.lock`, the legacy readiness signal.
     fn has_lock_file(&self, replica: ReplicaId) -> impl Future<Output = bool> + Send;
 
+    /// Returns the `HEALTHCHECK` of the image behind this [`Seen::run`], if it has one.
+    fn health_check(
+        &self,
+        _run: &str,
+    ) -> impl Future<Output = Result<Option<HealthCheck>, EngineError>> + Send {
+        async { Ok(None) }
+    }
+
+    /// Runs `check` once, without a time limit. Returns `None` if the engine could not run it, which says nothing about
+    /// the replica's health.
+    fn run_health_check(
+        &self,
+        _run: &str,
+        _check: &HealthCheck,
+    ) -> impl Future<Output = Option<Result<(), Message>>> + Send {
+        async { None }
+    }
+
     /// Returns when something may have changed since the last call.
     fn changed(&self) -> impl Future<Output = ()> + Send;
 
@@ -142,6 +160,21 @@ pub trait Engine: Send + Sync + 'static {
     /// Measures the replicas identified by [`Seen::run`], omitting any that cannot be measured. Reads kernel files, so
     /// it must run on a thread that may block.
     fn measure(&self, runs: &BTreeMap<ReplicaId, String>) -> BTreeMap<ReplicaId, Measured>;
+}
+
+/// An image's `HEALTHCHECK`, with the defaults filled in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HealthCheck {
+    /// The program and its arguments.
+    pub command: Vec<String>,
+    /// The pause between checks.
+    pub interval: Duration,
+    /// How long a check may take.
+    pub timeout: Duration,
+    /// The time after a start during which failures are ignored, unless a check has already passed.
+    pub start_period: Duration,
+    /// The number of consecutive failures that make a replica unhealthy.
+    pub retries: u32,
 }
 
 /// Tells an engine how to keep starts quick.

@@ -52,6 +52,9 @@ pub(super) struct History {
     /// Consecutive failures of each probe.
     unready: u32,
     liveness_failures: u32,
+    health_check_failures: u32,
+    /// Whether this run has passed its image's `HEALTHCHECK` at any time.
+    passed_health_check: bool,
     last_miss: Message,
     /// Whether this run's exit was already counted, or was caused by the agent.
     end_counted: bool,
@@ -102,6 +105,7 @@ impl History {
             false => self.outages.saturating_add(1),
         };
         self.liveness_failures = 0;
+        self.health_check_failures = 0;
         self.unready = 0;
         actual.must_restart = false;
         if self.outages > EXCUSED_OUTAGES {
@@ -196,6 +200,8 @@ impl History {
         self.successes = 0;
         self.unready = 0;
         self.liveness_failures = 0;
+        self.health_check_failures = 0;
+        self.passed_health_check = false;
     }
 
     /// Forgets exits that happened before a healthy period.
@@ -245,6 +251,9 @@ impl History {
         (ready, alive): &(Probe, Probe),
         now: Now,
     ) {
+        if let Question::HealthCheck { retries, grace } = question {
+            return self.health_checked(actual, answer, retries, grace, now);
+        }
         match answer {
             Ok(()) => {
                 if question != Question::Alive {
@@ -277,21 +286,57 @@ impl History {
                     self.settle(now);
                     self.ready_since = None;
                 }
-                if self.liveness_failures >= alive.failures && !actual.must_restart {
-                    self.keep_checkpoint(now);
-                    actual.must_restart = true;
-                    self.trouble = message!(
-                        "replicas.unresponsive",
-                        [
-                            "it failed a health check and was restarted: {error}",
-                            "it failed {count} health checks in a row and was restarted; last error: {error}"
-                        ],
-                        error = self.last_miss,
-                        count = self.liveness_failures
-                    );
+                if self.liveness_failures >= alive.failures {
+                    self.restart_unhealthy(actual, self.liveness_failures, &self.last_miss.clone(), now);
                 }
             }
         }
+    }
+
+    fn health_checked(
+        &mut self,
+        actual: &mut Actual,
+        result: Result<(), Message>,
+        retries: u32,
+        grace: Duration,
+        now: Now,
+    ) {
+        let Err(error) = result else {
+            (self.passed_health_check, self.health_check_failures) = (true, 0);
+            return;
+        };
+        let is_starting = !self.passed_health_check && now.saturating_sub(self.run_since) < grace;
+        // A check fails if the replica is frozen under it, and a stopping watchdog removes its lock file.
+        let is_interrupted = actual.is_asleep || actual.busy.is_some();
+        if is_starting || is_interrupted || !(self.was_ready || self.is_ready()) {
+            return;
+        }
+        self.health_check_failures = self.health_check_failures.saturating_add(1);
+        if self.health_check_failures >= retries {
+            // A replica that never passed was not healthy, however long it took to find out.
+            if self.passed_health_check {
+                self.settle(now);
+            }
+            self.ready_since = None;
+            self.restart_unhealthy(actual, self.health_check_failures, &error, now);
+        }
+    }
+
+    fn restart_unhealthy(&mut self, actual: &mut Actual, count: u32, error: &Message, now: Now) {
+        if actual.must_restart {
+            return;
+        }
+        self.keep_checkpoint(now);
+        actual.must_restart = true;
+        self.trouble = message!(
+            "replicas.unresponsive",
+            [
+                "it failed a health check and was restarted: {error}",
+                "it failed {count} health checks in a row and was restarted; last error: {error}"
+            ],
+            error,
+            count
+        );
     }
 
     pub(super) fn step_ended(

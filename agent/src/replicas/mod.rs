@@ -14,6 +14,7 @@
 mod admission;
 pub(crate) mod callers;
 pub(crate) mod handles;
+mod health_check;
 mod history;
 pub mod logs;
 pub mod plan;
@@ -76,6 +77,13 @@ pub enum Question {
     Alive,
     /// Both at once, if the two probes are identical.
     Both,
+    /// Whether it passes its image's `HEALTHCHECK`.
+    HealthCheck {
+        /// The number of consecutive failures that cause a restart.
+        retries: u32,
+        /// The time after a start during which failures are ignored, unless a check has already passed.
+        grace: Duration,
+    },
 }
 
 /// Everything the agent knows of its replicas.

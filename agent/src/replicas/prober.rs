@@ -11,7 +11,7 @@ use tokio::{
 use crate::{
     engine::Engine,
     replicas::{
-        Question,
+        Question, health_check,
         probe::{Answer, judge, pause_before_ready},
         reconciler::TaskEvent,
     },
@@ -30,7 +30,7 @@ pub(crate) async fn run<E: Engine, F: Future<Output = Answer>>(
     ask: impl Fn(Probe) -> F + Copy,
     run: String,
     ready: Probe,
-    alive: Probe,
+    mut alive: Probe,
 ) {
     let one = |question: Question, probe: Probe| {
         let (engine, events, run) = (engine.clone(), events.clone(), run.clone());
@@ -74,9 +74,41 @@ pub(crate) async fn run<E: Engine, F: Future<Output = Answer>>(
             }
         }
     };
+    let runs_health_check = std::mem::take(&mut alive.runs_health_check);
+    let image = async {
+        if runs_health_check {
+            // Boxed, so that other replicas do not pay for its size.
+            Box::pin(check_health(&*engine, &events, replica, &run)).await;
+        }
+    };
     if ready == alive {
-        one(Question::Both, ready).await;
+        tokio::join!(one(Question::Both, ready), image);
     } else {
-        tokio::join!(one(Question::Ready, ready), one(Question::Alive, alive));
+        tokio::join!(one(Question::Ready, ready), one(Question::Alive, alive), image);
     }
+}
+
+/// Repeats the image's `HEALTHCHECK`. Returns only if there is none.
+async fn check_health(engine: &impl Engine, events: &mpsc::Sender<TaskEvent>, replica: ReplicaId, run: &str) {
+    let check = loop {
+        sleep(health_check::FIRST_DELAY).await;
+        match engine.health_check(run).await {
+            Ok(Some(check)) => break check,
+            Ok(None) => return,
+            // The reconciler reports an engine that is not responding.
+            Err(_) => {}
+        }
+    };
+    let report = |question, answer| async move {
+        let run = run.to_owned();
+        _ = events
+            .send(TaskEvent::Answered {
+                replica,
+                run,
+                question,
+                answer,
+            })
+            .await;
+    };
+    health_check::repeat(&check, || engine.run_health_check(run, &check), report).await;
 }

@@ -1,6 +1,7 @@
 //! Tests planning and replica history together, with a simulated engine and clock.
 
 mod admission;
+mod health_check;
 mod outages;
 mod probes;
 mod rotation;

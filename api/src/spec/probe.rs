@@ -24,6 +24,9 @@ pub struct Probe {
     pub failures: u32,
     /// Number of consecutive successes after which a replica is ready.
     pub successes: u32,
+    /// Whether the image's `HEALTHCHECK` runs as well.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub runs_health_check: bool,
 }
 
 impl Default for Probe {
@@ -36,6 +39,7 @@ impl Default for Probe {
             timeout_ms: 1000,
             failures: 3,
             successes: 1,
+            runs_health_check: false,
         }
     }
 }
@@ -68,6 +72,7 @@ impl Probe {
                 .unwrap_or(usual.timeout_ms),
             failures: number("failureThreshold").unwrap_or(usual.failures),
             successes: number("successThreshold").unwrap_or(usual.successes),
+            runs_health_check: false,
         }
     }
 

@@ -7,7 +7,8 @@ use text::duration;
 
 use super::{MAX_INFLIGHT, MAX_REPLICAS, SpecError, USER, ZERO_DURATION};
 use crate::{
-    Message, devices, gateway::PUBLIC, message, namespaces, schedule::MISSED_RUNS, suggest::nearest, tasks,
+    Message, devices, gateway::PUBLIC, health_check, message, namespaces, schedule::MISSED_RUNS,
+    suggest::nearest, tasks,
 };
 
 /// The expected format of a setting.
@@ -37,10 +38,11 @@ const LABELS: [(&str, Form); 10] = [
     (PUBLIC, Form::Switch),
 ];
 
-const ANNOTATIONS: [(&str, Form); 7] = [
+const ANNOTATIONS: [(&str, Form); 8] = [
     (tasks::ANNOTATION, Form::Switch),
     (MISSED_RUNS, Form::MissedRuns),
     (USER, Form::Count),
+    (health_check::ANNOTATION, Form::Switch),
     ("com.openfaas.retry.attempts", Form::Count),
     ("com.openfaas.retry.codes", Form::Statuses),
     ("com.openfaas.retry.min_wait", Form::Duration),

@@ -68,6 +68,7 @@ fn held() -> HeldImage {
         digests: BTreeSet::from(["team/hello@sha256:0c".to_owned()]),
         brought: Some(ImageOrigin::Fetched),
         page_bytes: Some(65_536),
+        health_check: None,
     }
 }
 

@@ -12,6 +12,7 @@ use http::Method;
 use super::{
     connect::{self, Api, Target},
     deployment::{self, SpecFlags},
+    describe,
     failure::{Exit, Failure},
     out::Out,
     stack::{Selection, StackFunction, Texts, source},
@@ -216,7 +217,25 @@ pub(crate) async fn send(
         let patience = Duration::from_secs(u64::from(how.timeout));
         wait::until_ready(api, &name, patience, out).await?;
     }
+    if deployment.source.is_none() && api::images::built_in(&deployment.image).is_none() {
+        advise_on_health_check(api, &name, out).await;
+    }
     Ok(())
+}
+
+/// Prints the bramble's advice about the image's `HEALTHCHECK`. Errors are ignored, because the deployment succeeded.
+async fn advise_on_health_check(api: &Api, name: &FunctionName, out: &Out) {
+    let Ok(function): Result<api::v1::Function, _> = api.get(&describe::path(name)).await else {
+        return;
+    };
+    for (sentence, id) in function.why.iter().zip(&function.why_i18n) {
+        if id
+            .as_ref()
+            .is_some_and(|id| id.id.starts_with("status.health-check-"))
+        {
+            out.note(format!("{}: {sentence}", connect::of(name)));
+        }
+    }
 }
 
 /// Removes one function.

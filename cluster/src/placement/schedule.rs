@@ -337,6 +337,11 @@ pub fn unfit(node: &Node, request: PlacementRequest<'_>) -> Option<Reason> {
             version: facts.version.clone(),
         });
     }
+    if spec.runs_health_check() && Release::of(&facts.version) < Release::V0_8 {
+        return Some(Reason::Outdated {
+            version: facts.version.clone(),
+        });
+    }
     if let Some(image) = request.found() {
         let Some((_, variant)) = image.variant_for(&facts.platforms) else {
             return Some(Reason::Platform {

@@ -1,6 +1,7 @@
 //! Builds API responses from the state and the leader's memory. Other controllers respond too, using an empty memory.
 
 mod about;
+mod health_check;
 pub mod restricted;
 mod scene;
 mod source;

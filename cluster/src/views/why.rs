@@ -2,7 +2,7 @@
 
 use api::{FunctionName, Message, ToMessage, message, sync::Phase};
 
-use super::{reason, sentences};
+use super::{health_check, reason, sentences};
 use crate::{
     functions::{Function, secrets::SecretName},
     leader::memory::LeaderMemory,
@@ -20,6 +20,7 @@ pub(super) fn why(
     let mut why = Vec::from_iter(memory.failures.failing(name, function));
     why.extend(sentences(state, memory, name));
     why.extend(scaling(state, name, function));
+    why.extend(health_check::advice(state, memory, function));
     for (id, replica) in state.replicas_of(name) {
         let node = state.node_name(replica.node);
         let because = reason(state, replica, memory.report(replica.node, id));

@@ -19,6 +19,7 @@ fn built(number: u32) -> Vec<HeldImage> {
         digests: [].into(),
         brought: None,
         page_bytes: None,
+        health_check: None,
     }]
 }
 

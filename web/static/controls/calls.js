@@ -1,7 +1,7 @@
 // The controls for timeouts, concurrency and retries, and the rarely used ones for health checks.
 
 import { h } from "../dom.js";
-import { collapsed, duration, number, row, text } from "./fields.js";
+import { choice, collapsed, duration, number, row, text } from "./fields.js";
 import { annotation, label, settingsForm, variable } from "./form.js";
 import { t } from "../texts.js";
 
@@ -42,6 +42,9 @@ export function callsForm(form, save) {
     annotation(retry("max_wait"), duration(t("controls.max_wait"), "2m")),
   ];
   const [readiness, liveness] = [probe("ready"), probe("health")];
+  const healthCheck = annotation("bramble.healthcheck", choice(t("controls.health_check"), [
+    ["", t("controls.health_check_default")], ["true", t("controls.health_check_on")], ["false", t("controls.health_check_off")],
+  ], t("controls.health_check_hint")));
   const rare = [
     variable("read_timeout", duration(t("controls.read_timeout"), "30s")),
     variable("write_timeout", duration(t("controls.write_timeout"), "30s")),
@@ -49,13 +52,13 @@ export function callsForm(form, save) {
     label("com.openfaas.ui.ext", text(t("controls.extension"), { hint: t("controls.extension_hint") })),
   ];
   return settingsForm(form, {
-    controls: [...limits, ...retries, ...readiness, ...liveness, ...rare],
+    controls: [...limits, ...retries, ...readiness, ...liveness, healthCheck, ...rare],
     content: [
       row(...limits),
       section(t("controls.retries"), t("controls.retries_hint"), retries),
       collapsed(t("controls.advanced"), row(...rare),
         section(t("controls.readiness"), t("controls.readiness_hint"), readiness),
-        section(t("controls.liveness"), t("controls.liveness_hint"), liveness)),
+        section(t("controls.liveness"), t("controls.liveness_hint"), [...liveness, healthCheck])),
     ],
     save,
   });

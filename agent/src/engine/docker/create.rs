@@ -119,7 +119,7 @@ pub(super) fn confined(
         host.dns = Some(vec!["127.0.0.1".to_owned()]);
     }
     ContainerCreateBody {
-        // The agent probes replicas itself. The templates' health check would start a process every three seconds.
+        // The agent probes replicas itself. Docker would write to the card after every check.
         healthcheck: Some(HealthConfig {
             test: Some(vec!["NONE".to_owned()]),
             ..HealthConfig::default()

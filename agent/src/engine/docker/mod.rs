@@ -12,6 +12,7 @@
 //! | `images` | finding, pulling, copying and building images |
 //! | `network`, `rules`, `firewall` | open and closed networks |
 //! | `sleep`, `freezer` | idle containers |
+//! | `health_check` | an image's `HEALTHCHECK` |
 //! | `logs`, `log_shares` | container output and its rate limit |
 //! | `usage`, `ending`, `callers` | resource usage, exit reasons and caller identity |
 //! | `apps` | the containers of apps |
@@ -28,6 +29,7 @@ mod ending;
 mod events;
 mod firewall;
 mod freezer;
+mod health_check;
 mod host;
 mod images;
 pub mod labels;
@@ -65,8 +67,8 @@ use tokio::sync::{Mutex as AsyncMutex, Notify};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    CallerIdentity, Engine, EngineError, EngineFacts, LogsWanted, Measured, Progress, Seen, StartPolicy,
-    Step, Supply, Written,
+    CallerIdentity, Engine, EngineError, EngineFacts, HealthCheck, LogsWanted, Measured, Progress, Seen,
+    StartPolicy, Step, Supply, Written,
     cpu_group::{CGROUPS, CpuGroup},
     platforms::node_platforms,
 };
@@ -408,6 +410,14 @@ impl Engine for DockerEngine {
             .get_container_archive_info(&id, Some(options))
             .await
             .is_ok()
+    }
+
+    async fn health_check(&self, run: &str) -> Result<Option<HealthCheck>, EngineError> {
+        self.read_health_check(run).await
+    }
+
+    async fn run_health_check(&self, run: &str, check: &HealthCheck) -> Option<Result<(), Message>> {
+        self.exec_health_check(run, check).await
     }
 
     async fn changed(&self) {

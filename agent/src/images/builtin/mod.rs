@@ -221,6 +221,7 @@ impl Builtins {
                 digests: Default::default(),
                 brought: None,
                 page_bytes: None,
+                health_check: None,
             }
         };
         self.table.functions.iter().map(image).collect()

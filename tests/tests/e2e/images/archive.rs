@@ -1,6 +1,6 @@
 //! Test images in the format of `docker save`. They contain the watchdog, the built-in functions and padding.
 
-use std::io;
+use std::{collections::BTreeSet, io, process::Command};
 
 use api::text::hex;
 use sha2::{Digest, Sha256};
@@ -45,14 +45,34 @@ pub(crate) fn image(name: &str, architecture: &str, says: &str, ballast: usize) 
     let mut bytes = vec![0; ballast];
     random.fill(&mut bytes);
     add(&mut layer, "ballast", 0o644, &bytes);
+    let settings = serde_json::json!({
+        "Env": ["PATH=/usr/bin", "fprocess=functions cat /says", "mode=serializing"],
+        "Entrypoint": ["fwatchdog"],
+    });
+    pack(name, architecture, layer, &settings)
+}
+
+/// Returns an image that contains these programs of the host, with the libraries that they need.
+pub(crate) fn with_programs(name: &str, programs: &[&str], settings: &serde_json::Value) -> Vec<u8> {
+    let needs = Command::new("ldd").args(programs).output().unwrap();
+    let needs = String::from_utf8(needs.stdout).unwrap();
+    let libraries = needs
+        .split_whitespace()
+        .filter(|word| word.starts_with('/') && !word.ends_with(':'));
+    let mut layer = Builder::new(Vec::new());
+    folder(&mut layer, "tmp/", 0o1777);
+    for path in libraries.chain(programs.iter().copied()).collect::<BTreeSet<_>>() {
+        add(&mut layer, &path[1..], 0o755, &std::fs::read(path).unwrap());
+    }
+    pack(name, architecture(), layer, settings)
+}
+
+fn pack(name: &str, architecture: &str, layer: Builder<Vec<u8>>, settings: &serde_json::Value) -> Vec<u8> {
     let layer = layer.into_inner().unwrap();
     let diff_id = format!("sha256:{}", hex(&Sha256::digest(&layer)));
     let config = serde_json::json!({
         "architecture": architecture, "os": "linux", "created": "2026-01-01T00:00:00Z",
-        "config": {
-            "Env": ["PATH=/usr/bin", "fprocess=functions cat /says", "mode=serializing"],
-            "Entrypoint": ["fwatchdog"],
-        },
+        "config": settings,
         "rootfs": {"type": "layers", "diff_ids": [diff_id]},
         "history": [{"created": "2026-01-01T00:00:00Z", "created_by": "test"}],
     })

@@ -3,6 +3,7 @@
 
 mod archive;
 mod building;
+mod health_check;
 mod registry;
 mod restarting;
 mod updating;

@@ -7,6 +7,7 @@ use std::{
 
 use api::{
     Platform,
+    health_check::HealthCheckKind,
     images::{HeldImage, Reference},
     text::hex,
 };
@@ -20,7 +21,7 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 
 use super::{
-    super::client::status,
+    super::{client::status, health_check},
     marks::{self, Mark},
 };
 
@@ -29,6 +30,7 @@ use super::{
 struct Fixed {
     platform: Platform,
     content: String,
+    health_check: Option<HealthCheckKind>,
     /// The repositories that the image was pulled from or pushed to, if Docker records them (Engine API 1.53).
     repositories: Vec<String>,
 }
@@ -107,6 +109,7 @@ impl ImageIndex {
             digests,
             brought,
             page_bytes: page_bytes.get(&image.id).copied(),
+            health_check: fixed.health_check,
             id: image.id,
         }))
     }
@@ -132,6 +135,7 @@ impl Fixed {
         Some(Self {
             platform: platform(image)?,
             content: content(image),
+            health_check: image.config.as_ref().and_then(health_check::kind),
             repositories: repositories(image),
         })
     }

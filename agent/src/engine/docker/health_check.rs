@@ -1,0 +1,175 @@
+//! Reads an image's `HEALTHCHECK`, and runs it in a replica.
+//!
+//! Docker's own health checks stay off, because it saves the container's state to the card after each one.
+
+use std::time::Duration;
+
+use api::{Message, apps::exec::Exec, health_check::HealthCheckKind, message};
+use bollard::models::ImageConfig;
+use futures_util::StreamExt as _;
+
+use super::DockerEngine;
+use crate::engine::{EngineError, HealthCheck};
+
+/// Docker's default interval and timeout.
+const DEFAULT_TIME: Duration = Duration::from_secs(30);
+const DEFAULT_RETRIES: u32 = 3;
+
+/// Each check starts several processes, so an image may not ask for more of them than the OpenFaaS templates do.
+const MIN_INTERVAL: Duration = Duration::from_secs(3);
+
+/// How much of a failed check's output is reported.
+const OUTPUT_BYTES: usize = 200;
+
+fn read(image: &ImageConfig) -> Option<HealthCheck> {
+    let check = image.healthcheck.as_ref()?;
+    let (form, words) = check.test.as_ref()?.split_first()?;
+    let command = match form.as_str() {
+        _ if words.is_empty() => return None,
+        "CMD" => words.to_vec(),
+        "CMD-SHELL" => {
+            let shell = image.shell.clone().filter(|shell| !shell.is_empty());
+            let shell = shell.unwrap_or_else(|| vec!["/bin/sh".to_owned(), "-c".to_owned()]);
+            [shell.as_slice(), words].concat()
+        }
+        _ => return None,
+    };
+    // Zero selects the default.
+    let positive = |value: Option<i64>| u64::try_from(value?).ok().filter(|value| *value > 0);
+    let time = |nanoseconds| positive(nanoseconds).map(Duration::from_nanos);
+    Some(HealthCheck {
+        command,
+        interval: time(check.interval).unwrap_or(DEFAULT_TIME).max(MIN_INTERVAL),
+        timeout: time(check.timeout).unwrap_or(DEFAULT_TIME),
+        start_period: time(check.start_period).unwrap_or_default(),
+        retries: positive(check.retries)
+            .map_or(DEFAULT_RETRIES, |count| count.try_into().unwrap_or(u32::MAX)),
+    })
+}
+
+/// Returns the kind of the image's `HEALTHCHECK`, if it has one.
+pub(super) fn kind(image: &ImageConfig) -> Option<HealthCheckKind> {
+    let command = read(image)?.command.join(" ");
+    let tests_lock_file = command.contains("/tmp/.lock") || command.contains("-run-healthcheck");
+    let mut program = image.entrypoint.iter().chain(&image.cmd).flatten();
+    if tests_lock_file && program.any(|word| word.contains("watchdog")) {
+        Some(HealthCheckKind::Watchdog)
+    } else {
+        Some(HealthCheckKind::Custom)
+    }
+}
+
+fn failure(code: u16, output: &[u8]) -> Message {
+    let output = String::from_utf8_lossy(output).replace(char::is_control, " ");
+    let output = output.trim();
+    if output.is_empty() {
+        message!(
+            "replicas.health-check-failed",
+            "the image's HEALTHCHECK exited with code {code}",
+            code
+        )
+    } else {
+        message!(
+            "replicas.health-check-output",
+            "the image's HEALTHCHECK exited with code {code}: {output}",
+            code,
+            output
+        )
+    }
+}
+
+/// A sandbox's run has a tag after the container's id.
+fn container(run: &str) -> &str {
+    run.split(' ').next().unwrap_or(run)
+}
+
+impl DockerEngine {
+    pub(super) async fn read_health_check(&self, run: &str) -> Result<Option<HealthCheck>, EngineError> {
+        let docker = self.opened()?.docker;
+        let image = async {
+            let found = docker.inspect_container(container(run), None).await?;
+            docker.inspect_image(&found.image.unwrap_or_default()).await
+        };
+        let image = image
+            .await
+            .map_err(|error| self.failed("failed to read the image's HEALTHCHECK".into(), error))?;
+        Ok(image.config.as_ref().and_then(read))
+    }
+
+    pub(super) async fn exec_health_check(
+        &self,
+        run: &str,
+        check: &HealthCheck,
+    ) -> Option<Result<(), Message>> {
+        let exec = Exec {
+            command: check.command.clone(),
+            ..Exec::default()
+        };
+        let (process, mut attached) = self.exec(container(run), &exec).await.ok()?;
+        let mut output: Vec<u8> = Vec::new();
+        while let Some((_, piece)) = attached.output.next().await {
+            output.extend(piece.iter().take(OUTPUT_BYTES - output.len()));
+        }
+        Some(match process.exit_code().await? {
+            0 => Ok(()),
+            code => Err(failure(code, &output)),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn image(config: Value) -> ImageConfig {
+        serde_json::from_value(config).unwrap()
+    }
+
+    #[test]
+    fn a_missing_or_disabled_check_is_not_run() {
+        for test in [json!(null), json!([]), json!(["NONE"]), json!(["CMD"])] {
+            assert_eq!(read(&image(json!({"Healthcheck": {"Test": test}}))), None);
+        }
+        assert_eq!(kind(&ImageConfig::default()), None);
+    }
+
+    #[test]
+    fn the_shell_form_uses_the_images_shell() {
+        for (form, shell, expected) in [
+            ("CMD", json!(["bash", "-ec"]), "check"),
+            ("CMD-SHELL", json!(["bash", "-ec"]), "bash -ec check"),
+            ("CMD-SHELL", json!(null), "/bin/sh -c check"),
+        ] {
+            let config = json!({"Shell": shell, "Healthcheck": {"Test": [form, "check"]}});
+            assert_eq!(read(&image(config)).unwrap().command.join(" "), expected);
+        }
+    }
+
+    #[test]
+    fn options_have_defaults_and_limits() {
+        let options = json!({"Test": ["CMD", "check"], "Interval": 1, "Timeout": 0, "Retries": -1});
+        let check = read(&image(json!({"Healthcheck": options}))).unwrap();
+        assert_eq!(
+            (check.interval, check.timeout, check.retries),
+            (MIN_INTERVAL, DEFAULT_TIME, 3)
+        );
+    }
+
+    #[test]
+    fn a_watchdogs_lock_file_check_is_recognised() {
+        for (program, test, expected) in [
+            (
+                "./fwatchdog",
+                "[ -e /tmp/.lock ] || exit 1",
+                HealthCheckKind::Watchdog,
+            ),
+            ("./fwatchdog", "pg_isready", HealthCheckKind::Custom),
+            ("./server", "[ -e /tmp/.lock ] || exit 1", HealthCheckKind::Custom),
+        ] {
+            let config = json!({"Cmd": [program], "Healthcheck": {"Test": ["CMD-SHELL", test]}});
+            assert_eq!(kind(&image(config)), Some(expected));
+        }
+    }
+}

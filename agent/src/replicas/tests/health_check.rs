@@ -1,0 +1,80 @@
+//! Tests when an image's `HEALTHCHECK` restarts a replica, on a paused clock.
+
+use std::{
+    cell::{Cell, RefCell},
+    future::ready,
+};
+
+use tokio::time::{Instant, sleep, timeout};
+
+use super::*;
+use crate::{engine::HealthCheck, replicas::health_check::repeat};
+
+/// Checks a ready replica every 10 seconds, and returns the second at which it is restarted. Each check `takes` this many
+/// seconds, and `passes` gives its result at a second. The checks start again every `awake` seconds, as after a sleep.
+async fn restart_time(takes: u64, awake: u64, passes: fn(u64) -> Option<bool>) -> Option<u64> {
+    let mut world = World::new();
+    world.order(&[(R1, function(""))]);
+    world.pass();
+    let (_, run) = world.replicas.running().remove(&R1).unwrap();
+    world
+        .replicas
+        .answered(R1, &run, Question::Both, Ok(()), world.now);
+    let check = HealthCheck {
+        command: Vec::new(),
+        interval: s(10),
+        timeout: s(5),
+        start_period: s(25),
+        retries: 3,
+    };
+    let (world, restarted, start) = (RefCell::new(world), Cell::new(None), Instant::now());
+    let run_once = || async move {
+        sleep(s(takes)).await;
+        Some(
+            passes(start.elapsed().as_secs())?
+                .then_some(())
+                .ok_or("no lock".into()),
+        )
+    };
+    let report = |question, result| {
+        let (mut world, now) = (world.borrow_mut(), start.elapsed());
+        world.now = now;
+        world.replicas.answered(R1, &run, question, result, now);
+        if matches!(world.pass()[..], [Step::Stop { .. }]) {
+            restarted.set(Some(now.as_secs()));
+        }
+        ready(())
+    };
+    while start.elapsed() < s(300) {
+        _ = timeout(s(awake), repeat(&check, run_once, report)).await;
+    }
+    restarted.get()
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_consecutive_failures_cause_a_restart() {
+    assert_eq!(restart_time(0, 300, |second| Some(second < 95)).await, Some(120));
+    assert_eq!(restart_time(0, 300, |second| Some(second % 30 == 0)).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_start_period_ends_at_the_first_success() {
+    assert_eq!(restart_time(0, 300, |_| Some(false)).await, Some(50));
+    assert_eq!(restart_time(0, 300, |second| Some(second == 0)).await, Some(30));
+}
+
+#[tokio::test(start_paused = true)]
+async fn failures_add_up_across_sleeps() {
+    assert_eq!(restart_time(0, 4, |second| Some(second == 0)).await, Some(12));
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_and_stuck_checks_fail() {
+    assert_eq!(restart_time(6, 300, |_| Some(true)).await, Some(69));
+    assert_eq!(restart_time(1000, 300, |_| Some(true)).await, Some(65));
+}
+
+#[tokio::test(start_paused = true)]
+async fn engine_errors_do_not_count() {
+    assert_eq!(restart_time(0, 300, |_| None).await, None);
+}

@@ -1,0 +1,68 @@
+//! Points out an image's `HEALTHCHECK` that is not used, or a missing one that should be.
+
+use api::{
+    Message,
+    health_check::HealthCheckKind,
+    images::{HeldImage, built_in},
+    message,
+};
+
+use crate::{
+    functions::Function,
+    leader::memory::LeaderMemory,
+    state::{State, versions::Release},
+};
+
+/// Returns advice if the function's settings do not suit its image. There is none until a node holds the image.
+pub(super) fn advice(state: &State, memory: &LeaderMemory, function: &Function) -> Option<Message> {
+    let name = &function.spec.image;
+    let is_its_image = |held: &&HeldImage| match &function.image {
+        Some(facts) => facts.is(held),
+        // The image has not been looked up yet, just after a deployment.
+        None => held.names.contains(name) || held.names.contains(&format!("{name}:latest")),
+    };
+    let kind = if built_in(name).is_some() {
+        None
+    } else {
+        let nodes = state.nodes().iter();
+        let nodes = nodes.filter(|(_, node)| Release::of(&node.facts.version) >= Release::V0_8);
+        let mut held = nodes.filter_map(|(id, _)| memory.reports.held(*id)).flatten();
+        held.find(is_its_image)?.health_check
+    };
+    match (function.spec.health_check_choice(), kind) {
+        (None, Some(HealthCheckKind::Custom)) => Some(message!(
+            "status.health-check-unused",
+            "Its image has a HEALTHCHECK, which is not being run. To restart replicas that fail it, turn it on in the function's settings or set the annotation `bramble.healthcheck=true`."
+        )),
+        (Some(true), None) => Some(message!(
+            "status.health-check-missing",
+            "Its image has no HEALTHCHECK, so only the HTTP liveness check runs. Add one to the image, or remove the annotation `bramble.healthcheck`."
+        )),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{bramble, moment, name};
+
+    const CHECKED: &str = r#"web,"annotations":{"bramble.healthcheck":"true"}"#;
+
+    #[test]
+    fn a_missing_health_check_is_reported() {
+        let state = bramble().current_node(1).deployed(CHECKED).build();
+        let memory = LeaderMemory::new(&state, moment(0));
+        let advice = advice(&state, &memory, state.function(&name("web")).unwrap());
+        assert!(advice.unwrap().contains("has no HEALTHCHECK"));
+    }
+
+    #[test]
+    fn nodes_that_would_ignore_the_health_check_get_no_replicas() {
+        let world = bramble()
+            .current_node(1)
+            .node_with(2, 924, |facts| "0.7.0".clone_into(&mut facts.version));
+        let world = world.deployed(CHECKED).scaled("web", 2).settled();
+        assert_eq!(world.spread("web"), [(1, 2)]);
+    }
+}
