@@ -30,6 +30,7 @@ pub mod clock;
 pub mod devices;
 pub mod doctor;
 pub mod drafts;
+pub mod event_triggers;
 pub mod fit;
 pub mod gateway;
 pub mod health_check;

@@ -20,6 +20,7 @@ use text::duration;
 use crate::{
     Message,
     devices::{self, Devices},
+    event_triggers::EventKind,
     gateway::{LONGEST, PUBLIC},
     ids::FunctionName,
     namespaces::{self, Egress},
@@ -132,6 +133,9 @@ pub struct FunctionSpec {
     /// not start schedules that never ran.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standalone_schedule: bool,
+    /// The events that trigger it. Specs from before version 0.8 have none, whatever their annotations say.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub events: BTreeSet<EventKind>,
 }
 
 impl FunctionSpec {
@@ -221,6 +225,7 @@ impl FunctionSpec {
             secrets: secrets(written)?,
             read_only_root: written.read_only_root_filesystem,
             standalone_schedule: false,
+            events: BTreeSet::new(),
         };
         spec.check_amounts()?;
         Probe::check(&spec.annotations)?;

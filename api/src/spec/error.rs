@@ -3,6 +3,7 @@
 use crate::{
     Message, ToMessage,
     devices::{self, UnknownDevice},
+    event_triggers::{self, UnknownEvent},
     ids::IdError,
     message,
     namespaces::{self, EgressError},
@@ -88,6 +89,8 @@ pub enum SpecError {
     Egress(#[source] EgressError),
     /// A topic that no broker accepts.
     Topic(#[source] TopicError),
+    /// An event that does not exist.
+    Event(#[source] UnknownEvent),
     /// A schedule that cannot run.
     Schedule(#[source] ScheduleError),
     /// A request for a GPU.
@@ -197,6 +200,7 @@ impl ToMessage for SpecError {
             Self::Device(error) => in_annotation(devices::ANNOTATION, error),
             Self::Egress(error) => in_annotation(namespaces::ANNOTATION, error),
             Self::Topic(error) => in_annotation(schedule::TOPIC, error),
+            Self::Event(error) => in_annotation(event_triggers::ANNOTATION, error),
             Self::Schedule(error) => in_annotation(schedule::ANNOTATION, error),
             Self::Gpu(field) => in_field(
                 field,

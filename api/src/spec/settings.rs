@@ -7,8 +7,8 @@ use text::duration;
 
 use super::{MAX_INFLIGHT, MAX_REPLICAS, SpecError, USER, ZERO_DURATION};
 use crate::{
-    Message, devices, gateway::PUBLIC, health_check, message, namespaces, schedule::MISSED_RUNS,
-    suggest::nearest, tasks,
+    Message, devices, event_triggers, gateway::PUBLIC, health_check, message, namespaces,
+    schedule::MISSED_RUNS, suggest::nearest, tasks,
 };
 
 /// The expected format of a setting.
@@ -135,7 +135,11 @@ pub(super) fn ignored(
     let label_keys: Vec<_> = label_keys.chain(["com.openfaas.scale.type"]).collect();
     let annotation_keys = ANNOTATIONS.iter().map(|(key, _)| *key);
     let annotation_keys: Vec<_> = annotation_keys
-        .chain([devices::ANNOTATION, namespaces::ANNOTATION])
+        .chain([
+            devices::ANNOTATION,
+            event_triggers::ANNOTATION,
+            namespaces::ANNOTATION,
+        ])
         .collect();
     let known = [label_keys.as_slice(), &annotation_keys].concat();
 

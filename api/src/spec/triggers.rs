@@ -1,7 +1,9 @@
-//! The annotations that trigger a function automatically: `schedule` and `topic` (docs/functions/triggers.md).
+//! The annotations that trigger a function automatically: `schedule`, `topic` and `bramble.events`
+//! (docs/functions/triggers.md).
 
 use super::{FunctionSpec, SpecError};
 use crate::{
+    event_triggers,
     schedule::{self, Schedule, ScheduleError},
     topic::{self, TopicError},
 };
@@ -55,6 +57,18 @@ impl FunctionSpec {
         }
     }
 
+    fn written_events(&self) -> &str {
+        self.annotations
+            .get(event_triggers::ANNOTATION)
+            .map_or("", String::as_str)
+    }
+
+    /// Whether it lists events, but was deployed by a version that ignored them.
+    pub fn has_dormant_events(&self) -> bool {
+        self.events.is_empty()
+            && !event_triggers::parse(self.written_events()).is_ok_and(|kinds| kinds.is_empty())
+    }
+
     /// Checks the triggers of a new deployment, and turns its schedule on.
     pub(super) fn accept_triggers(&mut self) -> Result<(), SpecError> {
         self.check_schedule().map_err(SpecError::Schedule)?;
@@ -65,6 +79,7 @@ impl FunctionSpec {
                 Err(error) => return Err(SpecError::Topic(error)),
             }
         }
+        self.events = event_triggers::parse(self.written_events()).map_err(SpecError::Event)?;
         self.standalone_schedule = self.has_dormant_schedule();
         Ok(())
     }

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::MessageId;
 
-/// The schedule and topics that invoke a function automatically.
+/// The schedule, topics and events that invoke a function automatically.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Trigger {
-    /// A human-readable description of the schedule and topics.
+    /// A human-readable description of the triggers.
     pub by: String,
     /// The message id of `by`, for translation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,7 +38,7 @@ pub struct Trigger {
     pub dropped: Option<DroppedRuns>,
 }
 
-/// Scheduled runs and MQTT messages for which no call was queued.
+/// Scheduled runs, MQTT messages and events for which no call was queued.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DroppedRuns {
     /// The number of dropped runs.

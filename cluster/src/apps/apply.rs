@@ -8,6 +8,7 @@ use std::{
 use api::{
     Generation, Message, NodeId, ToMessage,
     apps::{MAX_APPS, sync::Reason},
+    event_triggers::EventKind,
     gateway::GatewaySettings,
     message,
 };
@@ -191,13 +192,10 @@ impl Change<'_> {
         if !std::mem::replace(&mut apps.have_existed, true) {
             self.routes_changed();
         }
+        let event = message!("apps.deployed", "App {name} was deployed on {node}.", name, node);
+        self.emit_for_app(EventKind::AppDeployed, name, &event);
         let effects = Effects {
-            event: Some(message!(
-                "apps.deployed",
-                "App {name} was deployed on {node}.",
-                name,
-                node
-            )),
+            event: Some(event),
             unused: Vec::new(),
         };
         self.store_app(name, Some(app), effects);
@@ -327,6 +325,7 @@ impl Change<'_> {
             ),
         };
         effects.unused.push((app.home, fate));
+        self.emit_for_app(EventKind::AppRemoved, name, &event);
         effects.event = Some(event);
         self.store_app(name, None, effects);
     }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{Message, NodeId, Revision};
+use api::{Message, NodeId, Revision, event_triggers::EventKind};
 
 use crate::{
     access::users::User,
@@ -143,6 +143,9 @@ impl Change<'_> {
                 last: Some(last),
                 ..sticks.clone()
             });
+        }
+        if saved {
+            self.emit(EventKind::BackupSaved, None, node, &text);
         }
         self.record(None, node, text);
     }

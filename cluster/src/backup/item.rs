@@ -169,6 +169,7 @@ impl Item {
             Self::Setting(setting) => setting.first_release(),
             Self::PackageIndex(_) | Self::Wheel { .. } | Self::Lock { .. } => Release::V0_7,
             Self::FunctionWithData(_) | Self::Class { .. } | Self::PupilNamespace { .. } => Release::V0_8,
+            Self::Function(function) if !function.spec.events.is_empty() => Release::V0_8,
             _ => Release::V0_6,
         }
     }

@@ -202,6 +202,9 @@ impl FeatureAction for FunctionAction {
 
     fn first_release(&self) -> Release {
         match self {
+            Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. } if !spec.events.is_empty() => {
+                Release::V0_8
+            }
             Self::PutFunction { .. }
             | Self::RemoveFunction { .. }
             | Self::PutImageFacts { .. }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{FunctionName, FunctionSpec, Message, message, spec::MAX_REPLICAS};
+use api::{FunctionName, FunctionSpec, Message, event_triggers::EventKind, message, spec::MAX_REPLICAS};
 
 use crate::{
     functions::{Function, secrets::SecretName},
@@ -93,6 +93,7 @@ impl Change<'_> {
         } else {
             self.state.route_journal.record(self.revision, &name);
         }
+        self.emit(EventKind::FunctionDeployed, Some(&name), None, &text);
         self.record(Some(name), None, text);
         Ok(())
     }
@@ -103,6 +104,7 @@ impl Change<'_> {
         }
         self.delete_function(name);
         let text = message!("functions.removed", "{name} was removed.", name);
+        self.emit(EventKind::FunctionRemoved, Some(name), None, &text);
         self.record(Some(name.clone()), None, text);
         Ok(())
     }
@@ -114,6 +116,7 @@ impl Change<'_> {
         self.state.kv.remove(name);
         self.forget_progress(name);
         self.forget_task(name);
+        self.forget_subscriber(name);
         self.remove_drafts(name, |_| true);
         let queue = &self.state.queue;
         if queue.fired.contains_key(name) || queue.restoring.contains_key(name) {

@@ -109,6 +109,7 @@ impl Change<'_> {
             Arc::make_mut(record).forget_namespace(namespace);
         }
         self.exempt_from_pause(self.state.exempt_from_pause.clone());
+        self.erase_pending_events(namespace);
         self.state.activity.retain(|event| !mentions(event, namespace));
     }
 

@@ -214,6 +214,9 @@ impl FeatureAction for NodeAction {
                 text,
                 text_i18n,
             } => {
+                if let Some(function) = &function {
+                    change.emit_health(function, &text);
+                }
                 change.record(function, None, Message::from_parts(text, text_i18n));
                 Ok(())
             }

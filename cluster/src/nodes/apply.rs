@@ -8,7 +8,9 @@ pub(crate) mod recovering;
 
 use std::sync::Arc;
 
-use api::{Devices, Message, NodeFacts, NodeId, message, power::PowerAction, sync::Phase};
+use api::{
+    Devices, Message, NodeFacts, NodeId, event_triggers::EventKind, message, power::PowerAction, sync::Phase,
+};
 
 use crate::{
     nodes::{Node, NodePhase, autopilot::ControllerPreference},
@@ -46,7 +48,6 @@ impl Change<'_> {
             return;
         }
         let text = message!("nodes.joined", "{name} joined.", name = facts.name);
-        self.record(None, Some(id), text);
         let node = Node {
             facts,
             phase: if awaited { NodePhase::Down } else { NodePhase::Up },
@@ -63,6 +64,8 @@ impl Change<'_> {
             epoch: self.revision,
         };
         self.state.nodes.insert(id, Arc::new(node));
+        self.emit(EventKind::NodeJoined, None, Some(id), &text);
+        self.record(None, Some(id), text);
         self.routes_changed();
     }
 
@@ -191,6 +194,7 @@ impl Change<'_> {
             NodePhase::Up if awaited => {}
             NodePhase::Up => {
                 let text = message!("nodes.back-online", "{name} is back online.", name);
+                self.emit(EventKind::NodeReturned, None, Some(id), &text);
                 self.record(None, Some(id), text);
             }
             NodePhase::Down => {
@@ -201,6 +205,8 @@ impl Change<'_> {
                     }
                     Some(PowerAction::Reboot) => message!("nodes.rebooting", "{name} is rebooting.", name),
                 };
+                let kind = order.map_or(EventKind::NodeLost, |_| EventKind::NodeStopped);
+                self.emit(kind, None, Some(id), &text);
                 self.record(None, Some(id), text);
                 self.forget_phases(id);
             }
@@ -289,8 +295,9 @@ impl Change<'_> {
     pub(crate) fn remove_node(&mut self, id: NodeId) -> Result<(), Refusal> {
         let name = self.node(id)?.facts.name.clone();
         self.check_no_volumes_on(id)?;
-        self.delete_node(id);
         let text = message!("nodes.removed", "{name} was removed.", name);
+        self.emit(EventKind::NodeRemoved, None, Some(id), &text);
+        self.delete_node(id);
         self.record(None, Some(id), text);
         Ok(())
     }
@@ -317,6 +324,7 @@ impl Change<'_> {
             self.state.leader = Some(id);
             self.routes_changed();
             let text = message!("nodes.elected", "{name} is now the leader.", name);
+            self.emit(EventKind::LeaderChanged, None, Some(id), &text);
             self.record(None, Some(id), text);
         }
         Ok(())

@@ -5,7 +5,9 @@ use std::{
     sync::Arc,
 };
 
-use api::{Cpu, FunctionName, Memory, Message, NodeId, ReplicaId, message, sync::Phase};
+use api::{
+    Cpu, FunctionName, Memory, Message, NodeId, ReplicaId, event_triggers::EventKind, message, sync::Phase,
+};
 
 use crate::{
     functions::Function,
@@ -253,6 +255,9 @@ impl Change<'_> {
             ),
             Phase::Starting | Phase::Frozen | Phase::Stopped | Phase::Draining => return,
         };
+        if change.phase == Phase::Failing {
+            self.emit(EventKind::ReplicaFailed, Some(&function), Some(node), &text);
+        }
         self.record(Some(function), Some(node), text);
     }
 

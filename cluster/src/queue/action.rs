@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+    ops::Range,
     sync::Arc,
 };
 
@@ -31,6 +32,19 @@ pub enum QueueAction {
         calls: Vec<QueuedCall>,
         /// The functions that their schedules triggered, each with the time of the run.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        fired: BTreeMap<FunctionName, Timestamp>,
+    },
+    /// Queue the calls for waiting events, and mark the events as handled.
+    QueueEvents {
+        /// The numbers of the events that were handled for each function. They must start at its cursor.
+        handled: BTreeMap<FunctionName, Range<u64>>,
+        /// The name of the file with the requests. It is empty if there are no calls.
+        file: String,
+        /// Its size.
+        bytes: u64,
+        /// The calls, in the order of the file.
+        calls: Vec<QueuedCall>,
+        /// The time to record as each function's last run.
         fired: BTreeMap<FunctionName, Timestamp>,
     },
     /// Record the results of queued calls.
@@ -82,6 +96,16 @@ impl FeatureAction for QueueAction {
                 calls,
                 fired,
             } => change.queue_calls(file, bytes, calls, fired),
+            Self::QueueEvents {
+                handled,
+                file,
+                bytes,
+                calls,
+                fired,
+            } => {
+                change.advance_cursors(handled)?;
+                change.queue_calls(file, bytes, calls, fired);
+            }
             Self::SettleCalls {
                 done,
                 failed,
@@ -103,7 +127,9 @@ impl FeatureAction for QueueAction {
                 Requirement::functions_in(done.iter().chain(failed.keys()).filter_map(namespace_of))
             }
             Self::RetryCalls { calls } => Requirement::functions_in(calls.iter().filter_map(namespace_of)),
-            Self::RecordMqtt { .. } => Requirement::global(Permission::ChangeNodes),
+            Self::QueueEvents { .. } | Self::RecordMqtt { .. } => {
+                Requirement::global(Permission::ChangeNodes)
+            }
         }
     }
 
@@ -111,11 +137,12 @@ impl FeatureAction for QueueAction {
         match self {
             Self::QueueCalls { .. } | Self::SettleCalls { .. } | Self::RetryCalls { .. } => Release::V0_6,
             Self::RecordMqtt { .. } => Release::V0_7,
+            Self::QueueEvents { .. } => Release::V0_8,
         }
     }
 
     fn takes_space(&self) -> bool {
-        matches!(self, Self::QueueCalls { .. })
+        matches!(self, Self::QueueCalls { .. } | Self::QueueEvents { .. })
     }
 }
 
@@ -123,6 +150,7 @@ impl fmt::Display for QueueAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::QueueCalls { calls, .. } => write!(f, "queue {} calls", calls.len()),
+            Self::QueueEvents { calls, .. } => write!(f, "queue {} calls for events", calls.len()),
             Self::SettleCalls { done, failed, .. } => {
                 write!(
                     f,

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use api::{FunctionName, Message, MessageId, Timestamp, message};
+use api::{FunctionName, Message, MessageId, Timestamp, event_triggers::EventKind, message};
 
 use crate::queue::{CallBatch, Queue, QueuedCall};
 use crate::state::{apply::Change, message_ids::stored};
@@ -64,6 +64,7 @@ impl Change<'_> {
                 })
             });
             if function.is_some() {
+                self.emit(EventKind::CallFailed, function.as_ref(), None, &text);
                 self.record(function, None, text);
             }
         }

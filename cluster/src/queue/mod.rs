@@ -13,6 +13,7 @@
 mod action;
 pub(crate) mod apply;
 mod dispatcher;
+pub mod events;
 mod retry;
 mod settled;
 mod slots;
@@ -43,12 +44,15 @@ pub struct Queue {
     pub(crate) retries: u64,
     /// The calls, in batches as they were accepted, by the number of the first one.
     pub(crate) batches: BTreeMap<u64, Arc<CallBatch>>,
-    /// When each function was last triggered by its schedule or a message.
+    /// When each function was last triggered by its schedule, a message or an event.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) fired: BTreeMap<FunctionName, Timestamp>,
     /// Restored functions whose queued calls have not been restored yet, each with the revision of its backup.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) restoring: BTreeMap<FunctionName, Revision>,
+    /// The events that will become calls.
+    #[serde(default, skip_serializing_if = "events::Outbox::is_unused")]
+    pub(crate) events: events::Outbox,
 }
 
 /// Calls that were accepted together. Their requests are in one file.
@@ -126,7 +130,7 @@ impl Queue {
         self.batches.values().map(|batch| batch.file.as_str())
     }
 
-    /// When `function` was last triggered by its schedule or a message.
+    /// When `function` was last triggered by its schedule, a message or an event.
     pub fn fired(&self, function: &FunctionName) -> Option<Timestamp> {
         self.fired.get(function).copied()
     }

@@ -136,6 +136,7 @@ impl Versioned for State {
         let mut namespaces = self.namespaces.values();
         let version = if self.apps.have_updates()
             || self.uses_data_files()
+            || self.uses_event_triggers()
             || self.exempt_from_pause.is_some()
             || self.lessons_need_0_8()
         {

@@ -1,7 +1,9 @@
 //! State transitions for updates.
 
 use api::{
-    Message, NodeId, message,
+    Message, NodeId,
+    event_triggers::EventKind,
+    message,
     updates::{Architecture, Version},
 };
 
@@ -59,6 +61,7 @@ impl Change<'_> {
                         version,
                         reason
                     );
+                    self.emit(EventKind::UpdateStopped, None, None, &text);
                     self.record(None, None, text);
                 }
             }
@@ -90,6 +93,7 @@ impl Change<'_> {
                 version
             ),
         };
+        self.emit(EventKind::UpdateStarted, None, None, &text);
         self.record(None, None, text);
     }
 

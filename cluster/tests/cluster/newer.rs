@@ -158,6 +158,8 @@ const NEW: &[&str] = &[
     "command-put-token",
     "command-put-wheel",
     "command-queue-calls",
+    "command-queue-events",
+    "command-put-function-events",
     "command-record-mqtt",
     "command-remove-namespace",
     "command-remove-tokens",
@@ -227,6 +229,7 @@ const NEW: &[&str] = &[
     "state-source",
     "state-sticks",
     "state-triggers",
+    "state-events",
     "state-update",
     "state-update-system",
 ];

@@ -85,6 +85,12 @@ impl ToMessage for QueueError {
     }
 }
 
+impl From<ProposeError> for QueueError {
+    fn from(error: ProposeError) -> Self {
+        Self::NotProposed(ApiError::from(error).into_parts().1)
+    }
+}
+
 /// A call that is to be queued.
 #[derive(Debug)]
 struct Arrival {
@@ -215,12 +221,8 @@ impl Queue {
         if !outdated.is_empty() {
             return Err(QueueError::Outdated(outdated));
         }
-        let file = Bytes::from(to_file(arrivals.iter().map(|arrival| &arrival.request)));
-        let name = format!("{:032x}", fastrand::u128(..));
-        let bytes = file.len() as u64;
-        if !self.store_on_majority(&name, file).await {
-            return Err(QueueError::NotStored);
-        }
+        let file = to_file(arrivals.iter().map(|arrival| &arrival.request));
+        let (name, bytes) = self.store_file(file).await?;
         let fired = arrivals
             .iter()
             .filter_map(|arrival| Some((arrival.call.function.clone(), arrival.fired?)));
@@ -230,10 +232,18 @@ impl Queue {
             calls: arrivals.iter().map(|arrival| arrival.call.clone()).collect(),
             fired: fired.collect::<BTreeMap<_, _>>(),
         };
-        let proposed = self.bramble.propose(action).await;
-        proposed
-            .map(drop)
-            .map_err(|error: ProposeError| QueueError::NotProposed(ApiError::from(error).into_parts().1))
+        self.bramble.propose(action).await?;
+        Ok(())
+    }
+
+    /// Stores a new file of requests, and returns its name and size.
+    pub(super) async fn store_file(&self, file: Vec<u8>) -> Result<(String, u64), QueueError> {
+        let (name, bytes) = (format!("{:032x}", fastrand::u128(..)), file.len() as u64);
+        if self.store_on_majority(&name, file.into()).await {
+            Ok((name, bytes))
+        } else {
+            Err(QueueError::NotStored)
+        }
     }
 
     /// Stores a file here and on the other controllers; returns as soon as a majority has it.

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! `files` and `requests` store the requests on the card, `keeper` reconciles them on every controller, and [`mod@backup`]
-//! includes them in backups.
+//! includes them in backups. `events` queues calls for the bramble's own events.
 
 mod backup;
 mod bulk;
@@ -17,6 +17,7 @@ mod callback;
 mod calls;
 mod dispatcher;
 mod egress;
+mod events;
 mod files;
 mod http;
 mod intake;
@@ -43,6 +44,7 @@ use crate::{
     http::{NodeRoute, Route, bind, provides},
     leader::{Bramble, Vault, run_while_leading},
 };
+use events::EventRelay;
 use files::Files;
 use intake::Intake;
 use schedules::Scheduler;
@@ -127,6 +129,7 @@ impl Queue {
                 keeper::run(self),
                 self.outbox.run(),
                 stop.run_until_cancelled(run_while_leading(&self.bramble, stop, Scheduler(self))),
+                stop.run_until_cancelled(run_while_leading(&self.bramble, stop, EventRelay::new(self))),
             )
         };
         let overdue = async {

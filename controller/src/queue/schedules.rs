@@ -74,10 +74,21 @@ pub(super) fn event_headers(connector: &'static str, topic: &str) -> HeaderMap {
 pub(super) async fn queue_event(
     queue: &Queue,
     function: &FunctionName,
-    mut headers: HeaderMap,
+    headers: HeaderMap,
     body: &Bytes,
     fired: Option<Timestamp>,
 ) -> Result<(), QueueError> {
+    let (call, request) = triggered_call(queue, function, headers, body);
+    queue.queue_call(call, request, fired).await
+}
+
+/// Builds a call that the bramble itself makes for one of a function's triggers.
+pub(super) fn triggered_call(
+    queue: &Queue,
+    function: &FunctionName,
+    mut headers: HeaderMap,
+    body: &Bytes,
+) -> (QueuedCall, StoredRequest) {
     let own = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
     let answer = queue.gateway.sign_queued(&mut headers, own);
     let call = QueuedCall::new(super::http::call_id(&answer), function.clone());
@@ -86,5 +97,5 @@ pub(super) async fn queue_event(
         headers,
         body: body.clone(),
     };
-    queue.queue_call(call, request, fired).await
+    (call, request)
 }

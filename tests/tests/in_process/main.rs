@@ -19,6 +19,7 @@ mod deploying;
 mod doctor;
 mod drafts;
 mod elections;
+mod events;
 mod founding;
 mod history;
 mod https;

@@ -1,9 +1,10 @@
-// The "Runs when" tab: a function's schedule with its next runs, its MQTT topics and its public access.
+// The "Runs when" tab: a function's schedule with its next runs, its events, its MQTT topics and its public access.
 
 import { $, h, say } from "../dom.js";
 import { Refusal, get, may } from "../api.js";
 import { attempt } from "../form.js";
 import { ago, count } from "../format.js";
+import { eventsForm } from "./events.js";
 import { PLAIN, collapsed, items, labelled, toggle } from "./fields.js";
 import { annotation, label, sentence, settingsForm } from "./form.js";
 import { publicPort } from "./public-port.js";
@@ -64,6 +65,7 @@ export function triggersPanel({ name, namespace, path, save, reload }) {
       save,
       update: () => previewAfter(AFTER_KEY_MS),
     }),
+    events: eventsForm(byId("events-form"), save),
     topics: settingsForm(byId("topics-form"), { controls: [topics], content: [topics.element], save }),
     public: settingsForm(byId("public-form"), { controls: [isPublic], content: [isPublic.element], save }),
   };

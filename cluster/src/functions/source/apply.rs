@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{FunctionName, FunctionSpec, NodeId, ToMessage, message, source::Source};
+use api::{
+    FunctionName, FunctionSpec, NodeId, ToMessage, event_triggers::EventKind, message, source::Source,
+};
 
 use crate::{
     access::shares::{Exhausted, Resource},
@@ -225,9 +227,10 @@ impl Change<'_> {
         }
     }
 
-    /// Records only one event for a series of saves by the same user.
+    /// Every save triggers functions, but the activity list gets one entry for a series of saves by the same user.
     fn record_change(&mut self, name: &FunctionName) {
         let text = message!("source.changed", "The code of {name} was changed.", name);
+        self.emit(EventKind::FunctionDeployed, Some(name), None, &text);
         let is_recent =
             |event: &Event| text == event.text && event.actor == *self.actor && self.is_recent(event);
         if !self.state.activity().any(is_recent) {

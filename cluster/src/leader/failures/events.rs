@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
-use api::{FunctionName, Message, Timestamp, message};
+use api::{FunctionName, Message, Timestamp, event_triggers::EventKind, message};
 
 use crate::{
     functions::Function,
-    state::{State, activity::QUIET},
+    state::{State, activity::QUIET, apply::Change},
     time::Moment,
 };
 
@@ -21,6 +21,7 @@ const BURST: u32 = 32;
 /// The time in which a [`Budget`] regains one event.
 const REFILL: Duration = Duration::from_secs(15 * 60);
 
+// Do not reword these two messages, because every controller must recognise them in `Change::emit_health`.
 pub(super) fn failing(function: &FunctionName, error: &Message) -> Message {
     message!(
         "status.started-failing",
@@ -36,6 +37,18 @@ pub(super) fn recovered(function: &FunctionName) -> Message {
         "Calls to {function} are succeeding again.",
         function
     )
+}
+
+impl Change<'_> {
+    /// Emits an event if `text` says that `function` is failing or has recovered. A note has no field for its kind, and
+    /// may have lost its id.
+    pub(crate) fn emit_health(&mut self, function: &FunctionName, text: &str) {
+        if text.starts_with(failing(function, &Message::default()).as_str()) {
+            self.emit(EventKind::FunctionFailing, Some(function), None, text);
+        } else if text == recovered(function).as_str() {
+            self.emit(EventKind::FunctionRecovered, Some(function), None, text);
+        }
+    }
 }
 
 /// What the activity list says about one function.

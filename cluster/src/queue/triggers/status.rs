@@ -12,7 +12,10 @@ use api::{
 use super::since;
 use crate::{
     queue::topics::{self, Session},
-    state::State,
+    state::{
+        State,
+        versions::{Release, controllers_before},
+    },
     time::CLOCK_IS_SET_FROM,
 };
 
@@ -35,7 +38,7 @@ pub(super) struct Runs {
     created: Timestamp,
     /// The last scheduled run that was dropped.
     pub(super) skipped: Option<Timestamp>,
-    /// The last run for a message.
+    /// The last run for a message or an event.
     message: Option<Timestamp>,
     dropped: Option<DroppedRuns>,
 }
@@ -47,7 +50,7 @@ impl Memory {
         (!self.is_connected).then(|| self.connection_error.clone().unwrap_or_else(connecting))
     }
 
-    /// Records that a call was queued for a message.
+    /// Records that a call was queued for a message or an event.
     pub fn note_message(&mut self, state: &State, name: &FunctionName, now: Timestamp) {
         self.runs_mut(state, name).message = Some(now);
     }
@@ -148,6 +151,7 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
         }
     }
     found.add_topics(state, memory, spec);
+    found.add_events(state, spec);
     if found.by.is_empty() && found.problems.is_empty() {
         return None;
     }
@@ -155,17 +159,17 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
         found.problems.push(suspension.message());
     }
     let last = state.queue().fired(name).max(runs.and_then(|runs| runs.message));
-    let (by, by_i18n) = match &found.by[..] {
-        [schedule, topics] => message!(
+    let by = found.by.into_iter().reduce(|schedule, topics| {
+        message!(
             "triggers.by-both",
             "{schedule}, and by {topics}",
             schedule,
             topics
-        ),
-        [one] => one.clone(),
-        _ => message!("triggers.by-cron-topic", "the cron topic"),
-    }
-    .into_parts();
+        )
+    });
+    let (by, by_i18n) = by
+        .unwrap_or_else(|| message!("triggers.by-cron-topic", "the cron topic"))
+        .into_parts();
     let (problem, problem_i18n) = joined(found.problems);
     let (notice, notice_i18n) = joined(found.notices);
     Some(Trigger {
@@ -212,6 +216,32 @@ fn joined(parts: Vec<Message>) -> (Option<String>, Option<MessageId>) {
 }
 
 impl Findings {
+    fn add_events(&mut self, state: &State, spec: &FunctionSpec) {
+        if spec.has_dormant_events() {
+            self.by
+                .push(message!("triggers.by-dormant-events", "the bramble's events"));
+            self.problems.push(message!("triggers.events-dormant", "event triggers are disabled, because the function was deployed before Bramble 0.8; redeploy it to enable them"));
+        }
+        if spec.events.is_empty() {
+            return;
+        }
+        let names: Vec<_> = spec.events.iter().map(|kind| kind.name()).collect();
+        self.by.push(message!(
+            "triggers.by-events",
+            ["the event {list}", "the events {list}"],
+            count = names.len(),
+            list = names.join(", ")
+        ));
+        let outdated = controllers_before(state, Release::V0_8).join(", ");
+        if !outdated.is_empty() {
+            self.problems.push(message!(
+                "triggers.events-outdated",
+                "events are held until these controllers are updated: {outdated}",
+                outdated
+            ));
+        }
+    }
+
     fn add_topics(&mut self, state: &State, memory: &Memory, spec: &FunctionSpec) {
         let topics: Vec<_> = spec.topics().collect();
         // Stored topics may contain control characters, which a terminal would act on.

@@ -10,6 +10,7 @@ mod classes;
 mod compression;
 mod data_files;
 mod drafts;
+mod events;
 mod exclusions;
 mod helpers;
 mod packages;

@@ -3,6 +3,7 @@
 //! The gate runs them on Docker. `scripts/boot-test` runs the same code on emulated cards (see [`target`]).
 
 mod class;
+mod events;
 mod game;
 mod homelab;
 mod network;
@@ -34,6 +35,7 @@ fn a_homelab_owner_a_teacher_and_an_openfaas_user_share_one_bramble() {
     let room = teacher::journey(&mut target);
     done("the teacher's journey");
     openfaas::journey(&target);
+    events::audit_deployments(&target);
     done("the OpenFaaS user's journey");
     tour::every_page_as_every_role(&target, &room.pupil);
     done("the tour of the portal");

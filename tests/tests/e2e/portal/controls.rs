@@ -24,6 +24,7 @@ fn a_function_is_configured_without_annotations() {
     a_schedule_runs_without_a_topic(&visit);
     saving_one_control_keeps_everything_else(&visit);
     simultaneous_patches_are_all_kept(&visit);
+    events_are_chosen_from_a_list(&visit);
     the_page_is_translated_and_read_only_for_viewers(&visit);
     visit.no_complaints("configuring", &["400 (Bad Request)"]);
 }
@@ -53,6 +54,21 @@ fn save(visit: &Visit, form: &str) -> Value {
 fn patch(visit: &Visit, changes: &Value) {
     let response = visit.demo.client().send("PATCH", API, changes.to_string());
     assert_eq!(response.status, 204, "{}", response.text());
+}
+
+fn events_are_chosen_from_a_list(visit: &Visit) {
+    patch(visit, &json!({"annotations": {"bramble.events": "app.*"}}));
+    visit.open(&format!("{PAGE}#triggers"));
+    let browser = &visit.browser;
+    browser.wait(
+        "the saved events",
+        "document.querySelectorAll('#events-form [open] :checked').length === 2",
+    );
+    browser.click("#events-form [value='node.lost']");
+    assert_eq!(
+        save(visit, "events")["annotations"]["bramble.events"],
+        "node.lost,app.deployed,app.removed"
+    );
 }
 
 fn a_schedule_is_previewed_and_saved(visit: &Visit) {

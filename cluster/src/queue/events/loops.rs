@@ -1,0 +1,107 @@
+//! Ends loops in which a function causes the events that trigger it.
+//!
+//! A function can cause an event through the API, another function or an outside service, so causes cannot be traced.
+//! Instead, a loop is recognised by its shape: similar events reach a function in many rounds, without a pause. Dropping
+//! them until there has been a pause breaks the chain.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{FunctionName, FunctionSpec, event_triggers::EventKind};
+
+use super::{Batch, Event, Subject};
+use crate::{state::State, time::Moment};
+
+/// The longest time that a function's timeout adds to a pause.
+const MAX_RUN_TIME: Duration = Duration::from_secs(3600);
+
+/// The events of one kind that count as similar.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Scope {
+    Subject(Subject),
+    /// This catches loops that use a new name each time. It is per namespace, so that one user's events cannot block
+    /// another's.
+    Namespace(Option<String>),
+}
+
+impl Scope {
+    fn of(event: &Event) -> [Self; 2] {
+        let namespace = event
+            .subject
+            .function
+            .as_ref()
+            .map(|name| name.namespace().to_owned());
+        [Self::Subject(event.subject.clone()), Self::Namespace(namespace)]
+    }
+
+    /// Returns the limits of a streak, in rounds and in events. The second one stops loops that multiply.
+    const fn limits(&self) -> (u32, u32) {
+        match self {
+            Self::Subject(_) => (10, 100),
+            Self::Namespace(_) => (100, 2000),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+struct Streak {
+    /// The number of batches. Events in the same batch cannot have caused each other.
+    rounds: u32,
+    events: u32,
+    ends: Moment,
+}
+
+/// The leader's record of the events that each function has received recently.
+#[derive(Clone, Debug, Default)]
+pub struct LoopGuard {
+    streaks: BTreeMap<(FunctionName, EventKind, Scope), Streak>,
+}
+
+/// Returns the pause that ends a streak. It must be longer than one turn of a loop.
+fn pause(kind: EventKind, subscriber: &FunctionSpec) -> Duration {
+    let minutes = match kind {
+        EventKind::FunctionDeployed
+        | EventKind::FunctionRemoved
+        | EventKind::AppDeployed
+        | EventKind::AppRemoved => 1,
+        // The default retries take about a quarter of an hour.
+        EventKind::CallFailed => 30,
+        // Long enough for a Pi to reboot.
+        _ => 5,
+    };
+    Duration::from_secs(60 * minutes) + subscriber.exec_timeout().unwrap_or_default().min(MAX_RUN_TIME)
+}
+
+impl LoopGuard {
+    /// Forgets the streaks that have ended.
+    pub fn expire(&mut self, now: Moment) {
+        self.streaks.retain(|_, streak| now < streak.ends);
+    }
+
+    pub(super) fn allows(&self, subscriber: &FunctionName, event: &Event) -> bool {
+        Scope::of(event).into_iter().all(|scope| {
+            let (rounds, events) = scope.limits();
+            let streak = self.streaks.get(&(subscriber.clone(), event.kind, scope));
+            streak.is_none_or(|streak| streak.rounds < rounds && streak.events < events)
+        })
+    }
+
+    /// Counts the calls of a batch that has been queued.
+    pub fn record(&mut self, state: &State, batch: &Batch, now: Moment) {
+        let mut counts = BTreeMap::<_, u32>::new();
+        for call in &batch.calls {
+            for scope in Scope::of(&call.event) {
+                *counts
+                    .entry((call.function.clone(), call.event.kind, scope))
+                    .or_default() += 1;
+            }
+        }
+        for ((name, kind, scope), events) in counts {
+            if let Some(function) = state.function(&name) {
+                let streak = self.streaks.entry((name, kind, scope)).or_default();
+                streak.rounds += 1;
+                streak.events += events;
+                streak.ends = now.after(pause(kind, &function.spec));
+            }
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! Turns the bramble's events into queued calls (docs/internals/decisions/0056-event-triggers.md).
+//!
+//! ```text
+//! a transition ─► the outbox, if a function subscribes ─► the leader's plan ─► queued calls
+//! ```
+//!
+//! The command that causes an event also stores it, and the command that queues its calls also removes it. A change of
+//! leader therefore neither loses nor repeats one.
+
+mod loops;
+mod plan;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+    sync::Arc,
+};
+
+use api::{
+    FunctionName, NodeId, Timestamp,
+    event_triggers::{EventKind, TriggerEvent},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::state::{
+    State,
+    apply::Change,
+    command::Actor,
+    outcome::{Refusal, Stale},
+};
+pub use loops::LoopGuard;
+pub use plan::{Batch, Call, plan};
+
+/// The size of the outbox. The leader empties it every second, so it fills up only while calls cannot be stored.
+const MAX_PENDING: usize = 1024;
+
+/// The maximum length of an event's description.
+const MAX_TEXT_BYTES: usize = 1024;
+
+/// The events that have not been turned into calls yet.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Outbox {
+    /// The number of the next event.
+    next: u64,
+    pending: VecDeque<Arc<Event>>,
+    /// The functions that have events waiting, each with the number of the first one.
+    cursors: BTreeMap<FunctionName, u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Event {
+    number: u64,
+    kind: EventKind,
+    time: Timestamp,
+    actor: Actor,
+    text: String,
+    subject: Subject,
+}
+
+/// What an event is about.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Subject {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) function: Option<FunctionName>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) node: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) app: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) problem: Option<String>,
+}
+
+impl Event {
+    fn body(&self, state: &State) -> TriggerEvent {
+        TriggerEvent {
+            // A recovery from an outdated copy reuses numbers, but starts a new epoch.
+            id: format!("{}-{}", state.epoch(), self.number),
+            kind: self.kind,
+            time: self.time.to_rfc3339(),
+            actor: self.actor.to_string(),
+            text: self.text.clone(),
+            function: self.subject.function.as_ref().map(ToString::to_string),
+            node: self.subject.node.clone(),
+            app: self.subject.app.clone(),
+            problem: self.subject.problem.clone(),
+        }
+    }
+
+    /// Whether the function `name` subscribes to it. A function never receives events about itself.
+    fn is_wanted_by(&self, state: &State, name: &FunctionName) -> bool {
+        state
+            .function(name)
+            .is_some_and(|function| function.spec.events.contains(&self.kind))
+            && self.subject.function.as_ref() != Some(name)
+            && !state.is_suspended(name)
+    }
+}
+
+impl Outbox {
+    pub(super) fn is_unused(&self) -> bool {
+        self.next == 0
+    }
+
+    /// Removes the events that no function is waiting for.
+    fn prune(&mut self) {
+        let first = self.cursors.values().copied().min().unwrap_or(self.next);
+        self.pending.retain(|event| event.number >= first);
+    }
+}
+
+impl State {
+    /// Whether the state has event triggers, which controllers before 0.8 would lose.
+    pub(crate) fn uses_event_triggers(&self) -> bool {
+        !self.queue.events.is_unused()
+            || self
+                .functions
+                .values()
+                .any(|function| !function.spec.events.is_empty())
+    }
+}
+
+impl Change<'_> {
+    /// Stores an event for the functions that subscribe to it. Without any, the state is unchanged.
+    pub(crate) fn emit(
+        &mut self,
+        kind: EventKind,
+        function: Option<&FunctionName>,
+        node: Option<NodeId>,
+        text: &str,
+    ) {
+        let subject = Subject {
+            function: function.cloned(),
+            node: node.map(|node| self.state.node_name(node)),
+            ..Subject::default()
+        };
+        self.emit_about(kind, subject, text);
+    }
+
+    /// Like [`Self::emit`], for an event about an app.
+    pub(crate) fn emit_for_app(&mut self, kind: EventKind, app: &str, text: &str) {
+        let subject = Subject {
+            app: Some(app.to_owned()),
+            ..Subject::default()
+        };
+        self.emit_about(kind, subject, text);
+    }
+
+    /// Like [`Self::emit`], for any subject.
+    pub(crate) fn emit_about(&mut self, kind: EventKind, subject: Subject, text: &str) {
+        let event = Event {
+            number: self.state.queue.events.next,
+            kind,
+            time: self.at,
+            actor: self.actor.clone(),
+            text: text[..text.floor_char_boundary(MAX_TEXT_BYTES)].to_owned(),
+            subject,
+        };
+        let functions = self.state.functions.iter();
+        let subscribers: Vec<_> = functions
+            .filter(|(name, function)| {
+                !function.spec.events.is_empty() && event.is_wanted_by(self.state, name)
+            })
+            .map(|(name, _)| name.clone())
+            .collect();
+        if subscribers.is_empty() {
+            return;
+        }
+        let outbox = &mut self.queue().events;
+        for name in subscribers {
+            outbox.cursors.entry(name).or_insert(event.number);
+        }
+        if outbox.pending.len() >= MAX_PENDING {
+            outbox.pending.pop_front();
+        }
+        outbox.pending.push_back(Arc::new(event));
+        outbox.next += 1;
+    }
+
+    /// Moves each function's cursor past the events that were `handled`. Refused if another command got there first.
+    pub(super) fn advance_cursors(
+        &mut self,
+        handled: BTreeMap<FunctionName, Range<u64>>,
+    ) -> Result<(), Refusal> {
+        let cursors = &self.state.queue.events.cursors;
+        if let Some((name, _)) = handled
+            .iter()
+            .find(|(name, numbers)| cursors.get(*name) != Some(&numbers.start))
+        {
+            return Err(Refusal::Stale(Stale::Function(name.clone())));
+        }
+        let outbox = &mut self.queue().events;
+        for (name, numbers) in handled {
+            if numbers.end < outbox.next {
+                outbox.cursors.insert(name, numbers.end);
+            } else {
+                outbox.cursors.remove(&name);
+            }
+        }
+        outbox.prune();
+        Ok(())
+    }
+
+    /// Drops the events that are waiting for a removed function.
+    pub(crate) fn forget_subscriber(&mut self, name: &FunctionName) {
+        if self.state.queue.events.cursors.contains_key(name) {
+            let outbox = &mut self.queue().events;
+            outbox.cursors.remove(name);
+            outbox.prune();
+        }
+    }
+
+    /// Drops the waiting events about the functions of a pupil who is being erased.
+    pub(crate) fn erase_pending_events(&mut self, namespace: &str) {
+        let is_elsewhere = |name: &FunctionName| name.namespace() != namespace;
+        let pending = &mut self.queue().events.pending;
+        pending.retain(|event| event.subject.function.as_ref().is_none_or(is_elsewhere));
+    }
+}

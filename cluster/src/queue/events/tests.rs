@@ -1,0 +1,315 @@
+use std::collections::BTreeSet;
+
+use api::{
+    Message,
+    versioned::{Versioned as _, decode, encode},
+};
+
+use super::*;
+use crate::{
+    FunctionAction, LessonAction, NodeAction, Outcome, QueueAction,
+    access::shares::{Resource, share},
+    queue::{QueuedCall, triggers},
+    state::{command::Expect, versions::controllers_without},
+    testing::{World, bramble, moment, name, pi, put, spec},
+};
+
+fn on(function: &str, events: &str) -> String {
+    format!(r#"{function},"annotations":{{"bramble.events":"{events}"}}"#)
+}
+
+/// Returns the batch's action. Each call has its event's number as its id.
+fn action(state: &State, batch: &Batch) -> QueueAction {
+    let queued = |call: &Call| QueuedCall::new(call.event.number.to_string(), call.function.clone());
+    batch.action(
+        state,
+        "file".to_owned(),
+        1,
+        batch.calls.iter().map(queued).collect(),
+        Timestamp::default(),
+    )
+}
+
+/// Runs one pass of the leader, and returns its batches as one.
+fn pass(world: &mut World, guard: &mut LoopGuard, second: u64) -> Batch {
+    let (mut all, now) = (Batch::default(), moment(second * 1000));
+    guard.expire(now);
+    for batch in plan(&world.state, guard) {
+        world.apply(action(&world.state, &batch)).into_result().unwrap();
+        guard.record(&world.state, &batch, now);
+        all.calls.extend(batch.calls);
+        all.dropped.extend(batch.dropped);
+    }
+    all
+}
+
+/// Delivers the waiting events, and describes each call.
+fn deliver(world: &mut World) -> Vec<String> {
+    let calls = pass(world, &mut LoopGuard::default(), 0).calls;
+    assert!(world.state.queue.events.pending.is_empty());
+    calls
+        .iter()
+        .map(|call| format!("{} {}", call.function.name(), call.kind().name()))
+        .collect()
+}
+
+fn queue_calls(function: &str, count: u64) -> QueueAction {
+    QueueAction::QueueCalls {
+        file: "other".to_owned(),
+        bytes: 1,
+        calls: (0..count)
+            .map(|id| QueuedCall::new(id.to_string(), name(function)))
+            .collect(),
+        fired: BTreeMap::new(),
+    }
+}
+
+#[test]
+fn nothing_is_stored_without_a_subscriber() {
+    let world = bramble()
+        .nodes(2)
+        .down(2)
+        .deployed(&on("alarm", "node.lost"))
+        .up(2)
+        .deployed("env");
+    assert_eq!(world.state.queue.events, Outbox::default());
+    assert!(plan(&world.state, &LoopGuard::default()).is_empty());
+}
+
+#[test]
+fn a_new_subscriber_gets_no_earlier_events() {
+    let world = bramble()
+        .nodes(2)
+        .deployed(&on("first", "node.lost"))
+        .deployed(&on("second", "node.*"))
+        .down(2);
+    let world = world.does(FunctionAction::RemoveFunction { name: name("second") });
+    let mut world = world.deployed(&on("second", "node.*")).up(2);
+    assert_eq!(deliver(&mut world), ["first node.lost", "second node.returned"]);
+}
+
+#[test]
+fn node_events_name_the_node_and_include_repeats() {
+    let world = bramble()
+        .current_node(1)
+        .deployed(&on("alarm", "node.*"))
+        .current_node(2);
+    let node = world.state.node_name(pi(2));
+    let world = world.down(2).up(2).down(2).up(2).ordered_off(&[2]).down(2);
+    let mut world = world.does(NodeAction::RemoveNode { id: pi(2) });
+    assert!(
+        world
+            .state
+            .queue
+            .events
+            .pending
+            .iter()
+            .all(|event| event.subject.node.as_ref() == Some(&node))
+    );
+    let expected = [
+        "joined", "lost", "returned", "lost", "returned", "stopped", "removed",
+    ];
+    assert_eq!(
+        deliver(&mut world),
+        expected.map(|kind| format!("alarm node.{kind}"))
+    );
+}
+
+#[test]
+fn a_function_gets_events_about_others_but_not_about_itself() {
+    let mut world = bramble();
+    for (function, deployment) in [("audit", on("audit", "*")), ("env", "env".to_owned())] {
+        let function = name(function);
+        world = world.deployed(&deployment);
+        for text in [
+            format!("The function {function} reported an error: 500"),
+            format!("Calls to {function} are succeeding again."),
+        ] {
+            world = world.does(NodeAction::note_about(&function, text.into()));
+        }
+    }
+    world = world.does(FunctionAction::RemoveFunction { name: name("env") });
+    let expected = ["deployed", "failing", "recovered", "removed"];
+    assert_eq!(
+        deliver(&mut world),
+        expected.map(|kind| format!("audit function.{kind}"))
+    );
+}
+
+#[test]
+fn each_event_is_queued_once_when_commands_are_lost_delayed_or_repeated() {
+    for seed in 0..50 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let world = bramble().nodes(2).lesson(&["ada"]);
+        let mut world = world
+            .deployed(&on("all", "node.*"))
+            .deployed(&on("lost.ada", "node.lost"));
+        let (mut proposed, mut losses) = (Vec::new(), 0);
+        for _ in 0..60 {
+            match random.u8(..10) {
+                0..3 => (world, losses) = (world.down(2).up(2), losses + 1),
+                3..6 => proposed.extend(
+                    plan(&world.state, &LoopGuard::default())
+                        .iter()
+                        .map(|batch| action(&world.state, batch)),
+                ),
+                6 => world.state = decode(&encode(&world.state)).unwrap(),
+                _ => {
+                    _ = random
+                        .choice(&proposed)
+                        .map(|action: &QueueAction| world.apply(action.clone()))
+                }
+            }
+        }
+        deliver(&mut world);
+        let calls: Vec<_> = world
+            .state
+            .queue
+            .calls()
+            .map(|(_, call, _)| (&call.function, &call.id))
+            .collect();
+        assert_eq!(calls.len(), 3 * losses, "seed {seed}");
+        assert_eq!(BTreeSet::from_iter(&calls).len(), calls.len(), "seed {seed}");
+    }
+}
+
+#[test]
+fn loops_end_and_delivery_resumes_after_a_pause() {
+    type Reaction = fn(&Call) -> Vec<String>;
+    let each_other: Reaction = |call| vec![on(call.function.name(), "function.deployed")];
+    let a_third: Reaction = |_| vec!["env".to_owned()];
+    let new_names: Reaction =
+        |call| Vec::from_iter((call.function.name() == "a").then(|| format!("f{}", call.event.number)));
+    for (deploys, most_rounds) in [(each_other, 11), (a_third, 7), (new_names, 100)] {
+        let mut world = bramble()
+            .deployed(&on("a", "function.deployed"))
+            .deployed(&on("b", "function.deployed"));
+        deliver(&mut world);
+        world = world.deployed("env");
+        let mut guard = LoopGuard::default();
+        for round in 0.. {
+            assert!(round <= most_rounds);
+            let batch = pass(&mut world, &mut guard, round * 20);
+            if batch.calls.is_empty() {
+                assert!(batch.dropped[0].1.contains("repeated too often"));
+                world = world.deployed("env");
+                assert_eq!(pass(&mut world, &mut guard, round * 20 + 60).calls.len(), 2);
+                break;
+            }
+            for function in batch.calls.iter().flat_map(deploys) {
+                world = world.deployed(&function);
+            }
+        }
+    }
+}
+
+#[test]
+fn failing_handlers_of_dead_letters_do_not_trigger_each_other() {
+    let world = bramble()
+        .deployed(&on("a", "call.failed"))
+        .deployed(&on("b", "call.failed"));
+    let fail = |numbers: Range<u64>| {
+        QueueAction::settle(
+            BTreeSet::new(),
+            numbers.map(|number| (number, Message::from("500"))).collect(),
+        )
+    };
+    let mut world = world.does(queue_calls("env", 1)).does(fail(0..1));
+    assert_eq!(deliver(&mut world), ["a call.failed", "b call.failed"]);
+    assert!(deliver(&mut world.does(fail(1..3))).is_empty());
+}
+
+#[test]
+fn a_burst_is_delivered_up_to_the_size_of_the_outbox() {
+    for (events, dropped) in [(MAX_PENDING, 0), (MAX_PENDING + 1, 1)] {
+        let world = bramble().deployed(&on("audit", "*"));
+        let mut world = (0..events).fold(world, |world, _| world.deployed("env"));
+        let batch = pass(&mut world, &mut LoopGuard::default(), 0);
+        assert_eq!((batch.calls.len(), batch.dropped.len()), (MAX_PENDING, dropped));
+    }
+}
+
+/// Returns a class in which the teacher and two pupils subscribe to everything.
+fn class() -> World {
+    let mut world = bramble().nodes(2).lesson(&["ada", "bob"]);
+    for function in ["ada.ada", "bob.bob", "teacher"] {
+        world = world.deployed(&on(function, "*"));
+    }
+    deliver(&mut world);
+    world
+}
+
+#[test]
+fn private_work_is_reported_only_to_its_owner() {
+    let mut world = class().deployed("dice.ada");
+    assert_eq!(
+        deliver(&mut world),
+        ["ada function.deployed", "teacher function.deployed"]
+    );
+    let change = serde_json::from_str(r#"{"is_private":true}"#).unwrap();
+    world = world.does(LessonAction::ChangeClass {
+        code: "class".to_owned(),
+        change,
+    });
+    assert_eq!(
+        deliver(&mut world.deployed("dice.ada")),
+        ["ada function.deployed"]
+    );
+}
+
+#[test]
+fn events_about_tasks_are_withheld() {
+    let mut world = class().deployed(r#"quiz,"annotations":{"bramble.task":"true"}"#);
+    assert_eq!(plan(&world.state, &LoopGuard::default()).len(), 1);
+    assert!(deliver(&mut world).is_empty());
+}
+
+#[test]
+fn a_closed_class_gets_no_events() {
+    let change = serde_json::from_str(r#"{"is_closed":true}"#).unwrap();
+    let world = class().does(LessonAction::ChangeClass {
+        code: "class".to_owned(),
+        change,
+    });
+    assert_eq!(deliver(&mut world.down(2)), ["teacher node.lost"]);
+}
+
+#[test]
+fn a_full_share_affects_only_its_own_namespace() {
+    let world = class();
+    let room = share(&world.state, "ada", Resource::QueuedCalls);
+    let mut world = world.does(queue_calls("ada.ada", room - 1)).down(2).up(2);
+    let batch = pass(&mut world, &mut LoopGuard::default(), 0);
+    assert_eq!((batch.calls.len(), batch.dropped.len()), (5, 1));
+    assert_eq!(batch.dropped[0].0, name("ada.ada"));
+}
+
+#[test]
+fn subscribing_requires_current_controllers() {
+    let mut world = bramble().node_with(1, 900, |facts| "0.7.0".clone_into(&mut facts.version));
+    let subscribe = put(&on("alarm", "*"), Expect::Any);
+    assert_eq!(controllers_without(&world.state, &subscribe).len(), 1);
+    assert!(matches!(world.apply(subscribe), Outcome::Applied(_)));
+    assert_eq!(world.state.version(), 7);
+}
+
+#[test]
+fn an_annotation_from_an_earlier_version_is_reported_as_disabled() {
+    let mut spec = spec(&on("alarm", "*"));
+    Arc::make_mut(&mut spec).events.clear();
+    let state = bramble()
+        .does(FunctionAction::PutFunction {
+            spec,
+            expect: Expect::Any,
+        })
+        .deployed("env")
+        .build();
+    assert!(!state.uses_event_triggers());
+    let clock = triggers::Clock {
+        now: Timestamp::default(),
+        zone: "UTC",
+        is_restored: false,
+    };
+    let status = triggers::trigger(&state, &triggers::Memory::default(), &name("alarm"), clock);
+    assert!(status.unwrap().problem.unwrap().contains("redeploy"));
+}

@@ -1,0 +1,67 @@
+//! Functions that the bramble's events trigger.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tests::in_process::Nodes;
+
+use super::{queue::with_function, that};
+
+const ENV: &str = "/api/v1/functions/openfaas-fn/env";
+
+/// Returns the events of this type that replicas have received.
+fn received(nodes: &Nodes, kind: &str) -> Vec<Value> {
+    let mut calls = nodes.received();
+    calls.retain(|call| call.headers.get("x-topic").is_some_and(|topic| topic == kind));
+    for call in &calls {
+        assert_eq!(call.headers["content-type"], "application/json");
+        assert_eq!(call.headers["x-connector"], "event-connector");
+    }
+    calls
+        .iter()
+        .map(|call| serde_json::from_str(&call.body).unwrap())
+        .collect()
+}
+
+#[test]
+fn the_loss_of_the_leader_triggers_a_function_once() {
+    let mut nodes = with_function(3);
+    let subscribe = |events: &str| json!({"annotations": {"bramble.events": events}});
+    let refused = nodes.ask(0, "PATCH", ENV, &subscribe("node.lots"));
+    assert_eq!(refused.status, 400);
+    assert!(refused.text().contains("did you mean `node.lost`?"));
+    nodes.change(0, "PATCH", ENV, &subscribe("*"));
+    let up = nodes.wait("three voters", |nodes| {
+        let up = nodes.up(0);
+        (up.iter().filter(|node| node["votes"] == true).count() == 3).then_some(up)
+    });
+    let entry = that(&up, "leader", true);
+    let leader = nodes.number(&entry);
+
+    // The leader has hardly any time to handle this event.
+    nodes.change(
+        leader,
+        "POST",
+        "/system/functions",
+        &json!({"service": "bell", "image": "bramble/env"}),
+    );
+    nodes.unplug(leader);
+    let lost = nodes.wait("the loss", |nodes| received(nodes, "node.lost").pop());
+    assert_eq!(lost["node"], entry["name"]);
+    nodes.power_on(leader);
+    nodes.wait("the return", |nodes| received(nodes, "node.returned").pop());
+    nodes.wait("the new leader", |nodes| received(nodes, "leader.changed").pop());
+    let deployed = nodes.wait("the deployment", |nodes| {
+        received(nodes, "function.deployed").pop()
+    });
+    assert_eq!(deployed["function"], "bell.openfaas-fn");
+
+    nodes.pass(Duration::from_secs(30));
+    assert_eq!(received(&nodes, "node.lost"), [lost]);
+    assert!(received(&nodes, "node.joined").is_empty());
+    let trigger = &nodes.ask(0, "GET", ENV, &Value::Null).json()["trigger"];
+    assert!(
+        trigger["last"].is_string() && trigger["problem"].is_null(),
+        "{trigger}"
+    );
+}
