@@ -83,7 +83,9 @@ impl Way {
         let mut visitor = client;
         if settings.trusts(client) {
             let said = headers.get_all(FORWARDED_FOR).iter();
-            let said: Vec<_> = said.filter_map(|value| value.to_str().ok()).collect();
+            let said: Vec<_> = said
+                .map(|value| String::from_utf8_lossy(value.as_bytes()))
+                .collect();
             visitor = settings.visitor(client, &said.join(","));
             way.is_https = says_https(headers);
             // The host that the browser used, which is needed to detect cross-origin requests.
