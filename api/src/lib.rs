@@ -7,7 +7,7 @@
 //! | Functions | [`spec`], [`source`], [`packages`], [`images`], [`builds`], [`secrets`], [`devices`], [`schedule`], [`topic`] |
 //! | Projects | [`stack`], [`templates`], [`tasks`] |
 //! | Apps | [`apps`] |
-//! | Namespaces | [`namespaces`], [`shares`] |
+//! | Namespaces | [`namespaces`], [`shares`], [`protection`] |
 //! | Nodes | [`node`], [`sensors`], [`light`], [`power`], [`settings`], [`doctor`] |
 //! | Between nodes | [`join`], [`sync`], [`totals`], [`history`], [`updates`], [`backup`], [`clock`] |
 //! | Encodings | [`versioned`], [`checksum`], [`any_case`], [`yaml`], [`written`] |
@@ -51,6 +51,7 @@ pub mod packages;
 pub mod portal;
 pub mod power;
 pub mod progress;
+pub mod protection;
 pub mod proxy;
 pub mod runs;
 pub mod sandboxes;

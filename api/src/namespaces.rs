@@ -64,6 +64,15 @@ impl Egress {
         networks: BTreeSet::new(),
     };
 
+    /// Returns the egress that reaches every IPv4 address, but from a closed network, where other containers cannot
+    /// connect to the replica.
+    pub fn isolated() -> Self {
+        Self {
+            networks: BTreeSet::from([v4([0; 4], 0)]),
+            ..Self::INTERNET
+        }
+    }
+
     /// Whether it is everything.
     pub fn is_all(&self) -> bool {
         self.internet && self.lan
@@ -171,6 +180,8 @@ pub struct Network {
     first: IpAddr,
     length: u8,
 }
+
+travels_as_string!(Network);
 
 /// Networks that are never on the Internet: private and link-local ones, the machine itself, multicast.
 pub const LOCAL_NETWORKS: [Network; 13] = [

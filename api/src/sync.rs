@@ -27,13 +27,14 @@ use crate::{
     Message, MessageId, ToMessage,
     devices::Devices,
     gateway::GatewaySettings,
-    ids::{FunctionName, Generation, NodeId, ReplicaId},
+    ids::{FunctionName, Generation, NodeId, ReplicaId, SessionId},
     images::{Holdings, ImageFacts},
     join::BrambleId,
     light::Light,
     namespaces::Egress,
     node::{NodeFacts, NodeVitals},
     power::PowerAction,
+    protection::{KnownToken, Policy},
     sandboxes::Pool,
     spec::FunctionSpec,
     totals::Totals,
@@ -467,6 +468,9 @@ pub struct Routes {
     /// Whether the bramble has ever had an app. Nodes then take part in [`crate::apps::sync`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub apps: bool,
+    /// All tokens, by hash. Empty unless a function or namespace is protected.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tokens: BTreeMap<SessionId, KnownToken>,
     /// All functions, including those without a ready replica.
     pub functions: BTreeMap<FunctionName, FunctionRoute>,
 }
@@ -527,4 +531,7 @@ pub struct FunctionRoute {
     /// Whether its errors are hidden from callers other than its owners, and it is left out of the metrics.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub private: bool,
+    /// The rules for calling it, if it is protected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy: Option<Arc<Policy>>,
 }

@@ -19,6 +19,7 @@
 //! - [`lessons`]: classes and their pupils, with their drafts and results
 //! - [`access`]: users, sessions, tokens, namespaces, permissions, quotas and shares
 //! - [`functions`]: deployments, source code, images and secrets
+//! - [`protection`]: who may call a function
 //! - [`packages`]: Python wheels, and the locks that select them
 //! - [`placement`]: scheduling, rollouts, autoscaling, sleep and routes
 //! - [`queue`]: queued calls, schedules and MQTT topics
@@ -51,6 +52,7 @@ pub mod names;
 pub mod nodes;
 pub mod packages;
 pub mod placement;
+pub mod protection;
 pub mod queue;
 mod roles;
 pub mod runs;

@@ -30,6 +30,7 @@ use crate::{
     },
     packages::Packages,
     placement,
+    protection::Protection,
     queue::Queue,
     runs::Runs,
     settings::Settings,
@@ -56,6 +57,7 @@ pub(crate) struct Features {
     packages: Packages,
     names: Names,
     runs: Runs,
+    protection: Protection,
     settings: Settings,
     updates: Updates,
     config: ControllerConfig,
@@ -68,7 +70,15 @@ impl Features {
         let access = Access::new(&bramble);
         let auth = &access.auth;
         let nodes = Nodes::new(&bramble, bulk, gateway);
-        let queue = Queue::new(&bramble, &vault, bulk, gateway, config.queue_dir.clone());
+        let protection = Protection::new(&bramble, auth, &vault);
+        let queue = Queue::new(
+            &bramble,
+            &vault,
+            &protection,
+            bulk,
+            gateway,
+            config.queue_dir.clone(),
+        );
         let packages = Packages::new(&bramble, &vault, bulk, &config.wheels_dir);
         let apps = Apps::new(&bramble, auth, &vault, bulk);
         Self {
@@ -97,6 +107,7 @@ impl Features {
             apps,
             nodes,
             packages,
+            protection,
             queue,
             config,
         }
@@ -108,6 +119,7 @@ impl Features {
             self.functions.routes(),
             placement::routes(&self.bramble),
             self.access.routes(),
+            self.protection.routes(),
             self.nodes.routes(),
             doctor::routes(&self.bramble, &self.config.bulk),
             self.clocks.routes(),
@@ -147,6 +159,7 @@ impl Features {
             placement::node_routes(&self.bramble),
             self.functions.node_routes(),
             self.access.node_routes(),
+            self.protection.node_routes(),
             self.settings.node_routes(),
             self.apps.node_routes(),
             self.backups.node_routes(),
@@ -155,7 +168,7 @@ impl Features {
             self.views.node_routes(),
             self.queue.node_routes(),
             self.packages.node_routes(),
-            jobs::node_routes(&self.bramble, &self.access.auth),
+            jobs::node_routes(&self.bramble, &self.access.auth, &self.protection),
             self.runs.node_routes(),
         ];
         routes.into_iter().flatten().collect()

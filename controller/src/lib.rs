@@ -14,6 +14,7 @@
 //! | `placement`, `doctor`, `runs` | scaling, sleep, and checking whether a deployment fits; the nodes' self-test; console runs |
 //! | `functions`, `backup`, `views` | deployments, images, secrets and source code; backups; live data, the projector and metrics |
 //! | `nodes`, `queue`, `lessons`, `packages` | membership and recovery; queued calls, schedules and MQTT; lessons; Python packages |
+//! | `protection` | checking the callers of protected functions |
 //! | `access`, `clocks`, `kv`, `names`, `settings`, `updates` | users and namespaces; setting clocks; the key-value store; the `.local` name; bramble-wide settings; new versions |
 //! | `helpers` | calls and MQTT messages that functions send |
 //! | `leader` | the handle to the replicated state, the reconciler, the sync server and encryption |
@@ -44,6 +45,7 @@ mod nodes;
 mod outbound;
 mod packages;
 mod placement;
+mod protection;
 mod queue;
 mod runs;
 mod settings;
@@ -63,6 +65,7 @@ pub use crate::{
     kv::{KV_ANSWER, KV_PREFIX},
     leader::{RAFT_PREFIX, VaultError},
     nodes::{RECOVER_PATH, founding::Founding},
+    protection::CALLING_FUNCTION,
     queue::{CALLER, UNKNOWN_CALLER},
     settings::https::HTTPS_PORT,
     views::{metrics::scraping::PORT as METRICS_PORT, show::Plugs},

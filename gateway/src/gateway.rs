@@ -15,7 +15,7 @@ use arc_swap::ArcSwap;
 use http::HeaderValue;
 use http1::Headers;
 use tokio::{
-    sync::{Notify, watch},
+    sync::{Notify, Semaphore, watch},
     time::Instant,
 };
 use tracing::warn;
@@ -27,6 +27,7 @@ use crate::{
     counters::{FunctionCounts, ReplicaLoad},
     headers::NODE,
     jobs::{JobCallers, JobLimit},
+    protection::MAX_LOOKUPS,
     table::{Maker, Table},
     timeline::OpenTraces,
 };
@@ -90,6 +91,8 @@ pub(crate) struct Inner {
     pub(crate) job_callers: JobCallers,
     pub(crate) job_limit: JobLimit,
     pub(crate) traces: OpenTraces,
+    /// Limits the credentials that controllers check for this gateway at once.
+    pub(crate) lookups: Semaphore,
     pub(crate) began: Instant,
     pub(crate) node_name: ArcSwap<HeaderValue>,
     pub(crate) served_by: HeaderValue,
@@ -120,6 +123,7 @@ impl Gateway {
             job_callers: JobCallers::default(),
             job_limit: JobLimit::default(),
             traces: OpenTraces::default(),
+            lookups: Semaphore::new(MAX_LOOKUPS),
             began: Instant::now(),
         }))
     }

@@ -46,8 +46,8 @@ const CONNECTOR: Name = Name::new("x-connector");
 /// The value of [`INTERNAL`] on a watchdog's 429.
 const LIMITER: &[u8] = b"faas-middleware";
 
-const FORWARDED_FOR: Name = Name::new("x-forwarded-for");
-const FORWARDED_HOST: Name = Name::new("x-forwarded-host");
+pub(crate) const FORWARDED_FOR: Name = Name::new("x-forwarded-for");
+pub(crate) const FORWARDED_HOST: Name = Name::new("x-forwarded-host");
 const FORWARDED_PROTO: Name = Name::new("x-forwarded-proto");
 
 /// The headers with which a proxy describes the original request.

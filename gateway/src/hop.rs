@@ -18,7 +18,7 @@ use crate::{
     choose::choose,
     gateway::Inner,
     headers::{NODE, REFUSED, TIMELINE},
-    path,
+    path, protection,
     remote::Remote,
     request::{AttemptError, Outgoing},
     table::{Entry, ReplicaLocation, Target},
@@ -31,6 +31,9 @@ const REPLICA_GONE: &str = "replica-gone";
 
 /// Reason for refusing a hop: the replica has as many calls as it takes at once.
 const REPLICA_BUSY: &str = "replica-busy";
+
+/// Reason for refusing a hop: the sender does not know that the function is protected.
+const CALLER_UNCHECKED: &str = "caller-unchecked";
 
 impl Gateway {
     /// Serves an invocation forwarded by the gateway of `peer`: with the requested replica, else with another one of
@@ -59,6 +62,17 @@ impl Inner {
         let Some((replica, called)) = path::hop(outgoing.target.as_str()) else {
             return answers::no_such_path();
         };
+        if !outgoing.target.as_str().starts_with(path::CHECKED_HOP_PREFIX) {
+            if self
+                .table
+                .load()
+                .find(called.function)
+                .is_some_and(|entry| entry.policy.is_some())
+            {
+                return answers::refused(CALLER_UNCHECKED);
+            }
+            outgoing.headers.remove(&protection::RESERVED);
+        }
         let mut refused = None;
         // Two attempts, since the first replica may have died just now.
         for _ in 0..2 {
@@ -126,7 +140,7 @@ impl Inner {
         outgoing: &Outgoing,
     ) -> Result<Answer, AttemptError> {
         outgoing.enter(Step::Remote);
-        let path = path::to_hop(target.replica, &entry.function, rest);
+        let path = path::to_hop(target.replica, &entry.function, rest, entry.policy.is_some());
         let mut answer = match remote.send(&self.client, outgoing, &path).await {
             Some(sent) => sent?,
             // Apart, so that other calls do not take its memory.

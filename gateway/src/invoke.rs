@@ -7,6 +7,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use api::protection::Denial;
 use arc_swap::Guard;
 use bytes::Bytes;
 use http::{HeaderMap, Method, Request, Response, StatusCode};
@@ -21,6 +22,7 @@ use crate::{
     counters::Call,
     gateway::Inner,
     headers, last_error, path, private_errors,
+    protection::{self, Admitted, Origin, Recognise},
     request::{AttemptError, Outgoing},
     request_body::Source,
     retry::{Attempt, Failure, Next, Retry, Verdict, Wait},
@@ -44,18 +46,28 @@ impl Gateway {
     ///
     /// Errors are returned as responses. Dropping the response body early cancels the call.
     pub async fn invoke(&self, request: Request<Incoming>, client: SocketAddr) -> Response<Body> {
+        self.invoke_from(request, client, &|| None).await
+    }
+
+    /// Like [`Self::invoke`], for a client that may be a local function. Only protected functions use `recognise`.
+    pub async fn invoke_from(
+        &self,
+        request: Request<Incoming>,
+        client: SocketAddr,
+        recognise: Recognise<'_>,
+    ) -> Response<Body> {
         let extensions = request.extensions();
         let mut caller = Caller::new(client, extensions.get::<OverHttps>().is_some())
             .outside(extensions.get::<FromOutside>().is_some());
-        caller.namespace = extensions
-            .get::<FromFunction>()
-            .map(|from| from.0.namespace().into());
+        let function = extensions.get::<FromFunction>().map(|from| from.0.clone());
+        caller.namespace = function.as_ref().map(|function| function.namespace().into());
+        let recognise = || function.clone().or_else(recognise);
         let authority = request.uri().authority().cloned();
         let mut outgoing = Outgoing::from(request);
         if let Some(authority) = authority.filter(|_| !outgoing.headers.contains(HOST)) {
             outgoing.headers.append(HOST, authority.as_str());
         }
-        (*self.0.invoke(outgoing, &caller).await).into()
+        (*self.0.invoke(outgoing, &caller, &recognise).await).into()
     }
 
     /// Returns whether the function that `path` invokes is served on the public port.
@@ -97,14 +109,25 @@ impl Gateway {
         let mut outgoing = Outgoing::new(&parts, Source::Whole(body));
         // A queued call outlives the call that queued it.
         outgoing.headers.remove(&[headers::TIME_LEFT]);
-        let answer = self.0.dispatch(self.0.table.load(), &mut outgoing, least);
+        let origin = Origin::Queue(
+            parts
+                .extensions
+                .get::<Admitted>()
+                .map(|admitted| admitted.0.as_str()),
+        );
+        let answer = self.0.dispatch(self.0.table.load(), &mut outgoing, origin, least);
         (*answer.await).into()
     }
 }
 
 impl Inner {
     /// Implements [`Gateway::invoke`] for requests from either HTTP parser.
-    pub(crate) async fn invoke(&self, mut outgoing: Outgoing, caller: &Caller) -> Answer {
+    pub(crate) async fn invoke(
+        &self,
+        mut outgoing: Outgoing,
+        caller: &Caller,
+        recognise: Recognise<'_>,
+    ) -> Answer {
         let service_worker = sandbox::wants_service_worker(&outgoing.headers);
         // The connector sends no body, so most requests skip the header check.
         let cron_connector = outgoing.method == Method::POST
@@ -122,7 +145,13 @@ impl Inner {
         } else if cron_connector {
             answers::runs_by_itself()
         } else {
-            self.dispatch(table, &mut outgoing, Duration::ZERO).await
+            self.dispatch(
+                table,
+                &mut outgoing,
+                Origin::Client(caller, recognise),
+                Duration::ZERO,
+            )
+            .await
         };
         if private_errors::reveals_error(answer.status, &answer.headers) {
             answer = Box::pin(self.hide_error(answer, outgoing.target.as_str(), caller, error_key)).await;
@@ -150,14 +179,20 @@ impl Inner {
     }
 
     /// Routes a call using the current `table`. `least` is the minimum time limit for the response.
-    async fn dispatch(&self, table: Guard<Arc<Table>>, outgoing: &mut Outgoing, least: Duration) -> Answer {
+    async fn dispatch(
+        &self,
+        table: Guard<Arc<Table>>,
+        outgoing: &mut Outgoing,
+        origin: Origin<'_>,
+        least: Duration,
+    ) -> Answer {
         self.job_limit.announce(&mut outgoing.headers);
         let Some(called) = path::public(outgoing.target.as_str()) else {
             return answers::no_such_path();
         };
         let known = table.find(called.function).cloned();
         drop(table);
-        let entry = match known {
+        let mut entry = match known {
             Some(entry) => entry,
             None => match Box::pin(self.arrives(called.function, |_| true)).await {
                 Ok(Some(entry)) => entry,
@@ -167,6 +202,14 @@ impl Inner {
         };
         if let Some(trace) = &outgoing.trace {
             trace.found(&entry.function);
+        }
+        if entry.policy.is_none() {
+            outgoing.headers.remove(&protection::RESERVED);
+        } else if !self.admits_token(&entry, origin, &mut outgoing.headers) {
+            entry = match Box::pin(self.admit(entry, origin, &mut outgoing.headers)).await {
+                Ok(entry) => entry,
+                Err(answer) => return answer,
+            };
         }
         if !is_allowed(&outgoing.method) {
             return answers::method_not_allowed();
@@ -349,7 +392,11 @@ impl Inner {
         headers::deduct(&mut outgoing.headers, began.elapsed());
         let name = entry.function.to_string();
         let current = self.table.load().find(&name).cloned();
-        current.ok_or_else(|| answers::unknown_function(&name))
+        let current = current.ok_or_else(|| answers::unknown_function(&name))?;
+        if current.policy.is_some() && current.policy != entry.policy {
+            return Err(protection::refuse(&entry.function, &Denial::RulesChanged));
+        }
+        Ok(current)
     }
 }
 
@@ -398,7 +445,7 @@ mod tests {
         }
         // Each call in flight has one of these futures, and moves it several times. Box the rare cases.
         let sizes = [
-            size_of_result(|| gateway().0.invoke(unreachable!(), unreachable!())),
+            size_of_result(|| gateway().0.invoke(unreachable!(), unreachable!(), unreachable!())),
             size_of_result(|| gateway().0.invoke_hop(unreachable!(), unreachable!())),
         ];
         assert!(sizes.iter().all(|size| *size < 2_000), "{sizes:?}");

@@ -21,6 +21,7 @@ use crate::{
     counters::Call,
     headers::{self, I18N, JOB, JOB_LIMIT, TASK, TIME_LEFT, VERSION},
     private_errors::{replacement, reveals_error},
+    protection,
     request::{AttemptError, Outgoing},
     request_body::Source,
     table::ReplicaLocation,
@@ -73,6 +74,8 @@ pub struct JobCalls {
     pub headers: HeaderMap,
     /// Whether the function's errors must be hidden from the client.
     pub hides_errors: bool,
+    /// The caller that the leader admitted, if the function was protected.
+    pub admitted: Option<String>,
 }
 
 /// A function's response to an item.
@@ -139,6 +142,12 @@ impl Gateway {
             trace: None,
         };
         inner.prepare(&mut outgoing.headers, &job.caller, false);
+        if let Some(policy) = &entry.policy {
+            match policy.check_admitted(job.admitted.as_deref()) {
+                Ok(caller) => protection::name_caller(policy, &mut outgoing.headers, caller),
+                Err(denial) => return read(protection::refuse(&entry.function, &denial), "").await,
+            }
+        }
         outgoing.headers.append(CONTENT_TYPE, content_type);
         outgoing.headers.append(JOB, &job.id);
         if let Some(task) = &job.task {

@@ -3,6 +3,7 @@
 
 use std::{future::ready, sync::Arc, time::Duration};
 
+use api::FunctionName;
 use futures_util::{FutureExt as _, future::BoxFuture};
 use http::Version;
 use http1::{
@@ -15,7 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 use transport::{SerialHost, SerialPeer, Stream};
 
 use crate::{
-    Body, Caller, Gateway, HOP_PREFIX, Threads, answers, gateway::Inner, path::PUBLIC_PREFIX,
+    Body, Caller, Gateway, HOP_PREFIX, Recognise, Threads, answers, gateway::Inner, path::PUBLIC_PREFIX,
     request::Outgoing,
 };
 
@@ -35,6 +36,11 @@ pub trait Admission: Sync {
         true
     }
 
+    /// Returns the local function that has opened the connection, if any.
+    fn function(&self) -> Option<FunctionName> {
+        None
+    }
+
     /// Whether the next response is to be the last one.
     fn is_leaving(&self) -> bool;
 
@@ -52,13 +58,18 @@ impl Gateway {
         caller: &'a Caller,
         admission: &'a dyn Admission,
     ) -> BoxFuture<'a, Option<Unserved>> {
-        let service = ForClient {
-            gateway: &self.0,
-            caller,
-            admission,
-        };
-        let served = server::serve(stream, service, Some(IDLE_PATIENCE), admission.ends());
-        Box::pin(served.map(|rest| rest.map(Escaping::new)))
+        Box::pin(async move {
+            let recognise = || admission.function();
+            let service = ForClient {
+                gateway: &self.0,
+                caller,
+                admission,
+                recognise: &recognise,
+            };
+            server::serve(stream, service, Some(IDLE_PATIENCE), admission.ends())
+                .await
+                .map(Escaping::new)
+        })
     }
 
     /// Serves the hops that come on serial connections, on `threads`.
@@ -87,6 +98,7 @@ struct ForClient<'a> {
     gateway: &'a Inner,
     caller: &'a Caller,
     admission: &'a dyn Admission,
+    recognise: Recognise<'a>,
 }
 
 impl Service for ForClient<'_> {
@@ -106,7 +118,9 @@ impl Service for ForClient<'_> {
         if let Err(problem) = server::check_host(Version::HTTP_11, request.headers.all(HOST)) {
             return ready(*answers::bad_host(problem)).left_future();
         }
-        let answer = self.gateway.invoke(Outgoing::from(request), self.caller);
+        let answer = self
+            .gateway
+            .invoke(Outgoing::from(request), self.caller, self.recognise);
         answer.map(|answer| *answer).right_future()
     }
 

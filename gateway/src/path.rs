@@ -12,6 +12,10 @@ pub(crate) const PUBLIC_PREFIX: &str = "/function/";
 /// query for the function}`.
 pub const HOP_PREFIX: &str = "/v1/invoke/";
 
+/// Replaces [`HOP_PREFIX`] once the caller of a protected function has been checked. A header could not prove that,
+/// because older gateways forward any header that a client sends.
+pub(crate) const CHECKED_HOP_PREFIX: &str = "/v1/invoke/checked/";
+
 /// The parts of an invocation's path.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Called<'a> {
@@ -28,17 +32,24 @@ pub(crate) fn public(path: &str) -> Option<Called<'_>> {
 
 /// Parses the path (and query) of another gateway's invocation.
 pub(crate) fn hop(path: &str) -> Option<(ReplicaId, Called<'_>)> {
-    let (replica, rest) = path.strip_prefix(HOP_PREFIX)?.split_once('/')?;
+    let (replica, rest) = path
+        .strip_prefix(CHECKED_HOP_PREFIX)
+        .or_else(|| path.strip_prefix(HOP_PREFIX))?
+        .split_once('/')?;
     Some((replica.parse().ok()?, called(rest)?))
 }
 
 /// The path of a hop to `replica` of `function`.
-pub(crate) fn to_hop(replica: ReplicaId, function: &FunctionName, rest: &str) -> String {
+pub(crate) fn to_hop(replica: ReplicaId, function: &FunctionName, rest: &str, is_checked: bool) -> String {
     let mut number = itoa::Buffer::new();
     // As both are displayed, which costs five times as much.
     let (replica, name) = (number.format(replica.0), function.name());
     [
-        HOP_PREFIX,
+        if is_checked {
+            CHECKED_HOP_PREFIX
+        } else {
+            HOP_PREFIX
+        },
         "r",
         replica,
         "/",
@@ -113,7 +124,7 @@ mod tests {
     fn a_hop_is_read_as_it_was_written() {
         let function: FunctionName = "env".parse().unwrap();
         for rest in ["", "/", "/a%2Fb?x=1", "?x=1"] {
-            let path = to_hop(ReplicaId(7), &function, rest);
+            let path = to_hop(ReplicaId(7), &function, rest, false);
             let (replica, called) = hop(&path).unwrap();
             assert_eq!(
                 (replica, called.function, called.rest),

@@ -13,6 +13,7 @@ use std::{
 use api::{
     FunctionName, NodeId, ReplicaId, Timestamp,
     ids::DEFAULT_NAMESPACE,
+    protection::Policy,
     sync::{FunctionRoute, RouteChanges, Routes},
 };
 use tokio::sync::Notify;
@@ -36,6 +37,8 @@ pub(crate) struct Entry {
     pub(crate) is_limited: bool,
     /// Whether it is served at the port for public functions.
     pub(crate) is_public: bool,
+    /// The rules for calling it, if it is protected.
+    pub(crate) policy: Option<Arc<Policy>>,
     /// The bramble's time limit, which applies first to waiting for a replica and then to its response.
     timeout: Option<Duration>,
     /// The minimum time limit for responses, derived from the function's own limit.
@@ -295,6 +298,7 @@ impl Maker {
         Arc::new(Entry {
             function: function.clone(),
             is_public: route.public,
+            policy: route.policy.clone(),
             timeout: table.routes.gateway.upstream_timeout(),
             own_limit: own_limit.map_or(Duration::ZERO, |limit| limit + LAST_WORDS),
             counts: counts.clone(),

@@ -65,6 +65,15 @@ impl Callers {
         self.connected_at = Some(at);
     }
 
+    /// Returns the function that has had `address` since a connection from it was accepted `at` this time.
+    pub fn function_since(&self, address: IpAddr, at: Instant) -> Option<FunctionName> {
+        let callers = Self {
+            connected_at: Some(at),
+            ..self.clone()
+        };
+        callers.function(CallerIdentity::Address(address.to_canonical()))
+    }
+
     /// Returns the function that a request with this identity comes from.
     pub fn function(&self, identity: CallerIdentity<'_>) -> Option<FunctionName> {
         let engine = self.engine.get()?;

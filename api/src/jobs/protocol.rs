@@ -3,7 +3,7 @@
 //! A [`Start`] is answered with a [`Ticket`], and each [`Report`] with a [`Grant`]. Reports repeat the ticket, so a new
 //! leader learns about running jobs from them.
 
-use std::{collections::BTreeSet, fmt};
+use std::{collections::BTreeSet, fmt, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +27,9 @@ pub struct Start {
     pub caller: Option<FunctionName>,
     /// Otherwise the request's headers, which identify a user.
     pub headers: Vec<(String, String)>,
+    /// The client's address. Nodes before 0.8 do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<IpAddr>,
     /// The maximum number of nodes.
     pub nodes: Option<u32>,
     /// The tag under which a page is watching the job.
@@ -73,6 +76,9 @@ pub struct Ticket {
     /// Whether the function's errors must be hidden from the starter.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hides_errors: bool,
+    /// The caller that was admitted, if the function is protected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub admitted: Option<String>,
 }
 
 /// A job's current state.

@@ -7,7 +7,7 @@ use text::duration;
 
 use super::{MAX_INFLIGHT, MAX_REPLICAS, SpecError, USER, ZERO_DURATION};
 use crate::{
-    Message, devices, event_triggers, gateway::PUBLIC, health_check, message, namespaces,
+    Message, devices, event_triggers, gateway::PUBLIC, health_check, message, namespaces, protection,
     schedule::MISSED_RUNS, suggest::nearest, tasks,
 };
 
@@ -23,6 +23,9 @@ enum Form {
     Switch,
     Statuses,
     MissedRuns,
+    Required,
+    Callers,
+    Networks,
 }
 
 const LABELS: [(&str, Form); 10] = [
@@ -49,6 +52,13 @@ const ANNOTATIONS: [(&str, Form); 8] = [
     ("com.openfaas.retry.max_wait", Form::Duration),
 ];
 
+/// The annotations that restrict who may call a function.
+const PROTECTION: [(&str, Form); 3] = [
+    (protection::AUTH, Form::Required),
+    (protection::ALLOW, Form::Callers),
+    (protection::ALLOW_FROM, Form::Networks),
+];
+
 /// The prefix of Bramble's own labels and annotations.
 const OWN_PREFIX: &str = "bramble.";
 
@@ -61,6 +71,12 @@ impl Form {
                 .parse::<f64>()
                 .is_ok_and(|number| number.is_finite() && number >= 0.0),
             Self::Count => text.parse::<u32>().is_ok(),
+            Self::Required => text == protection::REQUIRED,
+            Self::Callers => protection::items(text).all(|item| protection::grant(item, "").is_some()),
+            Self::Networks => {
+                protection::items(text).next().is_some()
+                    && protection::items(text).all(|item| item.parse::<namespaces::Network>().is_ok())
+            }
             Self::Duration => duration::parse(text).is_some(),
             Self::Period => duration::parse(text).is_some_and(|period| !period.is_zero()),
             Self::Switch => ["true", "false"]
@@ -81,6 +97,18 @@ impl Form {
                 "spec.expected-replicas",
                 "a number from 0 to {limit}",
                 limit = MAX_REPLICAS
+            ),
+            Self::Required => message!(
+                "spec.expected-required",
+                "`required`, or omitted for a function that anyone can call"
+            ),
+            Self::Callers => message!(
+                "spec.expected-callers",
+                "a comma-separated list such as user:anna, token:anna/doorbell, function:button"
+            ),
+            Self::Networks => message!(
+                "spec.expected-networks",
+                "a comma-separated list of addresses and networks, such as 192.168.1.20, 10.0.0.0/24"
             ),
             Self::Amount => message!("spec.expected-amount", "a number such as 50 or 0.9"),
             Self::Count => message!("spec.expected-count", "a number such as 3"),
@@ -108,7 +136,9 @@ pub(super) fn check(
     if let Some((key, text, expected)) = first_invalid(&LABELS, labels) {
         return Err(SpecError::Label { key, text, expected });
     }
-    if let Some((key, text, expected)) = first_invalid(&ANNOTATIONS, annotations) {
+    if let Some((key, text, expected)) =
+        first_invalid(&ANNOTATIONS, annotations).or_else(|| first_invalid(&PROTECTION, annotations))
+    {
         return Err(SpecError::Annotation { key, text, expected });
     }
     Ok(())
@@ -133,7 +163,7 @@ pub(super) fn ignored(
 ) -> Vec<Message> {
     let label_keys = LABELS.iter().map(|(key, _)| *key);
     let label_keys: Vec<_> = label_keys.chain(["com.openfaas.scale.type"]).collect();
-    let annotation_keys = ANNOTATIONS.iter().map(|(key, _)| *key);
+    let annotation_keys = ANNOTATIONS.iter().chain(&PROTECTION).map(|(key, _)| *key);
     let annotation_keys: Vec<_> = annotation_keys
         .chain([
             devices::ANNOTATION,

@@ -31,6 +31,9 @@ pub struct Namespace {
     /// The MQTT topics that its functions may publish to, each with its subtopics. Omitted if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub publish_prefixes: Vec<String>,
+    /// Whether all of its functions require credentials. Omitted if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auth_required: bool,
     /// The pupil who owns the namespace, if it is part of a lesson.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pupil: Option<Pupil>,
@@ -68,6 +71,9 @@ pub struct ChangeNamespace {
     /// The MQTT topics that its functions may publish to, each with its subtopics. The list replaces the old one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub publish_prefixes: Option<Vec<String>>,
+    /// Whether all of its functions require credentials.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auth_required: Option<bool>,
 }
 
 /// The total resources of a namespace's functions.

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::{MessageId, ids::SessionId};
+use crate::{FunctionName, MessageId, ids::SessionId};
 
 /// The prefix that distinguishes a token from a password.
 const TOKEN_PREFIX: &str = "bramble_";
@@ -148,6 +148,10 @@ pub struct NewToken {
     /// The number of days until the token expires. If omitted, it never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub days: Option<u32>,
+    /// The only functions that the token can call, as `name` or `name.namespace`. Such a token cannot use the management
+    /// API. If omitted, the token has all the rights of its user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub functions: Option<BTreeSet<FunctionName>>,
 }
 
 /// Response to POST `/api/v1/tokens`.
@@ -176,6 +180,9 @@ pub struct Token {
     /// The expiry time, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<String>,
+    /// The functions that the token is limited to. Omitted if it has no limit.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub functions: BTreeSet<FunctionName>,
     /// The reason why the token is currently rejected. Omitted if it is valid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,

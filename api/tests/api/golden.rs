@@ -341,6 +341,7 @@ fn a_sync_answer_is_written_as_it_always_was() {
             https: None,
             local_name: None,
             apps: false,
+            tokens: BTreeMap::new(),
             functions: BTreeMap::from([(
                 name(),
                 FunctionRoute {
@@ -350,6 +351,7 @@ fn a_sync_answer_is_written_as_it_always_was() {
                     limit_s: None,
                     public: false,
                     private: false,
+                    policy: None,
                 },
             )]),
         }),

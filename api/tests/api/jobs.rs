@@ -16,6 +16,7 @@ fn job_messages_match_their_golden_files() {
     let node = NodeId::from_number(1);
     let headers = vec![("authorization".to_owned(), "Bearer otter".to_owned())];
     let start = Start {
+        address: None,
         id: id.clone(),
         name: "env".to_owned(),
         caller: None,
@@ -24,6 +25,13 @@ fn job_messages_match_their_golden_files() {
         watch: watch.clone(),
     };
     matches_golden("job-start", &start);
+    matches_golden(
+        "job-start-address",
+        &Start {
+            address: Some([10, 0, 0, 9].into()),
+            ..start.clone()
+        },
+    );
     assert!(!format!("{start:?}").contains("otter"));
     let ticket = Ticket {
         id,
@@ -34,8 +42,16 @@ fn job_messages_match_their_golden_files() {
         time_limit_s: 600,
         source: None,
         hides_errors: false,
+        admitted: None,
     };
     matches_golden("job-ticket", &ticket);
+    matches_golden(
+        "job-ticket-protected",
+        &Ticket {
+            admitted: Some("user:ada".to_owned()),
+            ..ticket.clone()
+        },
+    );
     matches_golden(
         "job-ticket-private",
         &Ticket {

@@ -9,6 +9,7 @@ mod golden;
 mod history;
 mod jobs;
 mod newer;
+mod protection;
 #[path = "../released/mod.rs"]
 mod released;
 mod runs;

@@ -1,18 +1,18 @@
 //! `bramble invoke`: sends a request to a function and prints the response unchanged.
 //!
-//! Bodies are streamed in both directions. No credentials are sent, because functions must not see the user's
-//! password.
+//! Bodies are streamed in both directions. The user's password is never sent with a call, because an open function
+//! would see it. Calls to protected functions use a call key instead.
 
 use std::{io::IsTerminal, path::PathBuf, time::Instant};
 
-use api::{FunctionName, text::hex};
+use api::{FunctionName, protection::CALL_KEY_HEADER, text::hex};
 use bytes::Bytes;
 use clap::Args;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use hmac::{Hmac, KeyInit, Mac};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use http_body_util::{BodyExt, StreamBody};
-use hyper::body::Frame;
+use hyper::body::{Body as _, Frame};
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -25,6 +25,7 @@ use super::{
     human,
     logins::LoginFile,
     out::Out,
+    protect,
 };
 use crate::client::{RequestBody, answering_node, whole};
 
@@ -110,7 +111,32 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
     let url = args.function.target.url(None, logins.newest()).await?;
     let api = args.function.target.connect_to(&url, None)?;
     let began = Instant::now();
-    let response = api.open(method, &path, headers, body).await?;
+    let may_sign_in = logins.token(&url).is_some() && !headers.contains_key(header::AUTHORIZATION);
+    let response = if body.size_hint().exact().is_some() {
+        let bytes = body
+            .collect()
+            .await
+            .map(|body| body.to_bytes())
+            .unwrap_or_default();
+        let response = api
+            .open(method.clone(), &path, headers.clone(), whole(bytes.clone()))
+            .await?;
+        if may_sign_in
+            && protect::needs_key(&response)
+            && let Some(key) = protect::call_key(&args.function).await
+        {
+            headers.insert(CALL_KEY_HEADER, key);
+            api.open(method, &path, headers, whole(bytes)).await?
+        } else {
+            response
+        }
+    } else {
+        // A streamed body cannot be sent twice, so the key is requested in advance.
+        if may_sign_in && let Some(key) = protect::call_key(&args.function).await {
+            headers.insert(CALL_KEY_HEADER, key);
+        }
+        api.open(method, &path, headers, body).await?
+    };
     let status = response.status();
     let from_gateway = response.headers().contains_key(INTERNAL);
     if status == StatusCode::NOT_FOUND && (from_gateway || args.later) {

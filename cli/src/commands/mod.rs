@@ -44,6 +44,7 @@ mod out;
 mod package;
 mod passwords;
 mod power;
+mod protect;
 mod recover;
 mod run;
 mod secret;
@@ -129,6 +130,10 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     Deploy(Box<deploy::DeployArgs>),
     /// Invoke a function
     Invoke(Box<invoke::InvokeArgs>),
+    /// Restrict who can call a function
+    Protect(protect::ProtectArgs),
+    /// Let anyone call a function again
+    Unprotect(protect::UnprotectArgs),
     /// Run a function's script in this terminal
     Run(run::RunArgs),
     /// Show or set the time limit for console runs
@@ -228,6 +233,8 @@ async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result
         Command::Up(args) => up::up(*args, out).await,
         Command::Deploy(args) => deploy::deploy(*args, out).await,
         Command::Invoke(args) => invoke::invoke(*args, out).await,
+        Command::Protect(args) => protect::protect(args, out).await,
+        Command::Unprotect(args) => protect::unprotect(args, out).await,
         Command::Run(args) => run::run(args, out).await,
         Command::RunLimit(args) => run::limit(args, out).await,
         Command::Map(args) => jobs::map::map(args, out).await,

@@ -39,11 +39,12 @@ pub(crate) enum NamespaceCommand {
   bramble namespace create lab --functions 10 --memory 1Gi
   bramble store deploy figlet -n lab")]
     Create(ChangeArgs),
-    /// Change a namespace's quota, shares, network access or MQTT topic prefixes
+    /// Change a namespace's quota, shares, protection, network access or MQTT topic prefixes
     #[command(after_help = "Examples:
   bramble namespace update lab --replicas 20 --cpu none
   bramble namespace update lab --share queued_calls=5000 --share key_value=4Mi
   bramble namespace update lab --egress internet,192.168.1.20
+  bramble namespace update lab --auth required
   bramble namespace update lab --publish garden,class/lab")]
     Update(ChangeArgs),
     /// Remove a namespace, including its functions and secrets
@@ -123,6 +124,9 @@ struct Limits {
     /// MQTT topics that functions can publish to, including their subtopics: `none`, or a comma-separated list
     #[arg(long, value_name = "PREFIXES", value_parser = prefixes)]
     publish: Option<BTreeSet<String>>,
+    /// Whether every function requires credentials, or only those that are protected individually
+    #[arg(long, value_parser = ["required", "optional"])]
+    auth: Option<String>,
 }
 
 fn prefixes(text: &str) -> Result<BTreeSet<String>, String> {
@@ -169,6 +173,7 @@ impl Limits {
             shares: self.shares.into_iter().collect(),
             egress: self.egress,
             egress_allowed: self.egress_allowed,
+            auth_required: self.auth.map(|auth| auth == "required"),
             publish_prefixes: self.publish.map(Vec::from_iter),
         }
     }
@@ -214,11 +219,16 @@ fn table(namespaces: &[Namespace]) -> Table {
         Column::new("CPU").right(),
         Column::new("EGRESS").flexible().spare(1),
     ];
-    if namespaces
-        .iter()
-        .any(|namespace| !namespace.publish_prefixes.is_empty())
+    let shows_auth = namespaces.iter().any(|namespace| namespace.auth_required);
+    if shows_auth
+        || namespaces
+            .iter()
+            .any(|namespace| !namespace.publish_prefixes.is_empty())
     {
         columns.push(Column::new("PUBLISH").flexible().spare(2));
+    }
+    if shows_auth {
+        columns.push(Column::new("AUTH"));
     }
     let mut table = Table::new(columns);
     for Namespace {
@@ -227,6 +237,7 @@ fn table(namespaces: &[Namespace]) -> Table {
         used,
         egress,
         publish_prefixes,
+        auth_required,
         ..
     } in namespaces
     {
@@ -241,6 +252,7 @@ fn table(namespaces: &[Namespace]) -> Table {
             share(cpu(used), cpu(quota)).into(),
             egress.to_string().into(),
             publish_prefixes.join(",").into(),
+            if *auth_required { "required" } else { "optional" }.into(),
         ]);
     }
     table

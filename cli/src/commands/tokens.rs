@@ -1,11 +1,14 @@
 //! `bramble token`: manages the tokens that programs use to sign in as a user.
 
-use api::v1::{CreatedToken, NewToken, Token};
+use api::{
+    FunctionName,
+    v1::{CreatedToken, NewToken, Token},
+};
 use clap::{Args, Subcommand};
 use http::Method;
 
 use super::{
-    connect::{Listing, Target},
+    connect::{self, Listing, Target},
     failure::Failure,
     human,
     out::Out,
@@ -21,6 +24,7 @@ pub(crate) enum TokenCommand {
     /// Create a token that lets a program sign in as you
     #[command(after_help = "Examples:
   bramble token create ci --days 90
+  bramble token create doorbell --function door
   bramble token create laptop >token.txt
 
 Use the token in place of a password: `bramble login --password-stdin <token.txt`, or `faas-cli login` with your user name.")]
@@ -42,6 +46,9 @@ pub(crate) struct CreateArgs {
     /// Number of days until the token expires [default: never]
     #[arg(long)]
     days: Option<u32>,
+    /// Limit the token to calling this function, as NAME or NAME.NAMESPACE; can be repeated
+    #[arg(long = "function", value_name = "FUNCTION", value_delimiter = ',')]
+    functions: Vec<FunctionName>,
 }
 
 /// Arguments of `token remove`.
@@ -73,13 +80,17 @@ async fn list(args: Listing, out: &Out) -> Result<(), Failure> {
         out.note("There are no tokens. Use `bramble token create` to create one.");
         return Ok(());
     }
-    let mut table = Table::new([
+    let mut columns = vec![
         Column::new("NAME").flexible(),
         Column::new("USER"),
         Column::new("CREATED").spare(1),
         Column::new("EXPIRES"),
         Column::new("ID"),
-    ]);
+    ];
+    if tokens.iter().any(|token| !token.functions.is_empty()) {
+        columns.push(Column::new("LIMITED TO").flexible());
+    }
+    let mut table = Table::new(columns);
     for token in &tokens {
         let expiry = match (&token.problem, &token.expires) {
             (Some(problem), _) => Cell::toned(problem, Tone::Bad),
@@ -92,6 +103,9 @@ async fn list(args: Listing, out: &Out) -> Result<(), Failure> {
             human::ago(&token.created, human::now()).into(),
             expiry,
             token.id.to_string().into(),
+            Vec::from_iter(token.functions.iter().map(connect::of))
+                .join(",")
+                .into(),
         ]);
     }
     out.table(&table)
@@ -100,8 +114,17 @@ async fn list(args: Listing, out: &Out) -> Result<(), Failure> {
 async fn create(args: CreateArgs, out: &Out) -> Result<(), Failure> {
     let api = args.target.connect(None).await?;
     let (name, days) = (args.name, args.days);
+    let functions = (!args.functions.is_empty()).then(|| args.functions.into_iter().collect());
     let answer = api
-        .send_json(Method::POST, PATH, &NewToken { name, days })
+        .send_json(
+            Method::POST,
+            PATH,
+            &NewToken {
+                name,
+                days,
+                functions,
+            },
+        )
         .await?;
     let created: CreatedToken = serde_json::from_slice(&answer.body).map_err(|error| {
         Failure::failed(format!(

@@ -188,6 +188,16 @@ impl FeatureAction for AccessAction {
         matches!(self, Self::PutNamespace { namespace, .. } | Self::ChangeNamespace { namespace, .. } if namespace.needs_0_7())
     }
 
+    fn needs_version_3(&self) -> bool {
+        match self {
+            Self::PutNamespace { namespace, .. } | Self::ChangeNamespace { namespace, .. } => {
+                namespace.auth_required
+            }
+            Self::PutToken { token, .. } => !token.functions.is_empty(),
+            _ => false,
+        }
+    }
+
     fn takes_space(&self) -> bool {
         matches!(
             self,

@@ -43,6 +43,9 @@ pub struct Namespace {
     /// The MQTT topics that its functions may publish to, each with its subtopics.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub publish_prefixes: BTreeSet<String>,
+    /// Whether all of its functions require credentials.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auth_required: bool,
     /// Its owner, if it belongs to a lesson.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pupil: Option<Pupil>,
@@ -60,6 +63,7 @@ impl Default for Namespace {
             egress: Egress::INTERNET,
             egress_allowed: Egress::INTERNET,
             publish_prefixes: BTreeSet::new(),
+            auth_required: false,
             pupil: None,
         }
     }
@@ -92,8 +96,15 @@ impl State {
         all
     }
 
-    /// Returns the egress of new replicas with `spec`, or `None` if it is unrestricted.
+    /// Returns the egress of new replicas with `spec`, or `None` for the open network. Protected functions never run
+    /// there, because their neighbours could bypass the gateway.
     pub fn egress(&self, spec: &FunctionSpec) -> Option<Egress> {
+        self.egress_limit(spec)
+            .or_else(|| self.is_protected(spec).then(Egress::isolated))
+    }
+
+    /// Returns the addresses that `spec` may connect to, or `None` if it is unrestricted.
+    pub fn egress_limit(&self, spec: &FunctionSpec) -> Option<Egress> {
         let namespace = self.namespace(spec.name.namespace())?;
         let egress = match spec.egress() {
             Some(asked) => asked.both(&namespace.most_egress()),
@@ -117,7 +128,7 @@ pub fn enforce_default_egress(state: &State) -> Option<Action> {
     let mut specs = functions
         .filter(|function| function.spec.name.namespace() == DEFAULT_NAMESPACE)
         .flat_map(|function| function.older.values().chain([&function.spec]));
-    specs.find(|spec| state.egress(spec).is_some())?;
+    specs.find(|spec| state.egress_limit(spec).is_some())?;
     let action = Action::Access(AccessAction::PutNamespace {
         name: DEFAULT_NAMESPACE.to_owned(),
         namespace: Arc::unwrap_or_clone(default_namespace()),

@@ -3,9 +3,15 @@
 //! A Pi has no battery-backed clock, so its time may be wrong by decades until it is set. Expiring tokens are rejected
 //! during that period, so that an expired one never becomes valid again.
 
-use std::{collections::BTreeMap, error::Error, fmt, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    error::Error,
+    fmt,
+    sync::Arc,
+    time::Duration,
+};
 
-use api::{Message, SessionId, Timestamp, ToMessage, message};
+use api::{FunctionName, Message, SessionId, Timestamp, ToMessage, message};
 use serde::{Deserialize, Serialize};
 
 use crate::{state::State, time::CLOCK_IS_SET_FROM};
@@ -30,6 +36,9 @@ pub struct Token {
     /// The expiry time, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Timestamp>,
+    /// The only functions that it can call. If empty, it has all the rights of its user.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub functions: BTreeSet<FunctionName>,
 }
 
 impl State {
@@ -91,6 +100,12 @@ pub fn displaced(state: &State, user: &str, now: Timestamp) -> Option<SessionId>
     (expiry <= now && own().count() >= MAX_TOKENS).then_some(id)
 }
 
+/// Returns the period in which [`check`] accepts a token that expires.
+pub(crate) fn validity(token: &Token) -> Option<(Timestamp, Timestamp)> {
+    let start = token.created.millis().saturating_sub(DIFFERENCE.as_secs() * 1000);
+    Some((Timestamp::from_millis(start), token.expires?))
+}
+
 /// Returns the expiry time of a token that is valid for `days` from `now`, or `None` if the clock is not set.
 pub fn end(now: Timestamp, days: u32) -> Option<Timestamp> {
     (now >= CLOCK_IS_SET_FROM).then(|| now.after(DAY * days))
@@ -111,6 +126,7 @@ mod tests {
             name: "ci".to_owned(),
             created,
             expires: days.map(|days| end(created, days).unwrap()),
+            functions: [].into(),
         }
     }
 

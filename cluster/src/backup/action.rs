@@ -127,6 +127,10 @@ impl FeatureAction for BackupAction {
         matches!(self, Self::Restore { items, .. } if items.iter().any(Item::needs_version_2))
     }
 
+    fn needs_version_3(&self) -> bool {
+        matches!(self, Self::Restore { items, .. } if items.iter().any(Item::is_protected))
+    }
+
     fn takes_space(&self) -> bool {
         matches!(self, Self::Restore { .. })
     }

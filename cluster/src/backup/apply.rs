@@ -44,7 +44,9 @@ impl Change<'_> {
         }
         match item {
             Item::Setting(setting) => setting.restore(self),
-            Item::Namespace { name, namespace } | Item::PupilNamespace { name, namespace } => {
+            Item::Namespace { name, namespace }
+            | Item::PupilNamespace { name, namespace }
+            | Item::ProtectedNamespace { name, namespace } => {
                 self.store_namespace(name, Arc::unwrap_or_clone(namespace))?;
             }
             Item::Lesson { code, lesson } | Item::Class { code, lesson } => {
@@ -64,7 +66,9 @@ impl Change<'_> {
             Item::PackageIndex(index) => self.set_package_index(Some(index)),
             Item::Wheel { sha256, wheel } => _ = self.state.packages.wheels.insert(sha256, wheel),
             Item::Lock { key, lock } => _ = self.state.packages.locks.insert(key, lock),
-            Item::Function(function) | Item::FunctionWithData(function) => {
+            Item::Function(function)
+            | Item::FunctionWithData(function)
+            | Item::ProtectedFunction(function) => {
                 let name = function.spec.name.clone();
                 self.add_function(*function)?;
                 self.queue().restoring.insert(name, backup);
@@ -83,9 +87,13 @@ impl Change<'_> {
         Ok(())
     }
 
-    fn add_function(&mut self, kept: KeptFunction) -> Result<(), Refusal> {
+    fn add_function(&mut self, mut kept: KeptFunction) -> Result<(), Refusal> {
         let name = kept.spec.name.clone();
         self.check_namespace(name.namespace())?;
+        // A restore leaves an existing namespace unchanged, even if that one is open.
+        if kept.auth_required && !self.state.requires_auth(name.namespace()) {
+            Arc::make_mut(&mut kept.spec).require_auth();
+        }
         let code = kept.earlier_sources.bytes().saturating_add(bytes(&kept.source));
         if code.saturating_add(source::total_bytes(self.state, &name)) > self.limits.total(source::MAX_BYTES)
         {

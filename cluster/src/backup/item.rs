@@ -82,6 +82,15 @@ pub enum Item {
     Function(Box<KeptFunction>),
     /// A function that has or had data files. Earlier releases refuse this name instead of losing the files.
     FunctionWithData(Box<KeptFunction>),
+    /// A protected function. Earlier releases refuse this name instead of opening it to everyone.
+    ProtectedFunction(Box<KeptFunction>),
+    /// A namespace that protects all of its functions. Earlier releases refuse this name too.
+    ProtectedNamespace {
+        /// Its name.
+        name: String,
+        /// The namespace.
+        namespace: Arc<Namespace>,
+    },
     /// A lesson that is closed or private, or has tasks. Earlier releases refuse this name instead of opening it to everyone.
     Class {
         /// Its code.
@@ -114,13 +123,18 @@ pub struct KeptFunction {
     /// Its data in the key-value store.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub keys: BTreeMap<String, Value>,
+    /// Whether its namespace required credentials.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auth_required: bool,
 }
 
 impl ToMessage for Item {
     fn message(&self) -> Message {
         match self {
             Self::Setting(setting) => setting.message(),
-            Self::Namespace { name, .. } | Self::PupilNamespace { name, .. } => {
+            Self::Namespace { name, .. }
+            | Self::PupilNamespace { name, .. }
+            | Self::ProtectedNamespace { name, .. } => {
                 message!("backup.item-namespace", "namespace {name}", name)
             }
             Self::Lesson { lesson, .. } | Self::Class { lesson, .. } => {
@@ -135,7 +149,9 @@ impl ToMessage for Item {
                 "a package list in namespace {name}",
                 name = lock.namespace
             ),
-            Self::Function(function) | Self::FunctionWithData(function) => message!(
+            Self::Function(function)
+            | Self::FunctionWithData(function)
+            | Self::ProtectedFunction(function) => message!(
                 "backup.item-function",
                 "function {name}",
                 name = function.spec.name
@@ -155,7 +171,7 @@ impl Item {
     pub fn files(&self) -> Vec<String> {
         match self {
             Self::Wheel { sha256, .. } => vec![sha256.clone()],
-            Self::FunctionWithData(function) => {
+            Self::FunctionWithData(function) | Self::ProtectedFunction(function) => {
                 let data = function.source.iter().flat_map(|source| source.data.values());
                 data.map(|stored| stored.file.sha256.clone()).collect()
             }
@@ -168,9 +184,23 @@ impl Item {
         match self {
             Self::Setting(setting) => setting.first_release(),
             Self::PackageIndex(_) | Self::Wheel { .. } | Self::Lock { .. } => Release::V0_7,
-            Self::FunctionWithData(_) | Self::Class { .. } | Self::PupilNamespace { .. } => Release::V0_8,
+            Self::FunctionWithData(_)
+            | Self::ProtectedFunction(_)
+            | Self::Class { .. }
+            | Self::PupilNamespace { .. }
+            | Self::ProtectedNamespace { .. } => Release::V0_8,
             Self::Function(function) if !function.spec.events.is_empty() => Release::V0_8,
             _ => Release::V0_6,
+        }
+    }
+
+    /// See [`crate::Action::needs_version_3`].
+    pub(super) fn is_protected(&self) -> bool {
+        match self {
+            Self::ProtectedFunction(_) | Self::ProtectedNamespace { .. } => true,
+            // Earlier releases stored the annotations without acting on them.
+            Self::Function(function) => function.spec.is_protected(),
+            _ => false,
         }
     }
 

@@ -56,10 +56,10 @@ impl Item {
     /// Returns its index in [`KINDS`].
     fn kind(&self) -> usize {
         match self {
-            Self::Function(_) | Self::FunctionWithData(_) => 0,
+            Self::Function(_) | Self::FunctionWithData(_) | Self::ProtectedFunction(_) => 0,
             Self::Secret { .. } => 1,
             Self::User { .. } => 2,
-            Self::Namespace { .. } | Self::PupilNamespace { .. } => 3,
+            Self::Namespace { .. } | Self::PupilNamespace { .. } | Self::ProtectedNamespace { .. } => 3,
             Self::Lesson { .. } | Self::Class { .. } => 4,
             Self::Setting(_) | Self::PackageIndex(_) => 5,
             Self::Wheel { .. } => 6,
@@ -73,7 +73,9 @@ pub fn items(state: &State) -> Vec<Item> {
     let settings = SavedSetting::all(state).map(Item::Setting);
     let namespaces = state.namespaces.iter().map(|(name, namespace)| {
         let (name, namespace) = (name.clone(), Arc::clone(namespace));
-        if namespace.pupil.as_ref().is_some_and(Pupil::needs_0_8) {
+        if namespace.auth_required {
+            Item::ProtectedNamespace { name, namespace }
+        } else if namespace.pupil.as_ref().is_some_and(Pupil::needs_0_8) {
             Item::PupilNamespace { name, namespace }
         } else {
             Item::Namespace { name, namespace }
@@ -96,12 +98,16 @@ pub fn items(state: &State) -> Vec<Item> {
         value: secret.value.clone(),
     });
     let functions = state.functions.iter().map(|(name, function)| {
-        let item = match function.source_needs_0_8() {
-            true => Item::FunctionWithData,
-            false => Item::Function,
+        let item = if state.is_protected(&function.spec) {
+            Item::ProtectedFunction
+        } else if function.source_needs_0_8() {
+            Item::FunctionWithData
+        } else {
+            Item::Function
         };
         item(Box::new(KeptFunction {
             spec: Arc::clone(&function.spec),
+            auth_required: state.requires_auth(name.namespace()),
             // The load may be different by the time of the restore.
             wanted: match function.scaled_by_load {
                 true => function.replicas_when_woken(),
@@ -161,16 +167,16 @@ pub fn images(state: &State) -> BTreeSet<String> {
 pub fn is_there(state: &State, item: &Item) -> bool {
     match item {
         Item::Setting(setting) => setting.is_set_in(state),
-        Item::Namespace { name, .. } | Item::PupilNamespace { name, .. } => {
-            state.namespaces.contains_key(name)
-        }
+        Item::Namespace { name, .. }
+        | Item::PupilNamespace { name, .. }
+        | Item::ProtectedNamespace { name, .. } => state.namespaces.contains_key(name),
         Item::Lesson { code, .. } | Item::Class { code, .. } => state.lessons.contains_key(code),
         Item::User { name, .. } => state.users.contains_key(name),
         Item::Secret { name, .. } => state.secrets.contains_key(name),
         Item::PackageIndex(_) => state.packages.index.is_some(),
         Item::Wheel { sha256, .. } => state.packages.wheels.contains_key(sha256),
         Item::Lock { key, .. } => state.packages.locks.contains_key(key),
-        Item::Function(function) | Item::FunctionWithData(function) => {
+        Item::Function(function) | Item::FunctionWithData(function) | Item::ProtectedFunction(function) => {
             state.functions.contains_key(&function.spec.name)
         }
     }
@@ -185,7 +191,9 @@ pub fn with_calls<'a>(
     items: impl Iterator<Item = &'a Item>,
 ) -> BTreeSet<FunctionName> {
     let functions = items.filter_map(|item| match item {
-        Item::Function(function) | Item::FunctionWithData(function) => Some(&function.spec.name),
+        Item::Function(function) | Item::FunctionWithData(function) | Item::ProtectedFunction(function) => {
+            Some(&function.spec.name)
+        }
         _ => None,
     });
     let restoring = &state.queue().restoring;
@@ -237,7 +245,9 @@ pub fn check_owners<'a>(state: &State, items: impl Iterator<Item = &'a Item> + C
     });
     let private: BTreeSet<_> = private.collect();
     for item in items {
-        if let Item::Namespace { name, namespace } | Item::PupilNamespace { name, namespace } = item
+        if let Item::Namespace { name, namespace }
+        | Item::PupilNamespace { name, namespace }
+        | Item::ProtectedNamespace { name, namespace } = item
             && namespace
                 .pupil
                 .as_ref()

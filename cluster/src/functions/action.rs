@@ -224,6 +224,10 @@ impl FeatureAction for FunctionAction {
         matches!(self, Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. } if spec.standalone_schedule)
     }
 
+    fn needs_version_3(&self) -> bool {
+        matches!(self, Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. } if spec.is_protected())
+    }
+
     fn takes_space(&self) -> bool {
         if let Self::ChangeFiles { changes, .. } = self {
             return changes.source.is_some() || changes.data.values().any(Option::is_some);

@@ -70,6 +70,7 @@ impl Change<'_> {
             return Err(Refusal::Quota(sentence));
         }
         let (image, is_public) = (function.spec.image.clone(), function.spec.is_public());
+        let policy = self.state.policy(&name);
         let before = self.state.functions.insert(name.clone(), Arc::new(function));
         let text = match &before {
             None => message!(
@@ -94,7 +95,8 @@ impl Change<'_> {
             self.state.route_journal.record(self.revision, &name);
         }
         self.emit(EventKind::FunctionDeployed, Some(&name), None, &text);
-        self.record(Some(name), None, text);
+        self.record(Some(name.clone()), None, text);
+        self.announce_policy(&name, policy);
         Ok(())
     }
 
@@ -111,7 +113,15 @@ impl Change<'_> {
 
     /// Removes a function and all of its data.
     pub(crate) fn delete_function(&mut self, name: &FunctionName) {
-        self.state.functions.remove(name);
+        if self
+            .state
+            .functions
+            .remove(name)
+            .is_some_and(|function| function.spec.is_protected())
+        {
+            // Gateways may no longer need the tokens.
+            self.routes_changed();
+        }
         self.state.totals.remove(name);
         self.state.kv.remove(name);
         self.forget_progress(name);

@@ -44,6 +44,7 @@ fn ticket(id: usize, function: &str) -> Ticket {
         time_limit_s: 600,
         source: None,
         hides_errors: false,
+        admitted: None,
     }
 }
 

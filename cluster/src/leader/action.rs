@@ -66,6 +66,10 @@ impl FeatureAction for LeaderAction {
         }
     }
 
+    fn needs_version_3(&self) -> bool {
+        matches!(self, Self::Admitted { action, .. } if action.needs_version_3())
+    }
+
     fn takes_space(&self) -> bool {
         true
     }

@@ -29,6 +29,7 @@ use crate::{
         guests::app_memory,
         routes::{route_changes, routes},
     },
+    protection,
     state::{State, action::Action},
     time::Moment,
     updates,
@@ -205,7 +206,7 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
         .routes
         .filter(|_| rerouted && request.accepts_route_changes);
     let route_changes = known.and_then(|known| route_changes(state, known));
-    Some(Orders {
+    let mut orders = Orders {
         generation,
         desired: news.then(|| desired(state, from)),
         routes: (rerouted && route_changes.is_none()).then(|| routes(state)),
@@ -231,7 +232,9 @@ pub fn orders_now(state: &State, from: NodeId, request: &SyncRequest) -> Option<
             .and_then(|node| order(node, request)),
         name: state.node(from).map(|node| node.facts.name.clone()),
         update: updates::order(state, from),
-    })
+    };
+    protection::withhold(state, &request.facts, &mut orders);
+    Some(orders)
 }
 
 #[cfg(test)]

@@ -115,6 +115,9 @@ impl Change<'_> {
             };
             spec.secrets = spec.secrets.iter().map(renamed).collect();
         }
+        if self.state.requires_auth(&merge.from) {
+            Arc::make_mut(&mut function.spec).require_auth();
+        }
         let (former, owner) = (Actor::User(merge.from.clone()), Actor::User(merge.into.clone()));
         let mut earlier = function.earlier_sources.versions();
         for version in earlier.iter_mut().chain(&mut function.source) {
@@ -140,5 +143,6 @@ impl Change<'_> {
         self.state.functions.insert(new.clone(), Arc::new(function));
         self.state.kv.extend(keys.map(|keys| (new.clone(), keys)));
         self.route_changed(new);
+        self.announce_policy(new, None);
     }
 }

@@ -1,6 +1,9 @@
 //! Derives the gateways' routes from the state.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+};
 
 use api::{
     FunctionName, Generation, NodeId,
@@ -39,6 +42,7 @@ pub fn routes(state: &State) -> Routes {
         https: (!state.settings.https.is_unused()).then_some(state.settings.https.revision),
         local_name: state.local_name().cloned(),
         apps: state.apps().have_existed(),
+        tokens: state.gateway_tokens(),
         functions: functions
             .map(|(name, function)| (name.clone(), route(state, name, function)))
             .collect(),
@@ -71,6 +75,7 @@ fn route(state: &State, name: &FunctionName, function: &Function) -> FunctionRou
     let mut route = FunctionRoute {
         created: Some(function.created),
         public: function.spec.is_public(),
+        policy: state.policy(name).map(Arc::new),
         private: is_private_namespace(state, name.namespace()),
         ..FunctionRoute::default()
     };

@@ -274,10 +274,11 @@ impl<'a> Draft<'a> {
             })
     }
 
-    /// Returns a reason if `node` is too old to enforce the egress rules for `spec`.
+    /// Returns a reason if `node` is too old to enforce the egress rules or the protection of `spec`.
     pub(crate) fn unguarded(&self, node: &Node, spec: &FunctionSpec) -> Option<Reason> {
         let is_old = Release::of(&node.facts.version) < Release::V0_6;
-        (is_old && self.state.egress(spec).is_some()).then(|| Reason::Outdated {
+        let is_unguarded = is_old && self.state.egress(spec).is_some();
+        (is_unguarded || self.state.would_expose(&node.facts, spec)).then(|| Reason::Outdated {
             version: node.facts.version.clone(),
         })
     }

@@ -37,6 +37,11 @@ pub(crate) trait FeatureAction: fmt::Display {
         false
     }
 
+    /// See [`Action::needs_version_3`].
+    fn needs_version_3(&self) -> bool {
+        false
+    }
+
     /// See [`Action::takes_space`].
     fn takes_space(&self) -> bool {
         false
@@ -133,6 +138,12 @@ impl Action {
         self.feature().needs_version_2()
     }
 
+    /// Whether the action has a restriction that controllers before 0.8 would ignore: a protected function or namespace,
+    /// or a limited token.
+    pub fn needs_version_3(&self) -> bool {
+        self.feature().needs_version_3()
+    }
+
     /// Whether the action adds lasting data. A controller with a full card refuses such actions, but still accepts those that keep
     /// the bramble running or free space.
     pub fn takes_space(&self) -> bool {
@@ -141,7 +152,9 @@ impl Action {
 
     /// Returns the first release whose controllers can read the whole action.
     pub(crate) fn first_release(&self) -> Release {
-        let of_fields = if self.needs_version_2() {
+        let of_fields = if self.needs_version_3() {
+            Release::V0_8
+        } else if self.needs_version_2() {
             Release::V0_7
         } else {
             Release::V0_1

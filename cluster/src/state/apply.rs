@@ -19,6 +19,11 @@ impl State {
             .revision
             .max(command.action.follows_revision().unwrap_or_default());
         let revision = last.0 + 1;
+        let affects_users = matches!(
+            command.action,
+            Action::Access(_) | Action::Lesson(_) | Action::Merge(_)
+        );
+        let tokens = affects_users.then(|| self.gateway_tokens());
         let mut change = Change {
             state: self,
             at: command.at,
@@ -28,6 +33,9 @@ impl State {
         };
         match change.checked(command.action) {
             Ok(()) => {
+                if tokens.is_some_and(|before| before != change.state.gateway_tokens()) {
+                    change.routes_changed();
+                }
                 self.revision = Revision(revision);
                 self.modified_by_user |= matches!(command.actor, Actor::User(_));
                 Outcome::Applied(self.revision)

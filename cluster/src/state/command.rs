@@ -24,11 +24,17 @@ pub struct Command {
 impl Versioned for Command {
     const NAME: &'static str = "command";
     const VERSION: u32 = 1;
-    const NEWEST: u32 = 2;
+    const NEWEST: u32 = 3;
     const EXACT: bool = true;
 
     fn version(&self) -> u32 {
-        if self.action.needs_version_2() { 2 } else { 1 }
+        if self.action.needs_version_3() {
+            3
+        } else if self.action.needs_version_2() {
+            2
+        } else {
+            1
+        }
     }
 }
 

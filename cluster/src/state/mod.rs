@@ -137,6 +137,7 @@ impl Versioned for State {
         let version = if self.apps.have_updates()
             || self.uses_data_files()
             || self.uses_event_triggers()
+            || self.protection_needs_0_8()
             || self.exempt_from_pause.is_some()
             || self.lessons_need_0_8()
         {

@@ -152,6 +152,7 @@ impl Change<'_> {
         };
         self.state.functions.insert(name.clone(), Arc::new(function));
         self.route_changed(&name);
+        self.announce_policy(&name, None);
         Ok(())
     }
 

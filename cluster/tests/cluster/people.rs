@@ -49,6 +49,7 @@ fn token(user: String, number: u8) -> Action {
         name: "CI".to_owned(),
         created: Timestamp::default(),
         expires: None,
+        functions: [].into(),
     };
     Action::Access(AccessAction::PutToken {
         id: SessionId::from_token(&number.to_string()),

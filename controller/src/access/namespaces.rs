@@ -39,7 +39,7 @@ pub(super) fn routes() -> Vec<Route<Access>> {
         put("/api/v1/namespaces/{name}", ChangeNamespaces, change)
             .doc(
                 Tag::Namespaces,
-                "Update a namespace's limits, network access and MQTT topic prefixes",
+                "Update a namespace's limits, protection, network access and MQTT topic prefixes",
             )
             .describe(|op| op.json_body::<v1::ChangeNamespace>()),
     ]
@@ -104,6 +104,7 @@ fn view(state: &cluster::State, overview: &Overview, name: String, found: Namesp
         shares: overview.shares(&name),
         egress: found.egress,
         egress_allowed: found.egress_allowed,
+        auth_required: found.auth_required,
         publish_prefixes: found.publish_prefixes.into_iter().collect(),
         pupil: cluster::lessons::view::owner(state, &name),
         name,
@@ -145,6 +146,7 @@ async fn change(
         egress,
         egress_allowed,
         publish_prefixes,
+        auth_required,
     } = read_json(&body)?;
     let mut before = existing(&bramble.state(), &name)?;
     for (resource, amount) in changed_shares {
@@ -164,6 +166,7 @@ async fn change(
         quota: quota.map_or(before.quota, Into::into),
         egress: egress.unwrap_or(before.egress),
         egress_allowed: egress_allowed.unwrap_or(before.egress_allowed),
+        auth_required: auth_required.unwrap_or(before.auth_required),
         ..before
     };
     let change = Action::Access(AccessAction::ChangeNamespace {

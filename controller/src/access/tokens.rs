@@ -28,6 +28,9 @@ const MAX_NAME: usize = 63;
 /// The maximum lifetime of a token, in days.
 const MAX_DAYS: u32 = 3650;
 
+/// The most functions that a token can be limited to. Every gateway holds the list.
+const MAX_FUNCTIONS: usize = 16;
+
 pub(super) fn routes() -> Vec<Route<Access>> {
     vec![
         get("/api/v1/tokens", Allow::AnyUser, list)
@@ -56,6 +59,7 @@ async fn list(
             name: token.name.clone(),
             created: token.created.to_rfc3339(),
             expires: token.expires.map(Timestamp::to_rfc3339),
+            functions: token.functions.clone(),
             problem,
             problem_i18n: problem_i18n.flatten(),
         }
@@ -71,7 +75,22 @@ async fn create(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<(StatusCode, Json<v1::CreatedToken>), V1Error> {
-    let v1::NewToken { name, days } = read_json(&body)?;
+    let v1::NewToken {
+        name,
+        days,
+        functions,
+    } = read_json(&body)?;
+    if functions
+        .as_ref()
+        .is_some_and(|names| !(1..=MAX_FUNCTIONS).contains(&names.len()))
+    {
+        let reason = message!(
+            "access.invalid-token-functions",
+            "a token can be limited to between 1 and {max} functions; omit the list for a token with all your rights",
+            max = MAX_FUNCTIONS
+        );
+        return Err(ApiError::bad_request(reason).into());
+    }
     let name = name.trim().to_owned();
     if !(1..=MAX_NAME).contains(&name.chars().count()) || name.contains(char::is_control) {
         let reason = message!(
@@ -95,6 +114,7 @@ async fn create(
         name,
         created,
         expires,
+        functions: functions.unwrap_or_default(),
     };
     let _no_change = auth.changing.lock().await;
     // The password may have changed while we waited for the lock.

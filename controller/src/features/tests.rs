@@ -128,6 +128,7 @@ async fn token(features: &Features, user: &str, expires: Option<Timestamp>) -> S
         name: "test".to_owned(),
         created: features.bramble.clock.wall(),
         expires,
+        functions: [].into(),
     };
     let id = SessionId::from_token(&text);
     propose(features, Action::Access(AccessAction::PutToken { id, token })).await;

@@ -22,15 +22,20 @@ use crate::{
     http::{ApiError, Authenticator, NodeRequest, NodeRoute},
     kv::{KV_ANSWER, may_ask},
     leader::Bramble,
+    protection::{Protection, Sender, refusal},
 };
 
 /// The size limit for a report, which may carry a whole timeline.
 const MAX_BYTES: usize = 4 << 20;
 
 /// Returns the feature's routes on the node-to-node port.
-pub(crate) fn node_routes(bramble: &Bramble, auth: &Auth) -> Vec<NodeRoute> {
+pub(crate) fn node_routes(bramble: &Bramble, auth: &Auth, protection: &Protection) -> Vec<NodeRoute> {
     vec![
-        NodeRoute::exact(START_PATH, &(bramble.clone(), auth.clone()), start),
+        NodeRoute::exact(
+            START_PATH,
+            &(bramble.clone(), auth.clone(), protection.clone()),
+            start,
+        ),
         NodeRoute::exact(REPORT_PATH, bramble, report),
     ]
 }
@@ -49,40 +54,69 @@ fn understood(response: impl IntoResponse) -> Response {
     ([(KV_ANSWER, "1")], response).into_response()
 }
 
-async fn start((bramble, auth): (Bramble, Auth), request: NodeRequest) -> Result<Response, StatusCode> {
+async fn start(
+    (bramble, auth, protection): (Bramble, Auth, Protection),
+    request: NodeRequest,
+) -> Result<Response, StatusCode> {
     let (from, start): (_, Start) = read(&bramble, request).await?;
     if let Some(caller) = &start.caller
         && let Err(error) = may_ask(&bramble.state(), from, caller)
     {
         return Ok(understood(error));
     }
-    Ok(understood(admit(&bramble, &auth, from, start).await))
+    Ok(understood(admit(&bramble, &auth, &protection, from, start).await))
 }
 
-async fn admit(bramble: &Bramble, auth: &Auth, from: NodeId, start: Start) -> Result<Vec<u8>, ApiError> {
-    let (function, starter) = match start.caller {
-        Some(caller) if start.name.is_empty() => (caller.clone(), Starter::Function(caller)),
-        Some(caller) => {
+async fn admit(
+    bramble: &Bramble,
+    auth: &Auth,
+    protection: &Protection,
+    from: NodeId,
+    start: Start,
+) -> Result<Vec<u8>, ApiError> {
+    let header = |(name, value): &(String, String)| {
+        HeaderName::try_from(name)
+            .ok()
+            .zip(HeaderValue::try_from(value).ok())
+    };
+    let headers: HeaderMap = start.headers.iter().filter_map(header).collect();
+    let function: FunctionName = match (&start.caller, start.name.parse()) {
+        (Some(caller), _) if start.name.is_empty() => caller.clone(),
+        (Some(caller), _) => {
             let found = callee::find(&bramble.state(), &start.name, caller.namespace());
-            (
-                found.map_err(ApiError::not_found)?.function,
-                Starter::Function(caller),
-            )
+            found.map_err(ApiError::not_found)?.function
         }
+        (None, Ok(function)) => function,
+        (None, Err(_)) => {
+            auth.authenticate(&Method::POST, &headers).await?;
+            return Err(invalid_name());
+        }
+    };
+    let sender = Sender {
+        headers: &headers,
+        address: start.address,
+        function: start.caller.as_ref(),
+        node: Some(from),
+    };
+    let admission = protection
+        .admit(&function, sender)
+        .await
+        .map_err(|denial| refusal(&function, &denial))?;
+    let (admitted, user) = admission
+        .map(|admission| (admission.caller, admission.user))
+        .unzip();
+    let starter = match start.caller {
+        Some(caller) => Starter::Function(caller),
         None => {
-            let header = |(name, value): &(String, String)| {
-                HeaderName::try_from(name)
-                    .ok()
-                    .zip(HeaderValue::try_from(value).ok())
+            let user = match user.flatten() {
+                Some(user) => user,
+                None => auth.authenticate(&Method::POST, &headers).await?.user,
             };
-            let headers: HeaderMap = start.headers.iter().filter_map(header).collect();
-            let user = auth.authenticate(&Method::POST, &headers).await?.user;
-            let function: FunctionName = start.name.parse().map_err(|_| invalid_name())?;
             let exemption = bramble.state().exemption_for(&user, &function);
             if let Some(action) = exemption {
                 bramble.change(&user, action).await?;
             }
-            (function, Starter::User(user))
+            Starter::User(user)
         }
     };
     let (state, now) = (bramble.state(), bramble.clock.now());
@@ -97,6 +131,7 @@ async fn admit(bramble: &Bramble, auth: &Auth, from: NodeId, start: Start) -> Re
     };
     let ticket = Ticket {
         hides_errors,
+        admitted,
         source: source.map(|source| source.version),
         id: start.id,
         function,

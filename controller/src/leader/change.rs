@@ -60,6 +60,12 @@ impl Bramble {
                 "shares, topic prefixes and schedules without a topic cannot be saved during an update: try again when it has finished"
             )));
         }
+        if action.needs_version_3() && !self.all_controllers_have(Release::V0_8) {
+            return Err(ApiError::unavailable(message!(
+                "leader.protection-during-update",
+                "protected functions and limited tokens cannot be saved during an update; try again when it has finished"
+            )));
+        }
         let removes_functions = matches!(
             action,
             Action::Function(FunctionAction::RemoveFunction { .. })

@@ -9,7 +9,7 @@ use gateway::Gateway;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header, response::Parts};
 use tokio::time::{sleep, timeout};
 
-use super::{CALLER, Queue, egress, requests::StoredRequest};
+use super::{CALLER, Queue, callers::Callers, egress, requests::StoredRequest};
 use crate::outbound::{FetchError, open, open_at, origin};
 
 /// The request header with the URL for the call's result.
@@ -48,6 +48,8 @@ pub(super) struct CallResult {
     pub(super) function: FunctionName,
     /// The call's [`CALLER`] header, if a function queued it.
     pub(super) caller: Option<HeaderValue>,
+    /// The caller that was admitted, if `url` names a protected function.
+    pub(super) admitted: Option<String>,
 }
 
 /// Why a result was not delivered.
@@ -61,6 +63,15 @@ enum Failure {
 /// Whether `url` names the bramble's own gateway, which every function may reach.
 pub(super) fn is_gateway(url: &Uri) -> bool {
     url.host().is_some_and(|host| GATEWAY.contains(&host))
+}
+
+/// Returns the function and the invocation path in a URL of the gateway.
+pub(super) fn target(url: &Uri) -> Option<(FunctionName, String)> {
+    let path = url.path_and_query().map_or("/", |path| path.as_str());
+    let rest = path
+        .strip_prefix("/async-function/")
+        .or_else(|| path.strip_prefix("/function/"));
+    super::http::target(rest?).ok()
 }
 
 /// Parses a callback URL.
@@ -246,24 +257,29 @@ impl Queue {
             mut headers,
             body,
             function,
+            admitted,
             ..
         } = result;
         // The function chose these headers, and they may include the next `X-Callback-Url`.
         let caller = HeaderValue::try_from(function.to_string());
         headers.insert(CALLER, caller.unwrap_or(super::UNKNOWN_CALLER));
-        let path = url.path_and_query().map_or("/", |path| path.as_str());
-        let rest = path
-            .strip_prefix("/async-function/")
-            .or_else(|| path.strip_prefix("/function/"));
-        let target = rest.and_then(|rest| super::http::target(rest).ok());
-        let (function, path) = target.ok_or_else(|| {
+        let callers = Callers {
+            caller: admitted,
+            callback_caller: self.admit_chained(&function, &headers),
+        };
+        let (function, path) = target(&url).ok_or_else(|| {
             message!(
                 "queue.callback-invalid-path",
                 "the gateway only accepts results at /function/NAME"
             )
         })?;
         let call = QueuedCall::new(super::http::call_id(&headers), function);
-        let request = StoredRequest { path, headers, body };
+        let request = StoredRequest {
+            path,
+            headers,
+            body,
+            callers,
+        };
         let queued = self.queue_call(call, request, None).await;
         queued
             .map(|()| StatusCode::ACCEPTED)

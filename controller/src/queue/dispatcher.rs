@@ -8,7 +8,7 @@ use std::{future::pending, time::Duration};
 use api::{Message, message, sync::CallError};
 use bytes::Bytes;
 use cluster::queue::{Answer, CallbackSlot, Settled, Verdict};
-use gateway::Gateway;
+use gateway::{Admitted, Gateway};
 use http::{HeaderName, Request, StatusCode};
 use http_body_util::BodyExt;
 use tokio::{
@@ -188,6 +188,9 @@ async fn make_call(queue: &Queue, number: u64) -> Ended {
     };
     *request.headers_mut() = stored.headers;
     let caller = request.headers_mut().remove(CALLER);
+    if let Some(admitted) = stored.callers.caller {
+        request.extensions_mut().insert(Admitted(admitted));
+    }
     let began = Instant::now();
     let response = queue.gateway.invoke_queued(request, LIMIT).await;
     let answer = Answer {
@@ -237,6 +240,7 @@ async fn make_call(queue: &Queue, number: u64) -> Ended {
                     body,
                     function: call.function,
                     caller,
+                    admitted: stored.callers.callback_caller,
                 })),
             )
         }

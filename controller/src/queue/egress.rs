@@ -13,7 +13,7 @@ use tokio::net::lookup_host;
 
 use crate::outbound::host_and_port;
 
-/// The header that names the function that queued a call. Only nodes set it, and functions never receive it.
+/// The header that names the function that queued a call. Only nodes set it, and functions never receive this value.
 pub const CALLER: HeaderName = HeaderName::from_static("x-bramble-caller");
 
 /// The value of [`CALLER`] for a container on a closed network that its node could not identify.
@@ -26,7 +26,7 @@ pub(super) fn rules(state: &State, caller: Option<&HeaderValue>) -> Option<Egres
         .ok()
         .and_then(|name| name.parse::<FunctionName>().ok());
     match name.and_then(|name| state.function(&name)) {
-        Some(function) => state.egress(&function.spec),
+        Some(function) => state.egress_limit(&function.spec),
         // The function may have been removed, so its rules are unknown.
         None => Some(Egress::default()),
     }

@@ -82,7 +82,7 @@ async fn enqueue(
     State(bramble): State<Bramble>,
     State(queue): State<Queue>,
     visitor: Option<Extension<Visitor>>,
-    parts: Parts,
+    mut parts: Parts,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Response, ApiError> {
     let body = body.map_err(|_| {
@@ -96,6 +96,12 @@ async fn enqueue(
     let path = parts.uri.path_and_query().map_or("", |path| path.as_str());
     let rest = path.strip_prefix("/async-function/").unwrap_or(path);
     let (function, path) = target(rest).map_err(ApiError::not_found)?;
+    let callers = match queue.admit_sender(&function, &mut parts).await {
+        Ok(callers) => callers,
+        Err((function, denial)) => {
+            return Ok(gateway::denial_response(&function, &denial).map(axum::body::Body::new));
+        }
+    };
     let mut headers = parts.headers;
     if let Some(url) = headers.get(callback::URL) {
         let url = callback::read_url(url).map_err(ApiError::bad_request)?;
@@ -124,7 +130,12 @@ async fn enqueue(
         return Ok((StatusCode::ACCEPTED, answer, gateway::RUNS_BY_ITSELF).into_response());
     }
     let call = QueuedCall::new(call_id(&answer), function);
-    let request = StoredRequest { path, headers, body };
+    let request = StoredRequest {
+        path,
+        headers,
+        body,
+        callers,
+    };
     match queue.queue_call(call, request, None).await {
         Ok(()) => Ok((StatusCode::ACCEPTED, answer).into_response()),
         Err(error) => Ok(error.into_response()),

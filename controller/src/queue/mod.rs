@@ -14,6 +14,7 @@
 mod backup;
 mod bulk;
 mod callback;
+mod callers;
 mod calls;
 mod dispatcher;
 mod egress;
@@ -43,6 +44,7 @@ use crate::{
     access::Permits,
     http::{NodeRoute, Route, bind, provides},
     leader::{Bramble, Vault, run_while_leading},
+    protection::Protection,
 };
 use events::EventRelay;
 use files::Files;
@@ -63,6 +65,7 @@ const STOP_GRACE: Duration = Duration::from_secs(3);
 pub(crate) struct Queue {
     bramble: Bramble,
     vault: Vault,
+    protection: Protection,
     /// The client for long transfers between nodes.
     bulk: Client,
     /// This node's gateway, which makes the calls.
@@ -87,6 +90,7 @@ impl Queue {
     pub(crate) fn new(
         bramble: &Bramble,
         vault: &Vault,
+        protection: &Protection,
         bulk: &Client,
         gateway: &Gateway,
         dir: PathBuf,
@@ -94,6 +98,7 @@ impl Queue {
         Self {
             bramble: bramble.clone(),
             vault: vault.clone(),
+            protection: protection.clone(),
             bulk: bulk.clone(),
             gateway: gateway.clone(),
             files: Files::new(dir),

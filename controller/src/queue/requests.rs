@@ -5,6 +5,8 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize, de::Error as _};
 
+use super::callers::Callers;
+
 /// The request of a queued call.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct StoredRequest {
@@ -12,6 +14,7 @@ pub(crate) struct StoredRequest {
     pub(crate) path: String,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
+    pub(crate) callers: Callers,
 }
 
 impl StoredRequest {
@@ -40,6 +43,8 @@ struct Entry {
     headers: Vec<(String, String)>,
     /// Length of the body.
     bytes: usize,
+    #[serde(flatten)]
+    callers: Callers,
 }
 
 /// Encodes requests as a file.
@@ -57,6 +62,7 @@ pub(super) fn to_file<'a>(requests: impl Iterator<Item = &'a StoredRequest> + Cl
             })
             .collect(),
         bytes: request.body.len(),
+        callers: request.callers.clone(),
     };
     let mut file = encode(&Index(requests.clone().map(entry).collect()));
     file.push(b'\n');
@@ -105,6 +111,7 @@ pub(super) fn from_file(file: &Bytes) -> Result<Vec<StoredRequest>, DecodeError>
             path: entry.path,
             headers: headers.collect(),
             body,
+            callers: entry.callers,
         }
     };
     Ok(entries.into_iter().map(request).collect())
@@ -115,8 +122,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn admitted_callers_are_stored_outside_the_headers() {
+        let index = br#"{"v":1,"body":[{"path":"/function/door","headers":[],"bytes":0,"caller":"user:anna","callback_caller":"anonymous"}]}"#;
+        let requests = from_file(&[&index[..], b"\n"].concat().into()).unwrap();
+        assert_eq!(requests[0].callers.caller.as_deref(), Some("user:anna"));
+        assert!(to_file(requests.iter()).starts_with(index));
+    }
+
+    #[test]
     fn requests_round_trip_with_any_body() {
         let request = |path: &str, headers: &[(&'static str, &str)], body: &'static [u8]| StoredRequest {
+            callers: Callers::default(),
             path: path.to_owned(),
             headers: headers
                 .iter()

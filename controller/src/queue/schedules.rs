@@ -9,7 +9,7 @@ use futures_util::{StreamExt, stream};
 use http::{HeaderMap, HeaderValue};
 use tracing::warn;
 
-use super::{Queue, intake::QueueError, requests::StoredRequest};
+use super::{Queue, callers::Callers, intake::QueueError, requests::StoredRequest};
 use crate::leader::LeaderTask;
 
 /// The longest and the shortest time between two checks of the schedules. The clock may be set, and functions deployed, at any time.
@@ -94,6 +94,7 @@ pub(super) fn triggered_call(
     let call = QueuedCall::new(super::http::call_id(&answer), function.clone());
     let request = StoredRequest {
         path: format!("/function/{function}"),
+        callers: Callers::of_trigger(&headers),
         headers,
         body: body.clone(),
     };

@@ -6,7 +6,8 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use api::{
-    Generation, NodeId, ReplicaId,
+    Generation, NodeId, ReplicaId, SessionId, Timestamp,
+    protection::{self, KnownToken, Policy},
     sync::{FunctionRoute, Routes},
 };
 use bytes::Bytes;
@@ -22,7 +23,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use transport::{Client, Hosts, Identity, PeerId};
 
-use crate::bodies::BIG;
+use crate::{bodies::BIG, ways::TOKEN};
 
 #[path = "../../tests/common/listener.rs"]
 mod listener;
@@ -90,6 +91,23 @@ fn routes(at: NodeId, others: u32) -> Result<Routes> {
         routes.nodes.insert(node(number), "127.0.0.1:1".parse()?);
     }
     let ready = BTreeMap::from([(ReplicaId(1), at)]);
+    let identity = protection::Identity::user("anna").with_token("doorbell", ["guard".parse()?].into());
+    let policy = Policy {
+        allows_anonymous: false,
+        grants: [identity.name.clone()].into(),
+        networks: None,
+    };
+    let validity = Some((Timestamp::default(), Timestamp::from_millis(u64::MAX)));
+    routes
+        .tokens
+        .insert(SessionId::from_token(TOKEN), KnownToken { identity, validity });
+    routes.functions.insert(
+        "guard".parse()?,
+        FunctionRoute {
+            policy: Some(Arc::new(policy)),
+            ..route(ready.clone())
+        },
+    );
     routes.functions.insert("hello".parse()?, route(ready));
     Ok(routes)
 }

@@ -15,6 +15,7 @@ pub(crate) fn run(all: &Ways) -> Result<()> {
         &all.nginx,
         &all.direct,
         &all.local,
+        &all.token,
         &all.large,
         &all.hop,
         &all.nginx_tls,

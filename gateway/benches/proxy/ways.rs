@@ -15,6 +15,10 @@ use crate::{
 /// The function's own `/` at a gateway.
 pub(crate) const HELLO: &str = "/function/hello/";
 
+/// The same function under a protected name, and the token that may call it.
+pub(crate) const PROTECTED: &str = "/function/guard/";
+pub(crate) const TOKEN: &str = "bramble_0123456789012345678901234567890123456789012";
+
 /// One way.
 pub(crate) struct Way {
     pub(crate) name: &'static str,
@@ -55,6 +59,7 @@ pub(crate) struct Ways {
     pub(crate) nginx: Way,
     pub(crate) nginx_tls: Way,
     pub(crate) local: Way,
+    pub(crate) token: Way,
     /// The gateway in a bramble with 96 nodes and 1000 functions.
     pub(crate) large: Way,
     pub(crate) hop: Way,
@@ -85,6 +90,7 @@ impl Ways {
             nginx: Way::new("nginx", plain_at, "/", &[&plain]),
             nginx_tls: Way::new("nginx, TLS", front_at, "/", &[&front, &back]),
             local: Way::new("local", far_at[0], HELLO, &[&far]),
+            token: Way::new("local, token", far_at[0], PROTECTED, &[&far]),
             large: Way::new("local, large", large_at[0], HELLO, &[&large]),
             hop: Way::new("hop", near_at[0], HELLO, &[&near, &far]),
             _processes: vec![function, far, large, near, plain, back, front],

@@ -4,7 +4,10 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::{setting, ways::Way};
+use crate::{
+    setting,
+    ways::{PROTECTED, TOKEN, Way},
+};
 
 /// One measurement.
 #[derive(Clone, Copy)]
@@ -20,6 +23,7 @@ pub(crate) fn measure(way: &Way, connections: u32) -> Result<Figures> {
     let seconds = setting("BENCH_SECONDS", 1);
     let before = way.ticks();
     let output = Command::new("wrk")
+        .args((way.path == PROTECTED).then(|| format!("-HAuthorization: Bearer {TOKEN}")))
         .args([
             "-t1",
             "--latency",

@@ -150,7 +150,7 @@ async fn a_hop_for_a_replica_that_is_gone_goes_to_its_neighbour_and_never_on() {
 }
 
 /// A single hop, sent by the test: through a plain HTTP/1.1 listener in front of `invoke_hop`.
-async fn hop_to(bramble: &Bramble, node: usize, request: Request<Bytes>) -> (StatusCode, String) {
+pub(crate) async fn hop_to(bramble: &Bramble, node: usize, request: Request<Bytes>) -> (StatusCode, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let (gateway, peer) = (bramble.nodes[node].gateway.clone(), bramble.nodes[0].id);

@@ -12,6 +12,7 @@ mod failures;
 mod framing;
 mod invoke;
 mod limits;
+mod protection;
 mod serial;
 mod timeline;
 mod unloading;

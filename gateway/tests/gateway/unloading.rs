@@ -59,6 +59,7 @@ async fn job_items_and_console_runs_count_as_calls_and_wake_a_replica() {
             deadline: None,
             headers: HeaderMap::new(),
             hides_errors: false,
+            admitted: None,
         };
         let call = async {
             match is_run {

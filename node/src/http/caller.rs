@@ -1,10 +1,10 @@
 //! Identifies the function that queues a call, so that the leader applies that function's network rules to the
-//! callback.
+//! callback, and can check its access to protected functions.
 
 use std::{net::IpAddr, time::Duration};
 
 use agent::{Callers, engine::CallerIdentity};
-use controller::{CALLER, UNKNOWN_CALLER};
+use controller::{CALLER, CALLING_FUNCTION, UNKNOWN_CALLER};
 use http::{HeaderValue, Request};
 use tokio::time::{Instant, sleep};
 
@@ -14,21 +14,32 @@ const RECOGNISED_WITHIN: Duration = Duration::from_secs(2);
 /// The interval between attempts to identify the replica.
 const AGAIN: Duration = Duration::from_millis(50);
 
-/// Sets the [`CALLER`] header if a function at `client` queues a call with a callback, and removes it otherwise.
+/// Sets [`CALLING_FUNCTION`] if a function at `client` queues a call, and [`CALLER`] if its network rules apply to a
+/// callback. Removes both headers otherwise.
 pub(crate) async fn identify<B>(request: &mut Request<B>, client: IpAddr, callers: &Callers) {
     request.headers_mut().remove(CALLER);
-    let has_callback = request.headers().contains_key("x-callback-url");
-    let client = client.to_canonical();
-    if !has_callback || !callers.is_confined(client) {
+    request.headers_mut().remove(CALLING_FUNCTION);
+    if !request.uri().path().starts_with("/async-function/") {
         return;
     }
-    let function = wait_for(|| callers.function(CallerIdentity::Address(client))).await;
+    let client = client.to_canonical();
+    let has_rules = request.headers().contains_key("x-callback-url") && callers.is_confined(client);
+    let recognise = || callers.function(CallerIdentity::Address(client));
+    let function = if has_rules {
+        wait_for(recognise).await
+    } else {
+        recognise()
+    };
     let name = function.and_then(|function| HeaderValue::try_from(function.to_string()).ok());
-    // Otherwise, `Connection` could name our header, and have it removed on the way to the leader.
-    gateway::remove_hop_by_hop(request.headers_mut());
-    request
-        .headers_mut()
-        .insert(CALLER, name.unwrap_or(UNKNOWN_CALLER));
+    let headers = request.headers_mut();
+    if has_rules || name.is_some() {
+        // Otherwise, `Connection` could name our headers, and have them removed on the way to the leader.
+        gateway::remove_hop_by_hop(headers);
+    }
+    if has_rules {
+        headers.insert(CALLER, name.clone().unwrap_or(UNKNOWN_CALLER));
+    }
+    headers.extend(name.map(|name| (CALLING_FUNCTION, name)));
 }
 
 /// Retries `recognise` briefly, until it finds the caller.

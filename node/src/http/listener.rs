@@ -12,6 +12,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use api::FunctionName;
 use futures_util::future::BoxFuture;
 use gateway::{Admission, Caller, IDLE_PATIENCE};
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
@@ -190,6 +191,13 @@ impl Admission for Accepted {
     fn takes_host(&self, host: &[u8]) -> bool {
         let apps = self.listener.router.apps();
         apps.is_none_or(|apps| apps.find(host).is_none())
+    }
+
+    fn function(&self) -> Option<FunctionName> {
+        self.listener
+            .router
+            .callers()
+            .function_since(self.client.ip(), self.at)
     }
 
     fn is_leaving(&self) -> bool {

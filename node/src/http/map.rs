@@ -1,6 +1,9 @@
 //! Serves `POST /map/NAME`: has the leader admit the job, and then coordinates it on this node.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use agent::engine::{CallerIdentity, GATEWAY_NAMES};
 use api::{
@@ -40,6 +43,7 @@ pub(crate) async fn start(
     store: &KeyValueRequests,
     request: Request<DrainedBody>,
     client: SocketAddr,
+    visitor: IpAddr,
 ) -> Result<Response<Body>, Refusal> {
     let (parts, body) = request.into_parts();
     if parts.method != Method::POST {
@@ -77,6 +81,7 @@ pub(crate) async fn start(
             .map(|(name, value)| (name.to_string(), text(value)))
             .collect(),
         caller,
+        address: Some(visitor),
         nodes: options.nodes,
         watch: options.watch.clone(),
     };
@@ -92,6 +97,7 @@ pub(crate) async fn start(
         source: ticket.source,
         deadline,
         hides_errors: ticket.hides_errors,
+        admitted: ticket.admitted.clone(),
         task: task.map(|task| task.as_bytes().to_vec()),
         headers: HeaderMap::from_iter([(HeaderName::from_static(DEPTH), u16::from(depth).into())]),
     };

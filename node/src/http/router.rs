@@ -5,6 +5,7 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
+use agent::{Callers, engine::CallerIdentity};
 use api::{Message, message};
 use axum::Router;
 use bytes::Bytes;
@@ -130,6 +131,10 @@ impl RequestRouter {
         &self.gateway
     }
 
+    pub(crate) fn callers(&self) -> &Callers {
+        self.kv.callers()
+    }
+
     /// The threads for ordinary invocations.
     pub(crate) fn invocations(&self) -> &Threads {
         &self.invocations
@@ -211,7 +216,11 @@ impl RequestRouter {
                 }
             }
         }
-        self.gateway.invoke(request, client).await
+        let recognise = || {
+            self.callers()
+                .function(CallerIdentity::Address(client.ip().to_canonical()))
+        };
+        self.gateway.invoke_from(request, client, &recognise).await
     }
 
     async fn answer_other(
@@ -270,7 +279,7 @@ impl RequestRouter {
         drop(routes);
         if below(request.uri().path(), map::PATH).is_some() {
             let step = self.gateway.helper_step(request.headers(), Step::Map);
-            let answer = map::start(&self.gateway, &self.kv, request, client).await;
+            let answer = map::start(&self.gateway, &self.kv, request, client, visitor).await;
             let answer = answer.unwrap_or_else(|refusal| *refusal);
             return match step {
                 Some(step) => end_with_body(step, answer),

@@ -48,6 +48,13 @@ pub(super) fn name(node: NodeId, egress: &Egress) -> String {
 }
 
 fn not_enforced(egress: &Egress, reason: Message) -> EngineError {
+    if *egress == Egress::isolated() {
+        return EngineError::Refused(message!(
+            "engine.not-isolated",
+            "this node cannot keep other containers away from a protected function: {reason}",
+            reason
+        ));
+    }
     EngineError::Refused(message!(
         "engine.egress-not-enforced",
         "this node cannot restrict the function's network access ({egress}): {reason}. Alternatively, \

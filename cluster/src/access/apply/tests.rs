@@ -36,6 +36,7 @@ fn token(user: &str, text: &str) -> Action {
         name: "CI".to_owned(),
         created: Timestamp::default(),
         expires: None,
+        functions: [].into(),
     };
     Action::Access(AccessAction::PutToken { id: id(text), token })
 }

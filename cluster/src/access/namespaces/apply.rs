@@ -135,11 +135,13 @@ impl Change<'_> {
     }
 
     pub(crate) fn store_namespace(&mut self, name: String, namespace: Namespace) -> Result<(), Refusal> {
+        let required_auth = self.state.requires_auth(&name);
         let namespaces = &mut self.state.namespaces;
         if !namespaces.contains_key(&name) && namespaces.len() >= MAX_NAMESPACES {
             return Err(too_many(limit::NAMESPACES, MAX_NAMESPACES));
         }
-        namespaces.insert(name, Arc::new(namespace));
+        namespaces.insert(name.clone(), Arc::new(namespace));
+        self.announce_auth(&name, required_auth);
         Ok(())
     }
 
@@ -152,7 +154,13 @@ impl Change<'_> {
         let reached = its.filter_map(|(id, replica)| {
             let function = self.state.function(&replica.function)?;
             let egress = self.state.egress_of(function, replica.version);
-            Some((*id, (replica.node, egress.filter(|_| is_stored))))
+            Some((
+                *id,
+                (
+                    replica.node,
+                    egress.filter(|_| is_stored || function.spec.is_protected()),
+                ),
+            ))
         });
         reached.collect()
     }

@@ -154,6 +154,7 @@ fn users_revoke_their_own_sessions_and_tokens_and_admins_revoke_any() {
                 name: "CI".to_owned(),
                 created: Timestamp::default(),
                 expires: None,
+                functions: [].into(),
             },
         })
     };

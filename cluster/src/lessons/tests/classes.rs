@@ -59,6 +59,7 @@ fn put_token() -> Action {
         name: "laptop".to_owned(),
         created: Timestamp::default(),
         expires: None,
+        functions: [].into(),
     };
     AccessAction::PutToken {
         id: SessionId::from_token("token"),

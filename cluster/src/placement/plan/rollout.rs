@@ -56,7 +56,7 @@ pub(super) struct Done {
 impl<'a, 'd> Rollout<'a, 'd> {
     /// Classifies the function's `replicas`. Some are drained immediately and replaced as if they were missing: those
     /// in `evicted`, those failing on a node that can never run them or whose card has failed, and those that may no
-    /// longer use their node's devices.
+    /// longer use their node's devices, or whose node is too old to protect them.
     pub(super) fn new(
         name: &'a FunctionName,
         function: &'a Function,
@@ -91,7 +91,9 @@ impl<'a, 'd> Rollout<'a, 'd> {
                     Mobility::Free => false,
                     Mobility::DeviceBound => schedule::forbidden(node, request).is_some(),
                 });
-                forbidden || (replica.phase == Phase::Failing && unfit)
+                forbidden
+                    || state.would_expose(&node.facts, &function.spec)
+                    || (replica.phase == Phase::Failing && unfit)
             };
             // A replica that is ready may still fail each call there, if the card cannot be read either.
             let is_to_move = node.is_emptied() || rollout.draft.has_failed_card(replica.node);

@@ -59,6 +59,7 @@ fn items() -> Vec<Item> {
         namespaces: Some(["shop".to_owned()].into()),
     };
     let function = KeptFunction {
+        auth_required: false,
         spec,
         wanted: 2,
         source: Some(version(9, "two")),

@@ -16,6 +16,7 @@ mod helpers;
 mod packages;
 mod people;
 mod progress;
+mod protection;
 mod settings;
 mod shares;
 mod states;

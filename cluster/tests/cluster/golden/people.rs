@@ -40,6 +40,7 @@ fn additions() -> Vec<(&'static str, Action)> {
         name: "CI".to_owned(),
         created: AT,
         expires: Some(Timestamp::from_millis(1_797_820_830_000)),
+        functions: [].into(),
     };
     let lesson = Lesson {
         title: "Class 4b".to_owned(),

@@ -66,6 +66,8 @@ pub enum AuthError {
     Token(#[from] Unusable),
     /// The token belongs to a pupil whose class is closed or private.
     PupilsToken,
+    /// The token can only call functions.
+    LimitedToken,
     /// The session is valid, but the request was made by a page of another origin.
     CrossOrigin,
     /// The session cookie came without its key, so an app may have sent it.
@@ -84,6 +86,10 @@ impl ToMessage for AuthError {
             Self::PupilsToken => message!(
                 "lessons.token-not-accepted",
                 "a pupil's token is not accepted while the class is closed or private; join the class in a browser"
+            ),
+            Self::LimitedToken => message!(
+                "access.limited-token",
+                "this token can only call the protected functions that it is limited to; use another token"
             ),
             Self::CrossOrigin => message!(
                 "access.cross-origin",
@@ -118,7 +124,7 @@ impl AuthError {
             Self::Invalid | Self::Token(_) | Self::PupilsToken | Self::NoSessionKey => {
                 StatusCode::UNAUTHORIZED
             }
-            Self::CrossOrigin => StatusCode::FORBIDDEN,
+            Self::CrossOrigin | Self::LimitedToken => StatusCode::FORBIDDEN,
             Self::Busy => StatusCode::TOO_MANY_REQUESTS,
             Self::NoLeader => StatusCode::SERVICE_UNAVAILABLE,
         };
@@ -249,6 +255,9 @@ impl Auth {
         tokens::check(&token, self.bramble.clock.wall())?;
         if !may_use_tokens(&self.bramble.state(), &token.user) {
             return Err(AuthError::PupilsToken);
+        }
+        if !token.functions.is_empty() {
+            return Err(AuthError::LimitedToken);
         }
         Ok(SignedIn {
             user: token.user.clone(),

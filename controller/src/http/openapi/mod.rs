@@ -118,6 +118,7 @@ fn invocations() -> Value {
             "operationId": format!("{method}_function_name"),
             "tags": [Tag::Invocations.name()],
             "summary": summary,
+            "description": "A protected function needs a token or password in the Authorization header. Callers without access get 401 or 403.",
             "parameters": [name],
             "security": [],
             "responses": {"default": {"description": "The function's response.", "content": anything}},

@@ -1,0 +1,47 @@
+//! Protected functions: the rules for calling them, and the callers that the rules apply to.
+//!
+//! Gateways check direct calls, and controllers check queued calls and jobs. Both use [`Policy::check`]
+//! (docs/internals/decisions/0055-protected-functions.md).
+
+mod denial;
+mod identity;
+mod policy;
+#[cfg(test)]
+mod tests;
+
+pub use denial::Denial;
+pub use identity::{CallKey, Identity, KnownToken, NewCallKey, token_in};
+pub use policy::Policy;
+pub(crate) use policy::{grant, items};
+
+/// The annotation that makes a function require credentials. Its only value is [`REQUIRED`].
+pub const AUTH: &str = "bramble.auth";
+
+/// The value of [`AUTH`].
+pub const REQUIRED: &str = "required";
+
+/// The annotation that grants access to users, tokens and functions. It implies [`AUTH`].
+pub const ALLOW: &str = "bramble.allow";
+
+/// The annotation that limits callers to some addresses and networks.
+pub const ALLOW_FROM: &str = "bramble.allow-from";
+
+/// The header that tells a protected function who called it.
+pub const CALLER_HEADER: &str = "x-bramble-caller";
+
+/// The name of a caller who was admitted by address alone.
+pub const ANONYMOUS: &str = "anonymous";
+
+/// The request header with a [`CallKey`].
+pub const CALL_KEY_HEADER: &str = "x-bramble-call-key";
+
+/// A header that every callback has. Callbacks come from the leader's address, but anyone can ask for one, so
+/// [`ALLOW_FROM`] must not trust that address.
+pub const CALLBACK_HEADER: &str = "x-function-status";
+
+/// The API path that issues a [`CallKey`].
+pub const CALL_KEYS_PATH: &str = "/api/v1/call-keys";
+
+/// The node-port path at which a controller returns the [`Identity`] for a password or a [`CallKey`]. The function's
+/// name follows.
+pub const IDENTIFY_PREFIX: &str = "/v1/identify-caller/";

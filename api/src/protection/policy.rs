@@ -1,0 +1,144 @@
+//! Reads a function's rules from its annotations, and applies them to a caller.
+
+use std::{collections::BTreeSet, net::IpAddr};
+
+use serde::{Deserialize, Serialize};
+
+use super::{ALLOW, ALLOW_FROM, ANONYMOUS, AUTH, Denial, Identity, REQUIRED};
+use crate::{FunctionName, FunctionSpec, namespaces::Network};
+
+/// The rules for calling a protected function.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Policy {
+    /// Whether callers need no credentials, so that only `networks` limits them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allows_anonymous: bool,
+    /// The names of the callers that were granted access, including the function itself.
+    #[serde(default)]
+    pub grants: BTreeSet<String>,
+    /// The networks that calls may come from, or `None` for all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub networks: Option<BTreeSet<Network>>,
+}
+
+impl FunctionSpec {
+    /// Whether its own annotations restrict who may call it. Its namespace may do so too.
+    pub fn is_protected(&self) -> bool {
+        [AUTH, ALLOW, ALLOW_FROM]
+            .iter()
+            .any(|key| self.annotations.contains_key(*key))
+    }
+
+    /// Makes it require credentials.
+    pub fn require_auth(&mut self) {
+        self.annotations.insert(AUTH.to_owned(), REQUIRED.to_owned());
+    }
+}
+
+impl Policy {
+    /// Returns the rules for `spec`, or `None` if anyone may call it. Earlier releases stored annotations without
+    /// validating them, so an invalid value protects the function and admits nobody.
+    pub fn of(spec: &FunctionSpec, namespace_requires_auth: bool) -> Option<Self> {
+        if !namespace_requires_auth && !spec.is_protected() {
+            return None;
+        }
+        let list = |key: &str| spec.annotations.get(key).map(|text| items(text));
+        let grants = list(ALLOW)
+            .into_iter()
+            .flatten()
+            .filter_map(|text| grant(text, spec.name.namespace()));
+        Some(Self {
+            allows_anonymous: !namespace_requires_auth && list(AUTH).is_none() && list(ALLOW).is_none(),
+            grants: grants.chain([Identity::function(&spec.name).name]).collect(),
+            networks: list(ALLOW_FROM).map(|items| items.filter_map(|text| text.parse().ok()).collect()),
+        })
+    }
+
+    /// Checks a call of `function` by `caller`, and returns the name that the function receives.
+    ///
+    /// # Errors
+    /// [`Denial`] if the call is not allowed.
+    pub fn check<'a>(
+        &self,
+        function: &FunctionName,
+        caller: Option<&'a Identity>,
+        address: Option<IpAddr>,
+    ) -> Result<&'a str, Denial> {
+        let Some(caller) = caller else {
+            self.check_address(address)?;
+            return self
+                .allows_anonymous
+                .then_some(ANONYMOUS)
+                .ok_or(Denial::NoCredentials);
+        };
+        let is_owner = caller.owns_all || caller.owns.contains(function.namespace());
+        let is_granted = self.grants.contains(&caller.name)
+            || caller
+                .user
+                .as_ref()
+                .is_some_and(|user| self.grants.contains(user));
+        // A function's address changes with every start, and an owner in the portal could change the rules anyway.
+        let is_exempt = is_granted && caller.name.starts_with("function:") || is_owner && caller.is_portal;
+        if !is_exempt {
+            self.check_address(address)?;
+        }
+        if !caller.limited_to.is_empty() && !caller.limited_to.contains(function) {
+            Err(Denial::OtherFunctions)
+        } else if is_owner || is_granted || self.allows_anonymous {
+            Ok(&caller.name)
+        } else {
+            Err(Denial::NotGranted(caller.name.clone()))
+        }
+    }
+
+    /// Checks only the caller's address, which is `None` for a callback.
+    ///
+    /// # Errors
+    /// [`Denial`] if the address is not allowed.
+    pub fn check_address(&self, address: Option<IpAddr>) -> Result<(), Denial> {
+        let Some(networks) = &self.networks else {
+            return Ok(());
+        };
+        let address = address.ok_or(Denial::Callback)?.to_canonical();
+        let is_allowed = networks.iter().any(|network| network.contains(address.into()));
+        is_allowed.then_some(()).ok_or(Denial::Address(address))
+    }
+
+    /// Checks a queued call or a job's item. `admitted` is the result of [`Self::check`] when it was accepted.
+    ///
+    /// # Errors
+    /// [`Denial`] if it was accepted without the check that is required now.
+    pub fn check_admitted<'a>(&self, admitted: Option<&'a str>) -> Result<&'a str, Denial> {
+        admitted
+            .filter(|name| self.allows_anonymous || *name != ANONYMOUS)
+            .ok_or(Denial::AcceptedEarlier)
+    }
+}
+
+/// Splits a list at commas and line breaks.
+pub(crate) fn items(text: &str) -> impl Iterator<Item = &str> {
+    text.split([',', '\n'])
+        .map(str::trim)
+        .filter(|item| !item.is_empty())
+}
+
+/// Returns the name of the caller in one item of [`ALLOW`]. A function is in `namespace` unless the item names another.
+pub(crate) fn grant(text: &str, namespace: &str) -> Option<String> {
+    let user =
+        |name: &str| (!name.is_empty() && !name.contains([' ', ':', '/'])).then(|| Identity::user(name));
+    let (kind, name) = text.split_once(':')?;
+    let name = name.trim();
+    let identity = match kind {
+        "user" => user(name)?,
+        "token" => {
+            let (owner, token) = name.split_once('/').filter(|(_, token)| !token.is_empty())?;
+            user(owner)?.with_token(token, BTreeSet::new())
+        }
+        "function" => {
+            let (name, namespace) = name.split_once('.').unwrap_or((name, namespace));
+            Identity::function(&FunctionName::new(name, namespace).ok()?)
+        }
+        _ => return None,
+    };
+    Some(identity.name)
+}

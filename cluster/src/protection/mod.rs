@@ -1,0 +1,125 @@
+//! Derives the rules of protected functions and the identities of their callers, and keeps both from older versions.
+
+mod apply;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use api::{
+    FunctionName, FunctionSpec, NodeFacts, SessionId,
+    protection::{Identity, KnownToken, Policy},
+    sync::Orders,
+};
+
+use crate::{
+    access::{
+        permissions::{Permission, check_class, may_use_tokens},
+        tokens,
+    },
+    state::{State, versions::Release},
+};
+
+impl State {
+    /// Whether an admin requires credentials for every function in `namespace`.
+    pub(crate) fn requires_auth(&self, namespace: &str) -> bool {
+        self.namespaces
+            .get(namespace)
+            .is_some_and(|namespace| namespace.auth_required)
+    }
+
+    /// Whether the annotations or the namespace of `spec` restrict who may call it.
+    pub(crate) fn is_protected(&self, spec: &FunctionSpec) -> bool {
+        spec.is_protected() || self.requires_auth(spec.name.namespace())
+    }
+
+    /// Returns the rules for calling `function`, or `None` if it is open or does not exist.
+    pub fn policy(&self, function: &FunctionName) -> Option<Policy> {
+        Policy::of(
+            &self.function(function)?.spec,
+            self.requires_auth(function.namespace()),
+        )
+    }
+
+    fn has_protection(&self) -> bool {
+        self.namespaces.values().any(|namespace| namespace.auth_required)
+            || self
+                .functions
+                .values()
+                .any(|function| function.spec.is_protected())
+    }
+
+    /// Whether a controller before 0.8 would open a function, or give a limited token all of its user's rights.
+    pub(crate) fn protection_needs_0_8(&self) -> bool {
+        self.has_protection() || self.tokens.values().any(|token| !token.functions.is_empty())
+    }
+
+    /// Returns the identity with which the user `name` calls functions.
+    pub fn identity(&self, name: &str) -> Option<Identity> {
+        let user = self.users.get(name)?;
+        let can_deploy = user.role.may(Permission::ChangeFunctions);
+        let own = user
+            .namespaces
+            .clone()
+            .filter(|_| can_deploy && check_class(self, name).is_ok());
+        Some(Identity {
+            owns_all: can_deploy && user.namespaces.is_none(),
+            owns: own.unwrap_or_default(),
+            ..Identity::user(name)
+        })
+    }
+
+    /// Returns the token with this hash, if its user may use tokens.
+    pub fn known_token(&self, id: SessionId) -> Option<KnownToken> {
+        let token = self
+            .tokens
+            .get(&id)
+            .filter(|token| may_use_tokens(self, &token.user))?;
+        Some(KnownToken {
+            identity: self
+                .identity(&token.user)?
+                .with_token(&token.name, token.functions.clone()),
+            validity: tokens::validity(token),
+        })
+    }
+
+    /// Returns the tokens that gateways need.
+    pub(crate) fn gateway_tokens(&self) -> BTreeMap<SessionId, KnownToken> {
+        if self.tokens.is_empty() || !self.has_protection() {
+            return BTreeMap::new();
+        }
+        self.tokens
+            .keys()
+            .filter_map(|id| Some((*id, self.known_token(*id)?)))
+            .collect()
+    }
+
+    /// Whether `spec` is protected, and `node` is too old to enforce that.
+    pub(crate) fn would_expose(&self, node: &NodeFacts, spec: &FunctionSpec) -> bool {
+        self.is_protected(spec) && !is_enforced_by(node)
+    }
+}
+
+/// Whether the version on `node` checks callers.
+pub fn is_enforced_by(node: &NodeFacts) -> bool {
+    Release::of(&node.version) >= Release::V0_8
+}
+
+/// Removes protected functions and tokens from the orders for a `node` that does not check callers.
+pub(crate) fn withhold(state: &State, node: &NodeFacts, orders: &mut Orders) {
+    if is_enforced_by(node) {
+        return;
+    }
+    if let Some(desired) = &mut orders.desired {
+        desired.retain(|_, replica| state.policy(&replica.spec.name).is_none());
+    }
+    if let Some(routes) = &mut orders.routes {
+        routes.tokens.clear();
+        routes.functions.retain(|_, route| route.policy.is_none());
+    }
+    if let Some(changes) = &mut orders.route_changes {
+        for route in changes.functions.values_mut() {
+            route.take_if(|route| route.policy.is_some());
+        }
+    }
+}

@@ -1,0 +1,148 @@
+use api::{Egress, SessionId, Timestamp, sync::SyncRequest};
+use proptest::prelude::*;
+
+use crate::{
+    AccessAction, Action, BackupAction, FunctionAction,
+    access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},
+    backup,
+    leader::sync::{desired, orders_now},
+    placement::routes::{route_changes, routes},
+    state::command::Expect,
+    testing::{bramble, name, pi, put, report},
+};
+
+const DOOR: &str = r#"door,"annotations":{"bramble.auth":"required"}"#;
+
+fn namespace(auth_required: bool) -> Namespace {
+    Namespace {
+        auth_required,
+        ..Namespace::default()
+    }
+}
+
+fn token(user: &str) -> Action {
+    let token = Token {
+        user: user.to_owned(),
+        name: "ci".to_owned(),
+        created: Timestamp::default(),
+        expires: None,
+        functions: [].into(),
+    };
+    AccessAction::PutToken {
+        id: SessionId::from_token(user),
+        token,
+    }
+    .into()
+}
+
+#[test]
+fn an_older_node_gets_no_protected_routes_replicas_or_tokens() {
+    let world = bramble()
+        .current_node(1)
+        .node_with(2, 924, |facts| facts.version = "0.7.0".to_owned());
+    let world = world
+        .user("anna", Role::Admin, None)
+        .does(token("anna"))
+        .deployed("door")
+        .scaled("door", 2)
+        .settled();
+    assert_eq!(world.spread("door"), [(1, 1), (2, 1)]);
+    let request = report(&world.state, 2);
+
+    let world = world.deployed(DOOR);
+    let orders = orders_now(&world.state, pi(2), &request).unwrap();
+    let sent = orders.routes.unwrap();
+    assert!(orders.desired.unwrap().is_empty() && sent.functions.is_empty() && sent.tokens.is_empty());
+
+    let request = SyncRequest {
+        accepts_route_changes: true,
+        ..report(&world.state, 2)
+    };
+    let world = world.settled();
+    assert_eq!(world.spread("door"), [(1, 2)]);
+    let changes = orders_now(&world.state, pi(2), &request)
+        .unwrap()
+        .route_changes
+        .unwrap();
+    assert_eq!(changes.functions[&name("door")], None);
+    for replica in desired(&world.state, pi(1)).into_values() {
+        assert_eq!(replica.egress, Some(Egress::isolated()));
+    }
+}
+
+#[test]
+fn a_function_stays_protected_when_restored_into_an_open_namespace() {
+    let before = bramble()
+        .namespace("home", namespace(true))
+        .deployed("door.home")
+        .build();
+    let restore = BackupAction::Restore {
+        revision: before.revision(),
+        items: backup::items(&before),
+    };
+    for world in [bramble(), bramble().namespace("home", namespace(false))] {
+        let policy = world.does(restore.clone()).state.policy(&name("door.home"));
+        assert!(!policy.unwrap().allows_anonymous);
+    }
+}
+
+fn changes() -> Vec<Action> {
+    let user = |role, hash: &str| AccessAction::SaveUser {
+        name: "anna".to_owned(),
+        user: User {
+            password_hash: hash.to_owned(),
+            role,
+            namespaces: None,
+        },
+        expect: Expect::Any,
+    };
+    let home = |is_protected| AccessAction::PutNamespace {
+        name: "home".to_owned(),
+        namespace: namespace(is_protected),
+        expect: Expect::Any,
+    };
+    vec![
+        put("door", Expect::Any),
+        put(DOOR, Expect::Any),
+        put("lamp.home", Expect::Any),
+        FunctionAction::RemoveFunction { name: name("door") }.into(),
+        home(true).into(),
+        home(false).into(),
+        AccessAction::RemoveNamespace {
+            name: "home".to_owned(),
+        }
+        .into(),
+        user(Role::Deployer, "old").into(),
+        user(Role::Viewer, "old").into(),
+        user(Role::Viewer, "new").into(),
+        AccessAction::RemoveUser {
+            name: "anna".to_owned(),
+        }
+        .into(),
+        token("anna"),
+        AccessAction::RemoveTokens {
+            ids: [SessionId::from_token("anna")].into(),
+        }
+        .into(),
+    ]
+}
+
+proptest! {
+    #[test]
+    fn every_change_of_rules_or_tokens_reaches_the_gateways(
+        history in prop::collection::vec(prop::sample::select(changes()), 40)
+    ) {
+        let mut world = bramble().current_node(1);
+        let mut known = routes(&world.state);
+        for action in history {
+            world.apply(action);
+            if known.revision < world.state.routes_revision() {
+                match route_changes(&world.state, known.revision) {
+                    Some(changes) => known.apply(changes),
+                    None => known = routes(&world.state),
+                }
+            }
+            prop_assert_eq!(&known, &routes(&world.state));
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Protected functions and namespaces, and limited tokens.
+
+use std::sync::Arc;
+
+use api::{FunctionSpec, SessionId, Timestamp, versioned::Versioned as _};
+use cluster::{
+    AccessAction, Action, BackupAction, Command, FunctionAction, LeaderAction, NodeAction, State,
+    access::{namespaces::Namespace, permissions::Role, tokens::Token},
+    backup,
+    state::{command::Expect, versions::controllers_without},
+};
+
+use super::{facts, id, matches_golden};
+
+const AT: Timestamp = Timestamp::from_millis(1_795_228_830_000);
+
+fn after(actions: impl IntoIterator<Item = Action>) -> State {
+    let admin = AccessAction::PutUser {
+        name: "ada".to_owned(),
+        password_hash: "hash".to_owned(),
+        role: Role::Admin,
+    };
+    let mut state = State::default();
+    for action in [admin.into()].into_iter().chain(actions) {
+        state
+            .apply(Command::by_bramble(AT, action))
+            .into_result()
+            .unwrap();
+    }
+    state
+}
+
+fn actions() -> Vec<(&'static str, Action)> {
+    let door = r#"{"service":"door","image":"door","annotations":{"bramble.auth":"required"}}"#;
+    let spec = Arc::new(FunctionSpec::check(&serde_json::from_str(door).unwrap(), "").unwrap());
+    let token = Token {
+        user: "ada".to_owned(),
+        name: "doorbell".to_owned(),
+        created: AT,
+        expires: None,
+        functions: [spec.name.clone()].into(),
+    };
+    let namespace = Namespace {
+        auth_required: true,
+        ..Namespace::default()
+    };
+    let mut actions: Vec<(_, Action)> = vec![
+        (
+            "function",
+            FunctionAction::PutFunction {
+                spec,
+                expect: Expect::Any,
+            }
+            .into(),
+        ),
+        (
+            "namespace",
+            AccessAction::ChangeNamespace {
+                name: "openfaas-fn".to_owned(),
+                namespace,
+            }
+            .into(),
+        ),
+        (
+            "token",
+            AccessAction::PutToken {
+                id: SessionId::from_token("otter"),
+                token,
+            }
+            .into(),
+        ),
+    ];
+    let state = after(actions.iter().map(|(_, action)| action.clone()));
+    actions.push((
+        "restore",
+        BackupAction::Restore {
+            revision: state.revision(),
+            items: backup::items(&state),
+        }
+        .into(),
+    ));
+    actions
+}
+
+#[test]
+fn protection_matches_its_golden_files() {
+    matches_golden(
+        "state-protection",
+        &after(actions().into_iter().map(|(_, action)| action)),
+    );
+    for (name, action) in actions() {
+        matches_golden(
+            &format!("command-protection-{name}"),
+            &Command::by_user("ada", AT, action),
+        );
+    }
+}
+
+#[test]
+fn an_older_controller_cannot_read_protection_and_blocks_its_use() {
+    let mut facts = facts();
+    "0.7.0".clone_into(&mut facts.version);
+    let outdated = after([NodeAction::AdmitNode {
+        id: id(),
+        facts,
+        controller: true,
+        awaited: false,
+    }
+    .into()]);
+    for (name, action) in actions() {
+        let admitted = LeaderAction::Admitted {
+            action: Box::new(action.clone()),
+            source_bytes: None,
+        };
+        for action in [action, admitted.into()] {
+            assert_eq!(controllers_without(&outdated, &action).len(), 1, "{name}");
+            assert_eq!(after([action.clone()]).version(), 7, "{name}");
+            assert_eq!(Command::by_bramble(AT, action).version(), 3, "{name}");
+        }
+    }
+}

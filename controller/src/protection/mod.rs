@@ -1,0 +1,155 @@
+//! Checks the callers of protected functions for the queue and for jobs, and checks passwords and call keys for
+//! gateways.
+
+mod call_keys;
+
+use std::net::IpAddr;
+
+use api::{
+    FunctionName, NodeId,
+    protection::{CALL_KEY_HEADER, CALLBACK_HEADER, Denial, IDENTIFY_PREFIX, Identity, token_in},
+    versioned::encode,
+};
+use cluster::protection::is_enforced_by;
+use http::{HeaderMap, HeaderName, Method, StatusCode, header::AUTHORIZATION};
+
+use crate::{
+    access::auth::{Auth, AuthError},
+    http::{ApiError, NodeRequest, NodeRoute, Route, bind},
+    leader::{Bramble, Vault},
+};
+
+/// The header in which a node names the local function that queues a call.
+pub const CALLING_FUNCTION: HeaderName = HeaderName::from_static("x-bramble-calling-function");
+
+/// Checks the callers of protected functions.
+#[derive(Clone, Debug)]
+pub(crate) struct Protection {
+    bramble: Bramble,
+    auth: Auth,
+    vault: Vault,
+}
+
+/// The evidence of who sent a request.
+#[derive(Clone, Copy)]
+pub(crate) struct Sender<'a> {
+    pub(crate) headers: &'a HeaderMap,
+    pub(crate) address: Option<IpAddr>,
+    /// The function that sent it, according to `node`.
+    pub(crate) function: Option<&'a FunctionName>,
+    /// The node that received it, unless that is this one.
+    pub(crate) node: Option<NodeId>,
+}
+
+/// A caller who may call a protected function.
+#[derive(Debug)]
+pub(crate) struct Admission {
+    /// The name that the function receives.
+    pub(crate) caller: String,
+    /// The user behind the credentials, if there were any.
+    pub(crate) user: Option<String>,
+}
+
+impl Protection {
+    pub(crate) fn new(bramble: &Bramble, auth: &Auth, vault: &Vault) -> Self {
+        Self {
+            bramble: bramble.clone(),
+            auth: auth.clone(),
+            vault: vault.clone(),
+        }
+    }
+
+    /// Returns the feature's management API routes.
+    pub(crate) fn routes(&self) -> Vec<Route> {
+        bind(self, [call_keys::routes()])
+    }
+
+    /// Returns the feature's routes on the node-to-node port.
+    pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
+        vec![NodeRoute::prefix(IDENTIFY_PREFIX, self, identify_for_gateway)]
+    }
+
+    /// Checks a call of `function`. Returns `None` if the function is open.
+    pub(crate) async fn admit(
+        &self,
+        function: &FunctionName,
+        sender: Sender<'_>,
+    ) -> Result<Option<Admission>, Denial> {
+        let state = self.bramble.state();
+        let Some(policy) = state.policy(function) else {
+            return Ok(None);
+        };
+        // An older node forwards the headers that name a function or an address, even if a client has set them.
+        if sender
+            .node
+            .is_some_and(|id| !state.node(id).is_some_and(|node| is_enforced_by(&node.facts)))
+        {
+            return Err(Denial::OutdatedNode);
+        }
+        let headers = sender.headers;
+        let address = sender.address.filter(|_| !headers.contains_key(CALLBACK_HEADER));
+        let has_key = headers.contains_key(CALL_KEY_HEADER);
+        let has_credentials = headers
+            .get(AUTHORIZATION)
+            .is_some_and(|value| !policy.allows_anonymous || token_in(value.as_bytes()).is_some());
+        if has_credentials && !has_key {
+            policy.check_address(address)?;
+        }
+        let (user, identity) = if has_key || has_credentials {
+            Some(self.identify(function, headers).await?).unzip()
+        } else {
+            (None, sender.function.map(Identity::function))
+        };
+        let caller = policy.check(function, identity.as_ref(), address)?.to_owned();
+        Ok(Some(Admission { caller, user }))
+    }
+
+    /// Returns the user and the identity for a call key, token or password. A session is accepted only inside a call key.
+    async fn identify(
+        &self,
+        function: &FunctionName,
+        headers: &HeaderMap,
+    ) -> Result<(String, Identity), Denial> {
+        let credentials = match (headers.get(CALL_KEY_HEADER), headers.get(AUTHORIZATION)) {
+            (Some(key), _) => self.open_key(function, key)?,
+            (None, Some(value)) => HeaderMap::from_iter([(AUTHORIZATION, value.clone())]),
+            (None, None) => return Err(Denial::NoCredentials),
+        };
+        let (state, authorization) = (self.bramble.state(), credentials.get(AUTHORIZATION));
+        if let Some(id) = authorization.and_then(|value| token_in(value.as_bytes())) {
+            let (token, known) = state
+                .tokens()
+                .get(&id)
+                .zip(state.known_token(id))
+                .ok_or(Denial::InvalidCredentials)?;
+            return Ok((
+                token.user.clone(),
+                known.identify(|| self.bramble.clock.wall())?.clone(),
+            ));
+        }
+        let user = match self.auth.identify(&Method::GET, &credentials).await {
+            Ok(signed_in) => signed_in.user,
+            Err(AuthError::Busy | AuthError::NoLeader) => return Err(Denial::NoController),
+            Err(_) => return Err(Denial::InvalidCredentials),
+        };
+        let mut identity = state.identity(&user).ok_or(Denial::InvalidCredentials)?;
+        identity.is_portal = authorization.is_none();
+        Ok((user, identity))
+    }
+}
+
+/// Returns the error that refuses a call of `function`.
+pub(crate) fn refusal(function: &FunctionName, denial: &Denial) -> ApiError {
+    let status = StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
+    ApiError::with_status(status, denial.explain(function))
+}
+
+async fn identify_for_gateway(protection: Protection, request: NodeRequest) -> Result<Vec<u8>, StatusCode> {
+    let function = request.rest.parse().map_err(|_| StatusCode::NOT_FOUND)?;
+    let headers = request.http.into_parts().0.headers;
+    match protection.identify(&function, &headers).await {
+        Ok((_, identity)) => Ok(encode(&identity)),
+        Err(Denial::NoController) => Err(StatusCode::SERVICE_UNAVAILABLE),
+        Err(_) => Err(StatusCode::UNAUTHORIZED),
+    }
+}

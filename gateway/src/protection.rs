@@ -1,0 +1,300 @@
+//! Checks the caller of a protected function, before the call is counted or wakes anything.
+//!
+//! Tokens are checked against the routes, so they need no leader. Only a controller can check a password or a call key.
+
+use std::{
+    net::IpAddr,
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
+
+use api::{
+    FunctionName, NodeId, Timestamp,
+    protection::{
+        CALL_KEY_HEADER, CALLBACK_HEADER, CALLER_HEADER, Denial, IDENTIFY_PREFIX, Identity, Policy, token_in,
+    },
+    sync::Routes,
+    versioned::decode,
+};
+use http::{Request, Response, StatusCode};
+use http_body_util::{BodyExt, Limited};
+use http1::{Headers, Name};
+use tokio::time::{Instant, sleep, timeout};
+use transport::Peer;
+
+use crate::{
+    Body, Caller,
+    answers::{self, Answer},
+    gateway::Inner,
+    headers::{FORWARDED_FOR, FORWARDED_HOST},
+    table::Entry,
+};
+
+const AUTHORIZATION: Name = Name::new("authorization");
+const CALLBACK: Name = Name::new(CALLBACK_HEADER);
+const CALLER: Name = Name::new(CALLER_HEADER);
+const CALL_KEY: Name = Name::new(CALL_KEY_HEADER);
+const WWW_AUTHENTICATE: Name = Name::new("www-authenticate");
+
+/// The headers that no function receives from a client. CGI and WSGI do not distinguish `_` from `-`.
+pub(crate) const RESERVED: [Name; 5] = [
+    CALLER,
+    CALL_KEY,
+    Name::new("x_bramble_caller"),
+    Name::new("x_bramble-caller"),
+    Name::new("x-bramble_caller"),
+];
+
+/// The most passwords and call keys that one gateway has controllers check at once.
+pub(crate) const MAX_LOOKUPS: usize = 8;
+
+/// How long a lookup waits for its turn, and then for each controller. A password takes a Pi half a second.
+const LOOKUP_LIMIT: Duration = Duration::from_secs(5);
+
+/// The maximum size of a password or call key that is sent to a controller.
+const MAX_CREDENTIAL_BYTES: usize = 8 << 10;
+
+/// The maximum size of an identity, which is enough for a deployer of every namespace.
+const MAX_IDENTITY_BYTES: usize = 64 << 10;
+
+/// How long a refusal waits for newer routes, so that a new token or grant works at once.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(1);
+
+/// How long to wait for this node to notice a replica that has just started, and the pause between attempts.
+const RECOGNITION: (Duration, Duration) = (Duration::from_secs(2), Duration::from_millis(50));
+
+/// Returns the local function at the other end of a connection, if there is one.
+pub type Recognise<'a> = &'a (dyn Fn() -> Option<FunctionName> + Sync);
+
+/// The extension of a queued request whose caller was checked when it was accepted.
+#[derive(Clone, Debug)]
+pub struct Admitted(pub String);
+
+/// Where a call comes from.
+#[derive(Clone, Copy)]
+pub(crate) enum Origin<'a> {
+    Client(&'a Caller, Recognise<'a>),
+    /// The queue, with the caller that it admitted.
+    Queue(Option<&'a str>),
+}
+
+/// Returns the response that refuses a call of `function`.
+pub fn denial_response(function: &FunctionName, denial: &Denial) -> Response<Body> {
+    (*refuse(function, denial)).into()
+}
+
+pub(crate) fn refuse(function: &FunctionName, denial: &Denial) -> Answer {
+    let status = StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
+    let mut answer = answers::platform_error(status, &denial.explain(function));
+    if status == StatusCode::UNAUTHORIZED {
+        // Never Basic, because a browser would remember the password and send it for any page that asks.
+        answer
+            .headers
+            .append(WWW_AUTHENTICATE, "Bearer realm=\"bramble\"");
+    }
+    answer
+}
+
+/// Returns the `Authorization` header if it is meant for the gateway. A function that only limits networks may use the
+/// header for its own credentials.
+fn authorization<'a>(policy: &Policy, headers: &'a Headers) -> Option<&'a [u8]> {
+    headers
+        .get(AUTHORIZATION)
+        .filter(|value| !policy.allows_anonymous || token_in(value).is_some())
+}
+
+/// Replaces a request's credentials with the name of its caller.
+pub(crate) fn name_caller(policy: &Policy, headers: &mut Headers, caller: &str) {
+    if authorization(policy, headers).is_some() {
+        headers.remove(&[AUTHORIZATION]);
+    }
+    headers.remove(&RESERVED);
+    headers.append(CALLER, caller);
+}
+
+/// Returns the address of the original client, or `None` for a callback.
+fn address(routes: &Routes, caller: &Caller, headers: &Headers) -> Option<IpAddr> {
+    if headers.contains(CALLBACK) {
+        return None;
+    }
+    if !routes.gateway.trusts(caller.ip) {
+        return Some(caller.ip);
+    }
+    let forwarded: Vec<_> = headers.all(FORWARDED_FOR).map(String::from_utf8_lossy).collect();
+    Some(routes.gateway.visitor(caller.ip, &forwarded.join(",")))
+}
+
+fn now() -> Timestamp {
+    Timestamp::default().after(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
+}
+
+/// Returns the function that makes a call, if any.
+async fn calling_function(headers: &Headers, recognise: Recognise<'_>) -> Option<Identity> {
+    // Only containers use this name, so other clients do not wait.
+    let is_inside = headers
+        .get(FORWARDED_HOST)
+        .is_some_and(|host| host == b"gateway:8080" || host.starts_with(b"gateway.openfaas"));
+    let (limit, pause) = RECOGNITION;
+    let began = Instant::now();
+    loop {
+        let found = recognise();
+        if found.is_some() || !is_inside || began.elapsed() >= limit {
+            return found.as_ref().map(Identity::function);
+        }
+        sleep(pause).await;
+    }
+}
+
+impl Inner {
+    /// Admits a call with a valid token, without waiting or allocating. Any other call needs [`Self::admit`].
+    pub(crate) fn admits_token(&self, entry: &Entry, origin: Origin<'_>, headers: &mut Headers) -> bool {
+        matches!(origin, Origin::Client(caller, _) if headers.contains(AUTHORIZATION) && self.check(entry, caller, None, headers).is_ok())
+    }
+
+    /// Admits a call of a protected function, and returns the route whose rules it satisfies.
+    ///
+    /// # Errors
+    /// Returns the response for a caller who is refused.
+    pub(crate) async fn admit(
+        &self,
+        entry: Arc<Entry>,
+        origin: Origin<'_>,
+        headers: &mut Headers,
+    ) -> Result<Arc<Entry>, Answer> {
+        let Some(policy) = &entry.policy else {
+            return Ok(entry);
+        };
+        let deny = |denial| refuse(&entry.function, &denial);
+        let (caller, recognise) = match origin {
+            Origin::Client(caller, recognise) => (caller, recognise),
+            Origin::Queue(admitted) => {
+                name_caller(policy, headers, policy.check_admitted(admitted).map_err(deny)?);
+                return Ok(entry);
+            }
+        };
+        let identity = self
+            .identify(&entry.function, policy, caller, recognise, headers)
+            .await
+            .map_err(deny)?;
+        match self.check(&entry, caller, identity.as_ref(), headers) {
+            Ok(()) => Ok(entry),
+            Err(denial @ (Denial::InvalidCredentials | Denial::NotGranted(_))) => {
+                let name = entry.function.to_string();
+                _ = timeout(CATCH_UP_LIMIT, self.arrives(&name, |_| false)).await;
+                let current = self.table.load().find(&name).cloned();
+                let current = current.ok_or_else(|| deny(denial))?;
+                self.check(&current, caller, identity.as_ref(), headers)
+                    .map_err(deny)?;
+                Ok(current)
+            }
+            Err(denial) => Err(deny(denial)),
+        }
+    }
+
+    /// Applies the rules to `identity`, or else to the request's token. The headers change only if the call is allowed.
+    fn check(
+        &self,
+        entry: &Entry,
+        caller: &Caller,
+        identity: Option<&Identity>,
+        headers: &mut Headers,
+    ) -> Result<(), Denial> {
+        let policy = entry.policy.as_ref().ok_or(Denial::RulesChanged)?;
+        let table = self.table.load();
+        let identity = match (identity, headers.get(AUTHORIZATION).and_then(token_in)) {
+            (None, Some(id)) => Some(
+                table
+                    .routes
+                    .tokens
+                    .get(&id)
+                    .ok_or(Denial::InvalidCredentials)?
+                    .identify(now)?,
+            ),
+            _ => identity,
+        };
+        let name = policy.check(&entry.function, identity, address(&table.routes, caller, headers))?;
+        name_caller(policy, headers, name);
+        Ok(())
+    }
+
+    /// Identifies a caller by anything other than a token.
+    async fn identify(
+        &self,
+        function: &FunctionName,
+        policy: &Policy,
+        caller: &Caller,
+        recognise: Recognise<'_>,
+        headers: &Headers,
+    ) -> Result<Option<Identity>, Denial> {
+        let routes = self.table.load().routes.clone();
+        let credential = match (headers.get(CALL_KEY), authorization(policy, headers)) {
+            (Some(key), _) => (CALL_KEY, key),
+            (None, Some(value)) => {
+                // Other networks must not be able to test passwords.
+                policy.check_address(address(&routes, caller, headers))?;
+                if token_in(value).is_some() {
+                    return Ok(None);
+                }
+                if !value
+                    .get(..6)
+                    .is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"basic "))
+                {
+                    return Err(Denial::InvalidCredentials);
+                }
+                (AUTHORIZATION, value)
+            }
+            (None, None) if caller.is_outside => return Ok(None),
+            (None, None)
+                if policy
+                    .check(function, None, address(&routes, caller, headers))
+                    .is_ok() =>
+            {
+                return Ok(recognise().as_ref().map(Identity::function));
+            }
+            (None, None) => return Ok(calling_function(headers, recognise).await),
+        };
+        if caller.is_outside {
+            return Err(Denial::TokenRequired);
+        }
+        if credential.1.len() > MAX_CREDENTIAL_BYTES {
+            return Err(Denial::InvalidCredentials);
+        }
+        let _turn = timeout(LOOKUP_LIMIT, self.lookups.acquire())
+            .await
+            .map_err(|_| Denial::NoController)?;
+        let others = routes.controllers.iter().filter(|id| Some(**id) != routes.leader);
+        let controllers: Vec<NodeId> = routes.leader.iter().chain(others).copied().collect();
+        for id in controllers {
+            if let Some(&address) = routes.nodes.get(&id)
+                && let Ok(Some(result)) = timeout(
+                    LOOKUP_LIMIT,
+                    self.look_up(Peer { id, address }, function, credential),
+                )
+                .await
+            {
+                return result.map(Some);
+            }
+        }
+        Err(Denial::NoController)
+    }
+
+    /// Has a controller check a credential. Returns `None` if it cannot.
+    async fn look_up(
+        &self,
+        controller: Peer,
+        function: &FunctionName,
+        (name, value): (Name, &[u8]),
+    ) -> Option<Result<Identity, Denial>> {
+        let request = Request::get(format!("{IDENTIFY_PREFIX}{function}")).header(name.as_str(), value);
+        let request = request.body(transport::Body::empty()).ok()?;
+        let response = self.client.request(controller, request).await.ok()?;
+        if response.status() == StatusCode::UNAUTHORIZED {
+            return Some(Err(Denial::InvalidCredentials));
+        }
+        let body = Limited::new(response.into_body(), MAX_IDENTITY_BYTES)
+            .collect()
+            .await
+            .ok()?;
+        decode(&body.to_bytes()).ok().map(Ok)
+    }
+}
