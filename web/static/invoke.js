@@ -10,6 +10,7 @@ import { hasFailed } from "./failure.js";
 import { DEFAULT_NAMESPACE, bytes, milliseconds } from "./format.js";
 import { shelf } from "./kept.js";
 import { newRunId, printedView, showPrinted } from "./printed.js";
+import { callAsUser } from "./protection/call.js";
 import { hasBody, isNeedlessPost, requestForm, requestOf, suffixOf } from "./request.js";
 import { LANGUAGE, t } from "./texts.js";
 import { callTimeline, traceHeaders } from "./timeline/call.js";
@@ -196,9 +197,9 @@ export function invokePanel({ name, namespace, example, prepare, prepareForm = (
     const run = fn.hasSource !== false && newRunId();
     const headers = [...options.headers, ...added, ...(await errorKeyHeaders(fn.namespace)), ...traceHeaders(options.headers), ...(run ? [["x-function-run", run]] : [])];
     const began = performance.now();
-    const answer = await fetch(base() + suffixOf(request), {
-      ...options, headers, credentials: "omit", cache: "no-store", referrerPolicy: "no-referrer", signal,
-    });
+    const answer = await callAsUser(fn, headers, (sent) => fetch(base() + suffixOf(request), {
+      ...options, headers: sent, credentials: "omit", cache: "no-store", referrerPolicy: "no-referrer", signal,
+    }));
     const made = { request, answer, body: await collect(answer.body), took: performance.now() - began };
     shown = await keepCall(fn, made);
     showHistory();

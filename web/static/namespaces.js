@@ -47,10 +47,13 @@ function row({ name }) {
     const field = input(key);
     return { key, words, field, used: h("span", { class: "hint" }), follows: follower(field, "value") };
   });
+  const auth = h("input", { type: "checkbox", name: "auth_required" });
+  const followsAuth = follower(auth, "checked");
   const remove = h("button", { type: "button", hidden: name === DEFAULT_NAMESPACE }, t("namespaces.remove"));
   const form = h("form", null,
     all.map(({ words, input: own }) => h("label", { class: "field" }, words, own)),
     h("p", { class: "hint" }, t("namespaces.publish_hint")),
+    h("p", null, h("label", { class: "check" }, auth, t("protection.namespace"))),
     h("details", null, h("summary", null, t("namespaces.shares")), h("p", { class: "hint" }, t("namespaces.shares_hint")),
       shares.map(({ words, field, used }) => h("label", { class: "field" }, words, field, used))),
     h("p", { class: "line" }, h("button", { class: "primary" }, t("namespaces.save")), remove,
@@ -62,7 +65,7 @@ function row({ name }) {
     const count = (text) => (text === undefined || !/^\d+$/.test(text) ? text : Number(text));
     const changed = Object.fromEntries(shares.map(({ key, field }) => [key, field.value.trim() || null]));
     const prefixes = publish.input.value.split(",").map((prefix) => prefix.trim()).filter((prefix) => prefix && prefix !== "none");
-    await send("PUT", path(name), { shares: changed, publish_prefixes: prefixes, quota: { functions: count(functions), replicas: count(replicas), ...amounts }, ...read(reach) });
+    await send("PUT", path(name), { shares: changed, publish_prefixes: prefixes, auth_required: followsAuth.differs() ? auth.checked : undefined, quota: { functions: count(functions), replicas: count(replicas), ...amounts }, ...read(reach) });
     notify(t("namespaces.saved", { name }));
     await showNamespaces();
   });
@@ -75,6 +78,7 @@ function row({ name }) {
     element: h("li", { "data-name": name }, h("details", null, h("summary", null, title), form)),
     update(now) {
       showTitle(now);
+      followsAuth.hear(Boolean(now.auth_required));
       for (const { key, follows } of all) follows.hear(String(now.quota[key] ?? now[key] ?? ""));
       for (const { key, field, used, follows } of shares) {
         const share = now.shares?.[key] ?? {};

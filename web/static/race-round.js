@@ -2,6 +2,7 @@
 
 import { Refusal, accepted, request, send } from "./api.js";
 import { errorKeyHeaders } from "./error-key.js";
+import { callAsUser } from "./protection/call.js";
 import { failureOf } from "./failure.js";
 import { pis, poll, refresh, sleep, usablePis } from "./race-common.js";
 import { t } from "./texts.js";
@@ -32,7 +33,8 @@ export async function warmUp({ name, namespace }, stopped) {
   const deadline = performance.now() + WARM_UP_MS;
   const mayWait = () => !stopped.aborted && performance.now() < deadline;
   for (;;) {
-    const response = await request(`/map/${name}.${namespace}`, { method: "POST", body: "[]", signal: AbortSignal.timeout(WARM_UP_MS) }).catch(() => null);
+    const response = await callAsUser({ name, namespace }, {}, (headers) =>
+      request(`/map/${name}.${namespace}`, { method: "POST", headers, body: "[]", signal: AbortSignal.timeout(WARM_UP_MS) })).catch(() => null);
     if (response && !(UNAVAILABLE.includes(response.status) && mayWait())) {
       await (await accepted(response)).text().catch(() => "");
       break;
@@ -85,7 +87,7 @@ export async function runRound({ name, namespace }, round, stopped, changed) {
   let endedAt = 0;
   const elapsed = () => (endedAt || performance.now()) - began;
   // A POST, because gateways may repeat a GET on another replica, which would distort the time.
-  const call = fetch(`/function/${name}.${namespace}`, { method: "POST", headers, signal: connection.signal })
+  const call = callAsUser({ name, namespace }, headers, (sent) => fetch(`/function/${name}.${namespace}`, { method: "POST", headers: sent, signal: connection.signal }))
     .then(async (response) => ({ response, body: await response.clone().blob() }))
     .catch(() => null)
     .finally(() => { endedAt = performance.now(); });

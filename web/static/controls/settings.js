@@ -2,6 +2,7 @@
 
 import { $ } from "../dom.js";
 import { attempt } from "../form.js";
+import { protectionForm } from "../protection/form.js";
 import { callsForm } from "./calls.js";
 import { devicesForm } from "./devices.js";
 import { networkForm } from "./network.js";
@@ -13,14 +14,15 @@ export function settingsPanel({ namespace, save }) {
   const form = (/** @type {string} */ name) => /** @type {HTMLElement} */ ($(`${name}-form`));
   const network = networkForm(form("network"), save, namespace);
   const devices = devicesForm(form("devices"), save);
-  const forms = [scalingForm(form("scaling"), save), callsForm(form("calls"), save), network, devices];
+  const protection = protectionForm(form("protection"), save, namespace);
+  const forms = [scalingForm(form("scaling"), save), callsForm(form("calls"), save), protection, network, devices];
   return {
     /** @param {import("./form.js").Settings} fn @param {boolean} isPupil */
     follow(fn, isPupil) {
       for (const one of forms) one.follow(fn);
       if (isPupil) devices.lock(t("controls.teacher_only"));
     },
-    start: () => attempt(network.showLimits),
+    start: () => attempt(() => Promise.all([network.showLimits(), protection.showNamespace()])),
     stop() {},
   };
 }

@@ -50,15 +50,16 @@ const showTokens = list($("tokens"), ({ id }) => id, ({ id, name }) => {
   const { element, words } = entry(name, removal, `/api/v1/tokens/${id}`);
   return {
     element,
-    update({ created, expires }) {
+    update({ created, expires, functions }) {
       const end = expires ? t("people.expires", { date: new Date(expires).toLocaleDateString(LANGUAGE) }) : t("people.never_expires");
-      say(words, `${t("people.created", { when: ago(created) })} · ${end}`);
+      say(words, `${t("people.created", { when: ago(created) })} · ${end}${functions ? ` · ${t("protection.token_limited", { functions: functions.join(", ") })}` : ""}`);
     },
   };
 });
 
-sends($("token"), async ({ name, days }) => {
-  const answer = await send("POST", "/api/v1/tokens", { name: name.value.trim(), days: days.value ? Number(days.value) : undefined });
+sends($("token"), async ({ name, days, functions }) => {
+  const limit = functions.value.match(/[^\s,]+/g) ?? undefined;
+  const answer = await send("POST", "/api/v1/tokens", { name: name.value.trim(), days: days.value ? Number(days.value) : undefined, functions: limit });
   $("value").value = (await answer.json()).token;
   $("made").hidden = false;
   say($("copy"), t("people.copy")).focus();
