@@ -6,6 +6,7 @@
 mod apps;
 mod features;
 mod names;
+mod protection;
 
 use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
 

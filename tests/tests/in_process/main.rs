@@ -35,6 +35,7 @@ mod overload;
 mod plugs;
 mod power;
 mod privacy;
+mod protection;
 mod queue;
 mod recovering;
 mod replacing;

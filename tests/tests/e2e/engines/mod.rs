@@ -12,6 +12,7 @@ mod log_floods;
 mod out_of_memory;
 pub(crate) mod packages;
 mod parallel;
+mod protection;
 mod recycling;
 mod sandboxes;
 mod streaming;

@@ -59,6 +59,7 @@ pub(super) fn journey(target: &mut Target) {
     target.expect("garden", "notes water the roses", "published");
     assert_everything_works(target);
 
+    super::protection::protect_a_function(target);
     restore_after_a_mistake(target);
     assert_everything_works(target);
     shop::journey(target);

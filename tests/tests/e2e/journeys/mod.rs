@@ -8,6 +8,7 @@ mod game;
 mod homelab;
 mod network;
 mod openfaas;
+mod protection;
 mod second_week;
 mod shop;
 mod target;

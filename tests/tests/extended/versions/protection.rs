@@ -1,0 +1,75 @@
+//! A release never serves or restores a protected function.
+
+use serde_json::json;
+use tests::{
+    demo::{program, wait_for},
+    table::{KEY, Table},
+};
+
+use super::{is_first_release, mixed_bramble, released, serves, serves_everywhere};
+
+const PASSPHRASE: &str = "green-otter-paper-violet";
+
+#[test]
+fn a_released_version_neither_serves_nor_restores_a_protected_function() {
+    let table = mixed_bramble(program(), released());
+    let admin = table.pis[0].admin();
+    let mut door =
+        json!({"service": "door", "image": "bramble/env:latest", "labels": {"com.openfaas.scale.min": "3"}});
+    assert_eq!(admin.post_json("/system/functions", &door).status, 202);
+    serves_everywhere(&table, "door");
+
+    door["annotations"] = json!({"bramble.auth": "required"});
+    let protect = || admin.send("PUT", "/system/functions", door.to_string());
+    assert!(protect().text().contains("until these controllers are updated"));
+    assert!(
+        admin
+            .send("PUT", "/api/v1/controllers", json!({"count": 1}).to_string())
+            .status
+            .is_success()
+    );
+    wait_for("the released Pis to become workers", || protect().status == 202);
+
+    for pi in &table.pis[1..] {
+        wait_for("the released Pi to drop the function", || {
+            pi.replicas() == 0 && pi.client().get("/function/door").status == 404
+        });
+        for path in ["/function/door", "/async-function/door", "/map/door"] {
+            assert!(!pi.admin().post(path, "[1]").status.is_success(), "{path}");
+        }
+    }
+    assert_eq!(table.pis[0].client().get("/function/door").status, 401);
+    assert!(
+        admin
+            .get("/function/door")
+            .text()
+            .contains("Http_X_Bramble_Caller=user:admin")
+    );
+
+    // The first release has no backups.
+    if !is_first_release() {
+        let backup = admin.post_json("/api/v1/backup", &json!({"passphrase": PASSPHRASE}));
+        let mut other = Table::set(1, KEY);
+        let pi = &mut other.pis[0];
+        pi.program = released();
+        pi.power_on();
+        pi.first_visit();
+        let response = pi
+            .admin()
+            .with("x-bramble-passphrase", PASSPHRASE)
+            .post("/api/v1/restore?confirmed=true", backup.body);
+        assert!(
+            response.status.is_client_error() && response.text().contains("newer"),
+            "{}",
+            response.text()
+        );
+        assert_eq!(pi.admin().get("/system/functions").json(), json!([]));
+    }
+
+    door["annotations"] = json!({});
+    assert_eq!(
+        admin.send("PUT", "/system/functions", door.to_string()).status,
+        202
+    );
+    serves(&table.pis[1], "door");
+}

@@ -1,0 +1,269 @@
+//! Protected functions: every way to call one, with and without access.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tests::{
+    demo::Client,
+    in_process::Nodes,
+    reserved::Reserved,
+    table::{KEY, PASSWORD},
+};
+
+const DOOR: &str = "/api/v1/functions/openfaas-fn/door";
+const WAYS: [&str; 3] = ["/function/door", "/async-function/door", "/map/door"];
+
+/// Starts a bramble with the open function `lamp`, and `door` with these annotations.
+fn home(count: usize, annotations: &Value) -> Nodes {
+    let mut nodes = Nodes::set(count, KEY);
+    nodes.power_on_all();
+    nodes.first_visit(0);
+    nodes.wait_for_up(0, count);
+    for (name, annotations) in [("door", annotations), ("lamp", &json!({}))] {
+        let function = json!({"service": name, "image": "bramble/env:latest", "annotations": annotations, "labels": {"bramble.public": "true"}});
+        nodes.change(0, "POST", "/system/functions", &function);
+    }
+    nodes.pass(Duration::from_secs(3));
+    nodes
+}
+
+/// Creates a token, and returns its `Authorization` header and its path in the API.
+fn token(nodes: &mut Nodes, user: &str, request: &Value) -> (String, String) {
+    let client = nodes.visitor(0).signed_in(user, PASSWORD);
+    let created = nodes.answer(&client, "POST", "/api/v1/tokens", request).json();
+    let [token, id] = ["token", "id"].map(|field| created[field].as_str().unwrap());
+    (format!("Bearer {token}"), format!("/api/v1/tokens/{id}"))
+}
+
+fn status(nodes: &mut Nodes, client: &Client, path: &str) -> u16 {
+    nodes.answer(client, "POST", path, &json!([1])).status.as_u16()
+}
+
+/// Makes a call with a forged caller, and returns the caller that the function received.
+fn caller(nodes: &mut Nodes, client: &Client, path: &str) -> String {
+    let before = nodes.received().len();
+    let client = client
+        .clone()
+        .with("x-bramble-caller", "forged")
+        .with("x_bramble_caller", "forged");
+    let response = nodes.answer(&client, "POST", path, &json!([1]));
+    assert!(response.status.is_success(), "{path}: {}", response.text());
+    received_caller(nodes, before)
+}
+
+fn received_caller(nodes: &mut Nodes, index: usize) -> String {
+    let headers = nodes
+        .wait("the call", |nodes| nodes.received().get(index).cloned())
+        .headers;
+    for name in [
+        "authorization",
+        "cookie",
+        "x-bramble-call-key",
+        "x_bramble_caller",
+    ] {
+        assert!(!headers.contains_key(name), "the function received {name}");
+    }
+    headers
+        .get_all("x-bramble-caller")
+        .iter()
+        .map(|value| value.to_str().unwrap())
+        .collect()
+}
+
+#[test]
+fn callers_without_access_are_refused_everywhere_and_wake_nothing() {
+    let mut nodes = home(2, &json!({"bramble.allow": "function:lamp"}));
+    nodes.change(
+        0,
+        "POST",
+        "/api/v1/users",
+        &json!({"name": "ben", "password": PASSWORD, "role": "invoker"}),
+    );
+    nodes.change(
+        0,
+        "POST",
+        "/system/scale-function/door",
+        &json!({"serviceName": "door", "replicas": 0}),
+    );
+    let (bens, _) = token(&mut nodes, "ben", &json!({"name": "own", "functions": ["door"]}));
+    let (lamps, _) = token(
+        &mut nodes,
+        "admin",
+        &json!({"name": "lamp", "functions": ["lamp"]}),
+    );
+    for node in 0..2 {
+        let visitor = nodes.visitor(node);
+        let with = |name, value: &str| visitor.clone().with(name, value);
+        for (client, expected) in [
+            (visitor.clone(), 401),
+            (nodes.signed_in(node, "admin", PASSWORD), 401),
+            (visitor.clone().signed_in("admin", "wrong"), 401),
+            (with("x-bramble-call-key", "wrong"), 401),
+            (
+                with("x-bramble-calling-function", "lamp").with("x-connector", "mqtt-connector"),
+                401,
+            ),
+            (with("authorization", &bens), 403),
+            (with("authorization", &lamps), 403),
+        ] {
+            for path in WAYS {
+                assert_eq!(status(&mut nodes, &client, path), expected, "{path}: {client:?}");
+            }
+            let client = client.with("x-callback-url", "http://gateway:8080/function/door");
+            assert_eq!(status(&mut nodes, &client, "/async-function/lamp"), expected);
+        }
+        let socket = with("connection", "upgrade").with("upgrade", "websocket");
+        assert_eq!(
+            nodes
+                .answer(&socket, "GET", "/function/door.", &Value::Null)
+                .status,
+            401
+        );
+        assert_eq!(
+            status(&mut nodes, &with("authorization", &lamps), "/api/v1/tokens"),
+            403
+        );
+    }
+    nodes.pass(Duration::from_secs(3));
+    assert!(nodes.received().is_empty());
+    assert_eq!(nodes.replicas(0) + nodes.replicas(1), 1);
+}
+
+#[test]
+fn a_protected_function_learns_its_caller_but_not_the_credentials() {
+    let mut nodes = home(2, &json!({"bramble.auth": "required"}));
+    let (bearer, _) = token(
+        &mut nodes,
+        "admin",
+        &json!({"name": "bell", "functions": ["door"], "days": 1}),
+    );
+    for node in 0..2 {
+        let (visitor, portal) = (nodes.visitor(node), nodes.signed_in(node, "admin", PASSWORD));
+        let key = nodes
+            .answer(&portal, "POST", "/api/v1/call-keys", &json!({"function": "door"}))
+            .json();
+        for (client, expected) in [
+            (visitor.clone().with("authorization", &bearer), "token:admin/bell"),
+            (
+                visitor.clone().signed_in("admin", &bearer["Bearer ".len()..]),
+                "token:admin/bell",
+            ),
+            (visitor.clone().signed_in("admin", PASSWORD), "user:admin"),
+            (
+                portal.with("x-bramble-call-key", key["key"].as_str().unwrap()),
+                "user:admin",
+            ),
+        ] {
+            for path in WAYS {
+                assert_eq!(caller(&mut nodes, &client, path), expected, "{path}");
+            }
+        }
+        assert_eq!(caller(&mut nodes, &visitor, "/function/lamp"), "");
+    }
+
+    let next = nodes.received().len();
+    let client = nodes
+        .visitor(1)
+        .with("authorization", &bearer)
+        .with("x-callback-url", "http://gateway:8080/function/door");
+    assert_eq!(caller(&mut nodes, &client, "/async-function/lamp"), "");
+    assert_eq!(received_caller(&mut nodes, next + 1), "token:admin/bell");
+
+    nodes.change(
+        0,
+        "PATCH",
+        DOOR,
+        &json!({"annotations": {"schedule": "@every 5s"}}),
+    );
+    assert_eq!(received_caller(&mut nodes, next + 2), "trigger:cron");
+}
+
+#[test]
+fn tokens_are_revoked_within_a_second_and_work_without_a_leader() {
+    let mut nodes = home(2, &json!({}));
+    nodes.change(
+        0,
+        "PUT",
+        "/api/v1/namespaces/openfaas-fn",
+        &json!({"auth_required": true}),
+    );
+    let up = nodes.up(0);
+    let (leader, other) = (
+        nodes.number(&crate::that(&up, "leader", true)),
+        crate::that(&up, "leader", false),
+    );
+    nodes.change(
+        0,
+        "PATCH",
+        DOOR,
+        &json!({"constraints": [format!("node={}", crate::name(&other))]}),
+    );
+    nodes.pass(Duration::from_secs(5));
+    let visitor = nodes.visitor(nodes.number(&other));
+    let [(kept, _), (revoked, path)] = ["kept", "revoked"].map(|name| {
+        let (bearer, path) = token(&mut nodes, "admin", &json!({"name": name}));
+        (visitor.clone().with("authorization", &bearer), path)
+    });
+    assert_eq!(status(&mut nodes, &revoked, WAYS[0]), 200);
+    nodes.change(0, "DELETE", &path, &Value::Null);
+    nodes.pass(Duration::from_secs(1));
+
+    nodes.unplug(leader);
+    nodes.pass(Duration::from_secs(10));
+    assert_eq!(
+        [kept, revoked, visitor].map(|client| status(&mut nodes, &client, WAYS[0])),
+        [200, 401, 401]
+    );
+}
+
+#[test]
+fn only_a_trusted_proxy_can_report_an_allowed_address() {
+    let mut nodes = home(2, &json!({"bramble.allow-from": "127.0.0.9"}));
+    nodes.change(
+        0,
+        "PUT",
+        "/api/v1/gateway",
+        &json!({"trusted_proxies": ["127.0.0.2"]}),
+    );
+    nodes.pass(Duration::from_secs(1));
+    for node in 0..2 {
+        let visitor = nodes.visitor(node);
+        let from = |last: u8| visitor.clone().from_address([127, 0, 0, last].into());
+        for path in &WAYS[..2] {
+            for client in [from(9), from(2).with("x-forwarded-for", "127.0.0.9")] {
+                assert_eq!(caller(&mut nodes, &client, path), "anonymous");
+            }
+        }
+        for client in [
+            from(3).with("x-forwarded-for", "127.0.0.9"),
+            from(2).with("x-forwarded-for", "127.0.0.9, 127.0.0.3"),
+            from(9).with("x-function-status", "200"),
+            from(3).signed_in("admin", PASSWORD),
+        ] {
+            assert_eq!(WAYS.map(|path| status(&mut nodes, &client, path)), [403; 3]);
+        }
+    }
+}
+
+#[test]
+fn the_public_port_accepts_tokens_but_not_passwords() {
+    let (mut nodes, port) = (home(1, &json!({"bramble.auth": "required"})), Reserved::new());
+    nodes.change(
+        0,
+        "PUT",
+        "/api/v1/gateway",
+        &json!({"public_port": port.address.port()}),
+    );
+    let (bearer, _) = token(&mut nodes, "admin", &json!({"name": "bell"}));
+    nodes.pass(Duration::from_secs(1));
+    let outsider = || Client::new(&format!("http://{}", port.address));
+    let clients = [
+        outsider(),
+        outsider().signed_in("admin", PASSWORD),
+        outsider().with("authorization", &bearer),
+    ];
+    assert_eq!(
+        clients.map(|client| status(&mut nodes, &client, WAYS[0])),
+        [401, 401, 200]
+    );
+}
