@@ -170,13 +170,17 @@ impl Waiter<'_> {
     /// the functions ahead of it start too slowly for it to be served. A sudden flood joins before its pace is known.
     pub(crate) async fn falls_behind(&self) -> bool {
         let namespace = self.function.namespace();
-        let before = self.backlogs.lock()[namespace].started;
+        let mut before = self.backlogs.lock()[namespace].started;
+        let mut best_quarter = 0;
         for quarters in 1..4 {
             sleep(self.limit / 4).await;
             let backlog = &self.backlogs.lock()[namespace];
-            let expected_starts = (backlog.started - before) * (4 - quarters) / quarters;
+            best_quarter =
+                best_quarter.max(backlog.started - std::mem::replace(&mut before, backlog.started));
+            // A short stall, such as an election or an image pull, says nothing about the pace.
+            let is_measured = best_quarter > 0 || self.limit / 4 * quarters > WINDOW;
             let ahead = backlog.ahead_of(self.function.name());
-            if ahead >= FLOOR && ahead as u64 > expected_starts {
+            if is_measured && ahead >= FLOOR && ahead as u64 > best_quarter * u64::from(4 - quarters) {
                 return true;
             }
         }
@@ -251,6 +255,29 @@ mod tests {
                 assert!(backlog.join(function, LIMIT, namespaces, now));
             }
             assert_eq!(backlog.join("f", LIMIT, namespaces, now + WINDOW), is_admitted);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_waiting_call_is_refused_if_starts_are_slow_but_not_after_a_short_stall() {
+        for (stall_s, start_ms, is_refused) in [(0, 1000, true), (0, 400, false), (20, 100, false)] {
+            let backlogs = Backlogs::default();
+            let functions: Vec<FunctionName> = (0..100)
+                .map(|number| format!("f{number}").parse().unwrap())
+                .collect();
+            let mut waiters: Vec<_> = functions
+                .iter()
+                .filter_map(|function| backlogs.join(function, LIMIT))
+                .collect();
+            let last = waiters.pop().unwrap();
+            let starts = async {
+                sleep(Duration::from_secs(stall_s)).await;
+                for waiter in waiters {
+                    sleep(Duration::from_millis(start_ms)).await;
+                    waiter.finish();
+                }
+            };
+            assert_eq!(tokio::join!(last.falls_behind(), starts).0, is_refused);
         }
     }
 

@@ -202,13 +202,13 @@ async fn a_flood_reaches_the_leader_gradually_and_does_not_delay_other_namespace
 }
 
 #[tokio::test]
-async fn the_tail_of_a_sudden_flood_is_refused_after_a_quarter_of_its_time_limit() {
+async fn the_tail_of_a_stalled_flood_is_refused_after_half_of_its_time_limit() {
     for is_placed in [false, true] {
         let mut bramble = Bramble::of(1).await;
         tokio::time::pause();
         let calls = flood(&mut bramble, 100, is_placed).join_all().await;
         tokio::time::resume();
-        let is_early = |(status, time): &&(u16, Duration)| *status == 429 && time.as_secs() <= 15;
+        let is_early = |(status, time): &&(u16, Duration)| *status == 429 && time.as_secs() == 30;
         let early = calls.iter().filter(is_early).count();
         assert_eq!(early, 100 - 32, "{calls:?}");
     }
