@@ -50,6 +50,7 @@ pub mod openfaas;
 pub mod packages;
 pub mod portal;
 pub mod power;
+pub mod problems;
 pub mod progress;
 pub mod protection;
 pub mod proxy;

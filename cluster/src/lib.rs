@@ -26,6 +26,7 @@
 //! - [`kv`]: the key-value store
 //! - [`helpers`]: calls and MQTT messages that functions send
 //! - [`runs`]: console runs
+//! - [`problems`]: recorded problems, and the notifications about them
 //! - [`settings`]: settings for the whole bramble
 //! - [`backup`]: the contents of a backup, and restoring it
 //! - [`updates`]: rolling updates of Bramble itself
@@ -52,6 +53,7 @@ pub mod names;
 pub mod nodes;
 pub mod packages;
 pub mod placement;
+pub mod problems;
 pub mod protection;
 pub mod queue;
 mod roles;
@@ -84,6 +86,7 @@ pub use nodes::apply::recovering::Recovery;
 pub use packages::PackageAction;
 pub use placement::PlacementAction;
 pub use placement::plan::{Observed, Plan, plan};
+pub use problems::ProblemAction;
 pub use queue::QueueAction;
 pub use settings::SettingsAction;
 pub use state::State;

@@ -16,6 +16,7 @@
 //! | `nodes`, `queue`, `lessons`, `packages` | membership and recovery; queued calls, schedules and MQTT; lessons; Python packages |
 //! | `protection` | checking the callers of protected functions |
 //! | `access`, `clocks`, `kv`, `names`, `settings`, `updates` | users and namespaces; setting clocks; the key-value store; the `.local` name; bramble-wide settings; new versions |
+//! | `problems` | the list of problems, and notifications |
 //! | `helpers` | calls and MQTT messages that functions send |
 //! | `leader` | the handle to the replicated state, the reconciler, the sync server and encryption |
 //! | `http`, `outbound` | routing, guards, errors and OpenAPI; connections to hosts outside the bramble |
@@ -45,6 +46,7 @@ mod nodes;
 mod outbound;
 mod packages;
 mod placement;
+mod problems;
 mod protection;
 mod queue;
 mod runs;

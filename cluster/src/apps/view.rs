@@ -110,6 +110,12 @@ pub fn app(nodes: Nodes<'_>, name: &str, app: &App, now: Timestamp) -> v1::App {
     }
 }
 
+/// Returns only an app's status and the sentence that explains it.
+pub(crate) fn phase(nodes: Nodes<'_>, name: &str, app: &App) -> (AppPhase, Message) {
+    let report = nodes.apps.copy(&app.home);
+    status(nodes, app, report, &services(nodes, name, app, report))
+}
+
 fn services(nodes: Nodes<'_>, name: &str, app: &App, report: Option<&CopyReport>) -> Vec<v1::AppService> {
     let should_run = matches!(home_task(nodes.state, app), Task::Run { .. });
     let unreported = match report {

@@ -52,7 +52,7 @@ use crate::{
 };
 
 /// A leader with less uptime than this, in seconds, may have been switched on together with all other nodes.
-const JUST_ON_S: u64 = 120;
+pub(crate) const JUST_ON_S: u64 = 120;
 
 /// The time between searches for data about removed nodes, functions and replicas.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
@@ -110,6 +110,10 @@ pub struct LeaderMemory {
     pub stuck: BTreeSet<NodeId>,
     /// Whether quorum is lost ([`crate::nodes::standstill`]).
     pub standstill: bool,
+    /// When each node with a USB stick last asked for a backup.
+    pub sticks_seen: BTreeMap<NodeId, Moment>,
+    /// The severity of each problem that is not muted, for the portal's badge.
+    pub problems: Vec<api::sensors::Severity>,
 }
 
 /// The latest report about a node's replicas and calls.
@@ -151,6 +155,8 @@ impl LeaderMemory {
             voters: BTreeSet::new(),
             stuck: BTreeSet::new(),
             standstill: false,
+            sticks_seen: BTreeMap::new(),
+            problems: Vec::new(),
         }
     }
 

@@ -228,6 +228,7 @@ impl Change<'_> {
             ),
         };
         self.state.settings.sticks = sticks;
+        self.problems().backup_failures.clear();
         self.record(None, None, text);
     }
 

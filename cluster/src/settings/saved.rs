@@ -12,6 +12,8 @@ use api::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    problems::{Mute, Receiver},
+    sealed::Sealed,
     settings::{
         https::{HttpsChange, SealedChain},
         sticks::StickBackups,
@@ -41,6 +43,12 @@ pub enum SavedSetting {
     JobLimits(JobLimits),
     /// The limits for console runs.
     RunLimits(RunLimits),
+    /// The receiver of notifications.
+    Receiver(Receiver),
+    /// The heartbeat address.
+    Heartbeat(Sealed),
+    /// The problems that are always muted.
+    MutedProblems(Vec<Mute>),
 }
 
 impl SavedSetting {
@@ -59,6 +67,9 @@ impl SavedSetting {
             settings.https.given.map(Self::Certificate),
             (!super::is_default(&settings.job_limits)).then_some(Self::JobLimits(settings.job_limits)),
             (!super::is_default(&settings.run_limits)).then_some(Self::RunLimits(settings.run_limits)),
+            state.problems.lasting_mutes().map(Self::MutedProblems),
+            state.problems.receiver.clone().map(Self::Receiver),
+            state.problems.heartbeat.clone().map(Self::Heartbeat),
         ];
         all.into_iter().flatten()
     }
@@ -79,7 +90,9 @@ impl SavedSetting {
             | Self::TimeZone(_)
             | Self::Certificate(_) => Release::V0_6,
             Self::JobLimits(_) => Release::V0_7,
-            Self::RunLimits(_) => Release::V0_8,
+            Self::RunLimits(_) | Self::Receiver(_) | Self::Heartbeat(_) | Self::MutedProblems(_) => {
+                Release::V0_8
+            }
         }
     }
 
@@ -95,6 +108,9 @@ impl SavedSetting {
             Self::Certificate(given) => change.change_https(HttpsChange::Given(Some(given))),
             Self::JobLimits(limits) => change.set_job_limits(limits),
             Self::RunLimits(limits) => change.set_run_limits(limits),
+            Self::Receiver(receiver) => change.set_receiver(Some(receiver)),
+            Self::Heartbeat(url) => change.set_heartbeat(Some(url)),
+            Self::MutedProblems(mutes) => mutes.into_iter().for_each(|mute| change.mute_problem(mute)),
         }
     }
 }
@@ -111,6 +127,9 @@ impl ToMessage for SavedSetting {
             Self::Certificate(_) => message!("backup.item-certificate", "the HTTPS certificate"),
             Self::JobLimits(_) => message!("jobs.limits-in-backup", "the limits for jobs"),
             Self::RunLimits(_) => message!("runs.limits-in-backup", "the time limit for console runs"),
+            Self::Receiver(_) => message!("problems.item-receiver", "the address for notifications"),
+            Self::Heartbeat(_) => message!("problems.item-heartbeat", "the heartbeat address"),
+            Self::MutedProblems(_) => message!("problems.item-muted", "the muted problems"),
         }
     }
 }

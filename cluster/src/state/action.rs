@@ -7,8 +7,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
     AccessAction, AppAction, BackupAction, DraftAction, FunctionAction, KvAction, LeaderAction, LessonAction,
-    MergeAction, NodeAction, PackageAction, PlacementAction, ProgressAction, QueueAction, SettingsAction,
-    TaskAction, UpdateAction,
+    MergeAction, NodeAction, PackageAction, PlacementAction, ProblemAction, ProgressAction, QueueAction,
+    SettingsAction, TaskAction, UpdateAction,
     roles::Requirement,
     state::{
         State,
@@ -125,6 +125,7 @@ actions! {
     Node(NodeAction),
     Package(PackageAction),
     Placement(PlacementAction),
+    Problem(ProblemAction),
     Progress(ProgressAction),
     Queue(QueueAction),
     Settings(SettingsAction),

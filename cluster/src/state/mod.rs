@@ -37,6 +37,7 @@ use crate::{
     nodes::{Authority, Node},
     packages::Packages,
     placement::{index::ReplicaIndex, routes::RouteJournal},
+    problems::Problems,
     queue::{Queue, topics},
     settings::Settings,
     state::activity::Event,
@@ -102,6 +103,8 @@ pub struct State {
     pub(crate) packages: Packages,
     #[serde(default, skip_serializing_if = "Apps::is_unused")]
     pub(crate) apps: Apps,
+    #[serde(default, skip_serializing_if = "Problems::is_unused")]
+    pub(crate) problems: Arc<Problems>,
     #[serde(flatten)]
     pub(crate) settings: Settings,
     pub(crate) activity: VecDeque<Arc<Event>>,
@@ -135,6 +138,7 @@ impl Versioned for State {
         let has_orders = self.nodes.values().any(|node| node.is_emptied());
         let mut namespaces = self.namespaces.values();
         let version = if self.apps.have_updates()
+            || self.problems.is_configured()
             || self.uses_data_files()
             || self.uses_event_triggers()
             || self.protection_needs_0_8()

@@ -64,6 +64,14 @@ impl State {
     pub fn updates(&self) -> &Updates {
         &self.updates
     }
+
+    /// Whether the node `id` is installing an update, during which it restarts.
+    pub(crate) fn is_updating(&self, id: NodeId) -> bool {
+        let update = self.updates.wanted().filter(|update| update.turn == Some(id));
+        update
+            .zip(self.node(id))
+            .is_some_and(|(update, node)| !update.is_done_on(node))
+    }
 }
 
 impl Updates {

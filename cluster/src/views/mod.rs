@@ -2,18 +2,19 @@
 
 mod about;
 mod health_check;
+pub mod problems;
 pub mod restricted;
 mod scene;
 mod source;
 mod summary;
 mod why;
 
-use std::{collections::BTreeMap, net::IpAddr, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use api::{
     FunctionName, Message, MessageId, NodeId, NodeVitals, Timestamp, ToMessage, message,
     openfaas::{FunctionNumbers, FunctionStatus, FunctionUsage},
-    sensors::{Severity, Warning},
+    sensors::Warning,
     sync::{Phase, ReplicaReport},
     v1,
 };
@@ -436,17 +437,7 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
     let view = |(id, node): (&NodeId, &std::sync::Arc<Node>)| {
         let facts = &node.facts;
         let vitals = memory.reports.vitals(*id).filter(|_| node.phase == NodePhase::Up);
-        let mut problems = vitals.map(|vitals| vitals.problems.clone()).unwrap_or_default();
-        // A stopped controller already has a warning that names the cause.
-        let runs = problems
-            .iter()
-            .all(|it| it.code != api::sensors::CONTROLLER_STOPPED);
-        if vitals.is_some() && runs && memory.stuck.contains(id) {
-            problems.insert(0, crate::nodes::autopilot::Progress::warning());
-        }
-        if node.phase == NodePhase::Down && node.awaited {
-            problems.push(not_joined(facts.address.ip()));
-        }
+        let problems = problems::node_warnings(memory, *id, node);
         let (warnings, warnings_i18n) = Message::unzip(warnings(&problems, vitals));
         v1::Node {
             name: facts.name.clone(),
@@ -518,31 +509,6 @@ fn light(state: &State, memory: &LeaderMemory, node: NodeId) -> Option<api::ligh
         .replicas
         .retain(|replica| !is_private_function(state, &replica.function));
     Some(light)
-}
-
-/// Explains why a node that was admitted is still joining.
-fn not_joined(address: IpAddr) -> Warning {
-    let has_no_lease = match address {
-        IpAddr::V4(address) => address.is_link_local(),
-        IpAddr::V6(address) => address.is_unicast_link_local(),
-    };
-    let sentence = if has_no_lease {
-        message!(
-            "nodes.not-joined-without-lease",
-            "This Pi was admitted, but has not reached the leader yet. It has only a self-assigned address, because it got none from the router."
-        )
-    } else {
-        message!(
-            "nodes.not-joined",
-            "This Pi was admitted at {address}, but has not reached the leader yet.",
-            address = address.to_string()
-        )
-    };
-    let fix = message!(
-        "nodes.not-joined-fix",
-        "If this lasts more than a minute, check that it is on, and that the network lets the Pis connect to each other. Its screen shows the cause."
-    );
-    Warning::new("not-joined", Severity::Notice, sentence, fix)
 }
 
 /// All warnings of a node, in sentences.

@@ -14,8 +14,8 @@ use crate::{
 };
 
 /// The features whose events never name a pupil.
-const IMPERSONAL: [&str; 7] = [
-    "apps", "backup", "clocks", "images", "nodes", "settings", "updates",
+const IMPERSONAL: [&str; 8] = [
+    "apps", "backup", "clocks", "images", "nodes", "problems", "settings", "updates",
 ];
 
 /// An entry of a list, in a version for each audience. Users get the first version that is meant for them, if any.

@@ -87,14 +87,14 @@ fn roughly(used: &Amounts) -> FunctionUsage {
 }
 
 /// The problem, if there is one; otherwise the number of ready replicas.
-fn sentence(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Message {
+pub(super) fn sentence(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Message {
     let sentences = sentences(state, memory, name);
     let worst = sentences.get(1).or(sentences.first());
     worst.cloned().unwrap_or_default()
 }
 
 /// The status according to the replicas alone.
-fn phase(
+pub(super) fn phase(
     state: &State,
     memory: &LeaderMemory,
     name: &FunctionName,

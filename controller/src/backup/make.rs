@@ -27,6 +27,7 @@ use super::{
 use crate::{
     leader::VaultError,
     packages::open_index,
+    problems::URL_PURPOSE,
     queue::places,
     settings::https::{GIVEN_PURPOSE, open_chain},
 };
@@ -201,6 +202,13 @@ impl Backups {
             Item::Setting(SavedSetting::Certificate(given)) => {
                 Record::Certificate(open_chain(&self.vault, state, GIVEN_PURPOSE, &given)?)
             }
+            Item::Setting(SavedSetting::Receiver(receiver)) => Record::Receiver {
+                format: receiver.format,
+                url: SecretBytes(self.vault.open_for(state, URL_PURPOSE, &receiver.url)?.to_vec()),
+            },
+            Item::Setting(SavedSetting::Heartbeat(url)) => Record::Heartbeat(SecretBytes(
+                self.vault.open_for(state, URL_PURPOSE, &url)?.to_vec(),
+            )),
             Item::PackageIndex(index) => {
                 let urls = open_index(&self.vault, state, &index)?;
                 Record::PackageIndex(SecretBytes(urls.join("\n").into_bytes()))

@@ -110,6 +110,13 @@ enum Record {
     Sticks { salt: String, key: SecretBytes },
     /// The HTTPS certificate that a user uploaded.
     Certificate(KeyedChain),
+    /// The receiver of notifications.
+    Receiver {
+        format: api::problems::NotificationFormat,
+        url: SecretBytes,
+    },
+    /// The heartbeat address.
+    Heartbeat(SecretBytes),
     /// The addresses of the package indexes, one per line.
     PackageIndex(SecretBytes),
     /// A piece of a wheel or a data file. An empty piece ends the file.

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use cluster::{
     Action, BackupAction, Command, State,
     backup::{self, Changes, Item},
+    problems::Receiver,
     queue::QueuedCall,
     settings::{SavedSetting, sticks::StickBackups},
 };
@@ -36,6 +37,7 @@ use crate::{
     http::ApiError,
     leader::VaultError,
     packages::seal_index,
+    problems::URL_PURPOSE,
     settings::https::{GIVEN_PURPOSE, seal_chain},
 };
 
@@ -417,6 +419,15 @@ impl Backups {
                 state,
                 GIVEN_PURPOSE,
                 given,
+            )?)),
+            Record::Receiver { format, url } => Item::Setting(SavedSetting::Receiver(Receiver {
+                format,
+                url: self.vault.seal_for(state, URL_PURPOSE, &url.0)?,
+            })),
+            Record::Heartbeat(url) => Item::Setting(SavedSetting::Heartbeat(self.vault.seal_for(
+                state,
+                URL_PURPOSE,
+                &url.0,
             )?)),
             Record::PackageIndex(urls) => {
                 let urls: Vec<String> = String::from_utf8_lossy(&urls.0)

@@ -21,6 +21,7 @@ use super::{Backups, apps::Omissions, file::PassphraseKey, make::Key};
 use crate::{
     http::{ApiError, NodeRequest},
     leader::{Vault, VaultError},
+    problems::record_backup_result,
 };
 
 /// The purpose that the encrypted key for these backups is bound to.
@@ -38,6 +39,11 @@ const GRACE: Duration = Duration::from_secs(5);
 pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
     let from = request.from;
     if request.http.method() == Method::GET {
+        backups
+            .bramble
+            .memory()
+            .sticks_seen
+            .insert(from, backups.bramble.clock.now());
         let headers = request.http.headers().clone();
         return offer(&backups, headers).await.unwrap_or_else(|error| {
             let (status, reason) = error.into_parts();
@@ -49,6 +55,7 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
     };
     let state = backups.bramble.state();
     let text = sentence(&state.node_name(from), &report);
+    let failure = report.problem.is_some().then(|| text.clone());
     let note = Action::Backup(BackupAction::note_with_missing_apps(
         text,
         Some(from),
@@ -60,6 +67,7 @@ pub(super) async fn serve(backups: Backups, request: NodeRequest) -> Response {
     if is_known {
         backups.bramble.propose_and_log(note).await;
     }
+    record_backup_result(&backups.bramble, from, failure).await;
     StatusCode::NO_CONTENT.into_response()
 }
 

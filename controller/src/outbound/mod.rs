@@ -83,6 +83,16 @@ pub(crate) async fn open_at(
     send(addresses, None, method, uri, headers, body).await
 }
 
+/// Returns whether the first hop towards `uri`, which may be the proxy, accepts a connection.
+pub(crate) async fn can_connect(uri: &Uri) -> bool {
+    let (host, port) = host_and_port(uri);
+    match proxy::for_host(host) {
+        Ok(Some(proxy)) => proxy::connect(&proxy, (host, port), None).await.is_ok(),
+        Ok(None) => connection::connect(host, port, None).await.is_ok(),
+        Err(_) => false,
+    }
+}
+
 /// Returns the host of `uri`, without the brackets of an IPv6 address, and its port.
 pub(crate) fn host_and_port(uri: &Uri) -> (&str, u16) {
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);

@@ -47,7 +47,7 @@ const MAX_LISTENERS: usize = 128;
 const MAX_GUESTS: usize = 64;
 
 /// The kinds that a page assumes to be empty until it hears otherwise.
-const EMPTY_AT_FIRST: [&str; 2] = ["lessons", "waiting"];
+const EMPTY_AT_FIRST: [&str; 3] = ["lessons", "waiting", "problems"];
 
 /// `None` until it is rendered.
 pub(super) type Shown = Option<Arc<Rendering>>;
@@ -66,6 +66,7 @@ struct Inner {
     activity: watch::Sender<Shown>,
     lessons: watch::Sender<Shown>,
     waiting: watch::Sender<Shown>,
+    problems: watch::Sender<Shown>,
     screens: Screens,
     waiting_nodes: WaitingNodes,
     guests: Arc<Semaphore>,
@@ -129,6 +130,7 @@ impl Live {
                 activity: watch::Sender::new(None),
                 lessons: watch::Sender::new(None),
                 waiting: watch::Sender::new(None),
+                problems: watch::Sender::new(None),
                 screens: Screens::default(),
                 waiting_nodes,
                 guests: Arc::new(Semaphore::new(MAX_GUESTS)),
@@ -161,6 +163,7 @@ impl Live {
                 follow("activity", &inner.activity),
                 follow("lessons", &inner.lessons),
                 follow("waiting", &inner.waiting),
+                follow("problems", &inner.problems),
             ],
             Page::Projector(audience) | Page::Guest(audience) => {
                 vec![("scene", inner.screens.watch(audience))]
@@ -203,6 +206,7 @@ async fn render_while_watched(inner: Arc<Inner>) {
                 &inner.activity,
                 &inner.lessons,
                 &inner.waiting,
+                &inner.problems,
             ] {
                 shown.send_replace(None);
             }
@@ -233,6 +237,7 @@ async fn render_while_watched(inner: Arc<Inner>) {
                 show(&inner.nodes, &views::nodes(&seen, &memory));
                 vitals_shown = Some(Instant::now());
             }
+            show(&inner.problems, &memory.problems);
             // Closed classes can hold thousands of functions, none of which runs.
             let is_open = |name: &FunctionName| !seen.is_in_closed_class(name.namespace());
             let functions = restricted::functions(&seen, &memory, is_open);

@@ -162,6 +162,12 @@ impl Failures {
             .filter(|_| health.is_failing() || health.last_call_failed())
     }
 
+    /// Whether the last call to the function's current version is known to have succeeded.
+    pub(crate) fn last_call_succeeded(&self, name: &FunctionName, function: &Function) -> bool {
+        self.current(name, function)
+            .is_some_and(|record| record.health.last_call_succeeded())
+    }
+
     /// Returns an explanation if the function's calls are failing.
     pub(crate) fn failing(&self, name: &FunctionName, function: &Function) -> Option<Message> {
         let record = self.current(name, function)?;

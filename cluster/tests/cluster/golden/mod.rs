@@ -15,6 +15,7 @@ mod exclusions;
 mod helpers;
 mod packages;
 mod people;
+mod problems;
 mod progress;
 mod protection;
 mod settings;

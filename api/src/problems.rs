@@ -1,0 +1,126 @@
+//! The list of problems, and the settings for notifications (docs/operating/problems.md).
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{MessageId, sensors::Severity};
+
+/// A description of something that needs an admin's attention.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ProblemDetails {
+    /// Its kind and, after a colon, its subject if it has one. An example is `node-lost:pi-4b-7f2a`.
+    pub id: String,
+    /// A stable identifier, such as `node-lost`.
+    pub kind: String,
+    /// The severity.
+    #[serde(default)]
+    pub severity: Severity,
+    /// A short summary.
+    pub title: String,
+    /// The message id of `title`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title_i18n: Option<MessageId>,
+    /// What it means.
+    pub text: String,
+    /// The message id of `text`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub text_i18n: Option<MessageId>,
+    /// How to fix it.
+    pub fix: String,
+    /// The message id of `fix`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fix_i18n: Option<MessageId>,
+    /// The path of the portal page on which to fix it.
+    pub link: String,
+}
+
+/// An entry in the list of problems.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ListedProblem {
+    /// Its description.
+    #[serde(flatten)]
+    pub details: ProblemDetails,
+    /// When it was recorded, in RFC 3339 format. Omitted if it is very recent, or results from another problem.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<String>,
+    /// Whether it currently exists. This is false only for a muted problem.
+    pub active: bool,
+    /// Whether it stays muted after it ends.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub always_muted: bool,
+}
+
+/// A bramble's problems, with the most serious first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ProblemList {
+    /// The problems that need attention.
+    pub problems: Vec<ListedProblem>,
+    /// The problems that an admin has muted.
+    pub muted: Vec<ListedProblem>,
+}
+
+/// A request to mute a problem.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct MuteProblem {
+    /// Whether it stays muted if it ends and begins again.
+    pub always: bool,
+}
+
+/// The format in which notifications are sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum NotificationFormat {
+    /// JSON that Slack, Discord and Home Assistant accept.
+    Webhook,
+    /// Plain text with ntfy's headers.
+    Ntfy,
+}
+
+/// A URL that may contain credentials.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub struct SecretUrl(pub String);
+
+impl fmt::Debug for SecretUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(hidden)")
+    }
+}
+
+/// A request to set the receiver of notifications.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewReceiver {
+    /// The format that it expects.
+    pub format: NotificationFormat,
+    /// Its address, which is stored encrypted and never returned.
+    pub url: SecretUrl,
+}
+
+/// A request to set the heartbeat address.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewHeartbeat {
+    /// The address, which is stored encrypted and never returned.
+    pub url: SecretUrl,
+}
+
+/// The status of notifications.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Notifications {
+    /// The receiver's format, or null if there is no receiver.
+    pub format: Option<NotificationFormat>,
+    /// Whether a heartbeat address is set.
+    pub heartbeat: bool,
+    /// The number of alerts and all-clears that are waiting to be sent.
+    pub pending: usize,
+    /// Why the last notification could not be sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub receiver_error: Option<crate::apps::sync::Reason>,
+    /// Why the last heartbeat could not be sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heartbeat_error: Option<crate::apps::sync::Reason>,
+}

@@ -1,0 +1,202 @@
+//! Problems that need an admin's attention, and the notifications about them.
+//!
+//! ```text
+//! state and reports ─► Survey ─► Tracker ─► ProblemAction::RecordProblems ─► events, and notices in the outbox
+//! ```
+//!
+//! `views::problems` makes the survey. The state holds only what has begun and what is still to be sent, so a new leader
+//! neither repeats an alert nor forgets an all-clear. [`outage`] covers the time without a leader.
+
+mod action;
+pub mod outage;
+mod pacing;
+#[cfg(test)]
+mod tests;
+mod tracker;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{
+    FunctionName, Message, MessageId, NodeId, Revision, Timestamp,
+    apps::sync::Reason,
+    problems::{NotificationFormat, ProblemDetails},
+    sensors::Severity,
+};
+use serde::{Deserialize, Serialize};
+
+pub use action::ProblemAction;
+pub use pacing::Pacing;
+pub use tracker::{Onset, Survey, Tracker};
+
+use crate::{
+    sealed::Sealed,
+    state::{State, message_ids::stored},
+};
+
+/// The maximum number of recorded problems, and of muted ones. Any others are still listed.
+pub const MAX_PROBLEMS: usize = 128;
+
+pub(crate) const BACKUP_FAILED: &str = "backup-failed";
+
+/// The maximum number of unsent notices. The oldest are dropped first.
+const MAX_NOTICES: usize = 2 * MAX_PROBLEMS;
+
+/// The size limit for each text of a problem, which may quote a program's output.
+const MAX_TEXT_BYTES: usize = 600;
+
+/// Something that needs attention.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Problem {
+    /// Identifies it. Unlike the id that users see, this does not change when a node is renamed.
+    pub key: String,
+    /// Its description.
+    pub details: ProblemDetails,
+    /// The affected node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<NodeId>,
+    /// The affected function.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub function: Option<FunctionName>,
+}
+
+impl Problem {
+    /// Creates a problem from its id, its page in the portal, and its title, meaning and fix.
+    pub fn new(id: &str, severity: Severity, link: &str, texts: [Message; 3]) -> Self {
+        let [(title, title_i18n), (text, text_i18n), (fix, fix_i18n)] = texts.map(bounded);
+        Self {
+            key: id.to_owned(),
+            details: ProblemDetails {
+                id: id.to_owned(),
+                kind: id.split_once(':').map_or(id, |(kind, _)| kind).to_owned(),
+                severity,
+                title,
+                title_i18n,
+                text,
+                text_i18n,
+                fix,
+                fix_i18n,
+                link: link.to_owned(),
+            },
+            node: None,
+            function: None,
+        }
+    }
+
+    fn title(&self) -> Message {
+        Message::from_parts(&self.details.title, self.details.title_i18n.clone())
+    }
+}
+
+fn bounded(text: Message) -> (String, Option<MessageId>) {
+    if text.len() <= MAX_TEXT_BYTES {
+        return stored(text);
+    }
+    (
+        format!("{}…", &text[..text.floor_char_boundary(MAX_TEXT_BYTES)]),
+        None,
+    )
+}
+
+/// A problem that has begun.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct OpenProblem {
+    pub(crate) problem: Problem,
+    pub(crate) since: Timestamp,
+    /// Whether its alert has been queued.
+    announced: bool,
+}
+
+/// A muted problem.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Mute {
+    /// The problem.
+    pub problem: Problem,
+    /// Whether it stays muted after it ends.
+    pub always: bool,
+}
+
+/// An alert or all-clear that is waiting to be sent.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Notice {
+    /// Its serial number.
+    pub number: u64,
+    /// When the problem began or ended.
+    pub at: Timestamp,
+    /// Whether this is an all-clear.
+    pub resolved: bool,
+    /// The problem.
+    pub problem: Problem,
+}
+
+/// The service that receives notifications.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Receiver {
+    /// The format that it expects.
+    pub format: NotificationFormat,
+    /// Its encrypted address.
+    pub url: Sealed,
+}
+
+/// The replicated data about problems and notifications.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Problems {
+    /// The receiver of notifications.
+    pub receiver: Option<Receiver>,
+    /// The encrypted heartbeat address.
+    pub heartbeat: Option<Sealed>,
+    /// The muted problems, by key.
+    pub muted: BTreeMap<String, Mute>,
+    /// The unsent notices, oldest first.
+    pub outbox: Vec<Notice>,
+    /// Why the latest backup failed, by the node with the USB stick.
+    pub(crate) backup_failures: BTreeMap<NodeId, Reason>,
+    /// When a stick last had a current backup, even if nothing had to be saved.
+    pub(crate) backup_verified: Option<Timestamp>,
+    pub(crate) open: BTreeMap<String, OpenProblem>,
+    last_notice: u64,
+    /// The revision at which the latest outage was recorded.
+    last_outage: Revision,
+}
+
+impl Problems {
+    pub(crate) fn is_unused(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Whether an admin has set anything that a release before 0.8 would lose.
+    pub fn is_configured(&self) -> bool {
+        self.receiver.is_some() || self.heartbeat.is_some() || !self.muted.is_empty()
+    }
+
+    /// Returns the notices for the next message. They are either all alerts or all all-clears, and never overtake an
+    /// earlier notice about the same problem.
+    pub fn next_message(&self) -> Vec<Notice> {
+        let resolved = self.outbox.first().is_some_and(|notice| notice.resolved);
+        let mut seen = BTreeSet::new();
+        let earliest = self
+            .outbox
+            .iter()
+            .filter(|notice| seen.insert(notice.problem.key.clone()));
+        earliest
+            .filter(|notice| notice.resolved == resolved)
+            .cloned()
+            .collect()
+    }
+
+    /// Returns the mutes that a backup includes. It omits those of nodes, because another bramble has other nodes.
+    pub(crate) fn lasting_mutes(&self) -> Option<Vec<Mute>> {
+        let lasting = self
+            .muted
+            .values()
+            .filter(|mute| mute.always && mute.problem.node.is_none());
+        Some(lasting.cloned().collect::<Vec<_>>()).filter(|mutes| !mutes.is_empty())
+    }
+}
+
+impl State {
+    /// The data about problems and notifications.
+    pub fn problems(&self) -> &Problems {
+        &self.problems
+    }
+}

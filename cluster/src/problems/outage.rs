@@ -1,0 +1,155 @@
+//! A loss of quorum as a problem. Nothing can be recorded while it lasts, so the surviving controllers agree among
+//! themselves which of them sends the alert. The next leader sends the all-clear.
+
+use std::time::Duration;
+
+use api::{
+    Message, NodeId, Revision, Timestamp, message, power::PowerAction, sensors::Severity,
+    versioned::Versioned,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Problem,
+    tracker::{CLEAR_AFTER, FORGET_AFTER},
+};
+use crate::{
+    nodes::{Node, standstill::Standstill},
+    state::State,
+    time::Moment,
+};
+
+/// How long a loss of quorum lasts before it is reported. By then, any leader elsewhere has marked this node as down.
+const REPORT_AFTER: Duration = Duration::from_secs(20);
+
+/// The corresponding times after a power cut, and during a planned restart.
+const AFTER_POWER_CUT: Duration = Duration::from_mins(2);
+const DURING_RESTART: Duration = Duration::from_mins(10);
+
+/// A loss of quorum, as one controller saw it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Outage {
+    /// The id of the bramble's key, in case the controller later joins another bramble.
+    bramble: String,
+    /// The last revision before it.
+    pub revision: Revision,
+    /// When it was noticed.
+    pub since: Timestamp,
+    /// Its description.
+    pub problem: Problem,
+    /// Whether any controller has sent its alert.
+    pub announced: bool,
+}
+
+impl Versioned for Outage {
+    const NAME: &'static str = "outage";
+    const VERSION: u32 = 1;
+}
+
+impl Outage {
+    /// Describes the outage that `witness` observes.
+    pub fn new(state: &State, witness: NodeId, standstill: &Standstill, since: Timestamp) -> Self {
+        Self {
+            bramble: state.keyring.id.clone(),
+            revision: state.revision(),
+            since,
+            problem: problem(state, witness, standstill),
+            announced: false,
+        }
+    }
+
+    /// Whether it has already been recorded, or belongs to another bramble.
+    pub fn is_obsolete(&self, state: &State) -> bool {
+        self.bramble != state.keyring.id || self.revision < state.problems.last_outage
+    }
+}
+
+/// Decides when an outage is over. A quorum that comes and goes must hold for longer each time.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Stability {
+    last_without_leader: Moment,
+    times_ended: usize,
+}
+
+impl Stability {
+    /// Records whether there is a leader, and returns whether there has been one for long enough.
+    pub fn observe(&mut self, has_leader: bool, now: Moment) -> bool {
+        if !has_leader {
+            self.last_without_leader = now;
+        }
+        let stable_for = now.since(self.last_without_leader);
+        if stable_for >= FORGET_AFTER {
+            self.times_ended = 0;
+        }
+        stable_for >= CLEAR_AFTER[self.times_ended.min(CLEAR_AFTER.len() - 1)]
+    }
+
+    /// Records that an outage has ended.
+    pub fn note_end(&mut self) {
+        self.times_ended += 1;
+    }
+}
+
+/// What a controller tells the others about an outage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct OutageStatus {
+    /// Whether it is in contact with a leader.
+    pub has_leader: bool,
+    /// Whether it is about to send the alert. It sets this before it asks the others, so two never send at once.
+    pub sending: bool,
+    /// Whether it knows that the alert was sent.
+    pub announced: bool,
+}
+
+impl Versioned for OutageStatus {
+    const NAME: &'static str = "outage status";
+    const VERSION: u32 = 1;
+}
+
+/// Returns how long a controller waits before it reports an outage. `had_leader` is whether it has known a leader since
+/// it started.
+pub fn delay(state: &State, had_leader: bool) -> Duration {
+    let mut controllers = state.nodes().iter().filter(|(_, node)| node.controller);
+    // A Pi keeps its order while it is shut down, which may be for weeks.
+    let is_restarting = |node: &Node| {
+        node.is_leaving()
+            || node
+                .power
+                .is_some_and(|order| order.action == PowerAction::Reboot)
+    };
+    if controllers.clone().all(|(_, node)| node.power.is_some())
+        || controllers.any(|(id, node)| is_restarting(node) || state.is_updating(*id))
+    {
+        DURING_RESTART
+    } else if had_leader {
+        REPORT_AFTER
+    } else {
+        AFTER_POWER_CUT
+    }
+}
+
+/// Describes a loss of quorum. It names the witness, which cannot tell whether the others are off or it is cut off.
+pub fn problem(state: &State, witness: NodeId, standstill: &Standstill) -> Problem {
+    let text = message!(
+        "problems.no-leader-text",
+        "{node} cannot reach a leader. Running functions keep working, but nothing can be changed, and schedules and queued calls wait.",
+        node = state.node_name(witness)
+    );
+    let missing = (!standstill.missed.is_empty()).then(|| {
+        message!(
+            "quorum.missing",
+            "Missing: {names}.",
+            names = standstill.missed.join(", ")
+        )
+    });
+    let texts = [
+        message!("problems.no-leader", "The bramble has lost its quorum"),
+        Message::join(" ", [text].into_iter().chain(missing)),
+        message!(
+            "problems.no-leader-fix",
+            "Check the Pis' power and network. If the missing Pis cannot be repaired, run `bramble recover`."
+        ),
+    ];
+    Problem::new("no-leader", Severity::Serious, "/ui/", texts)
+}

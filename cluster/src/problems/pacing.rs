@@ -1,0 +1,55 @@
+//! Decides when the next notification may be sent.
+
+use std::time::Duration;
+
+use api::sensors::Severity;
+
+use super::Notice;
+use crate::time::Moment;
+
+/// The pause after the first failure, which doubles up to [`MAX_RETRY`].
+const FIRST_RETRY: Duration = Duration::from_secs(5);
+const MAX_RETRY: Duration = Duration::from_mins(1);
+
+/// The longest pause that a receiver can request.
+const MAX_RETRY_AFTER: Duration = Duration::from_hours(1);
+
+/// After a burst of messages, warnings are collected and sent at this interval.
+const SUSTAINED_INTERVAL: Duration = Duration::from_mins(10);
+const BURST: u32 = 10;
+
+/// The retries and rate limit for one receiver.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Pacing {
+    retry_at: Moment,
+    backoff: Duration,
+    /// When a whole burst will be allowed again.
+    refilled_at: Moment,
+}
+
+impl Pacing {
+    /// Whether to send a message now. The rate limit does not hold back serious problems.
+    pub fn allows(&self, waiting: &[Notice], now: Moment) -> bool {
+        let is_urgent = waiting
+            .iter()
+            .any(|notice| notice.problem.details.severity == Severity::Serious);
+        now >= self.retry_at && (is_urgent || self.refilled_at.since(now) <= SUSTAINED_INTERVAL * (BURST - 1))
+    }
+
+    /// Records that a message was accepted.
+    pub fn succeeded(&mut self, now: Moment) {
+        self.backoff = Duration::ZERO;
+        let debt = self.refilled_at.since(now) + SUSTAINED_INTERVAL;
+        self.refilled_at = now.after(debt.min(SUSTAINED_INTERVAL * BURST));
+    }
+
+    /// Records a failure, and the pause that the receiver requested.
+    pub fn failed(&mut self, retry_after: Option<Duration>, now: Moment) {
+        self.backoff = (self.backoff * 2).clamp(FIRST_RETRY, MAX_RETRY);
+        self.retry_at = now.after(
+            retry_after
+                .unwrap_or_default()
+                .clamp(self.backoff, MAX_RETRY_AFTER),
+        );
+    }
+}

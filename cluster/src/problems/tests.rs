@@ -1,0 +1,213 @@
+use std::time::Duration;
+
+use proptest::prelude::*;
+
+use super::{outage::Outage, *};
+use crate::{
+    nodes::standstill::Standstill,
+    testing::{World, bramble, moment, name, pi},
+};
+
+fn problem(id: &str) -> Problem {
+    Problem {
+        function: id.strip_prefix("function:").map(name),
+        ..Problem::new(id, Severity::Warning, "/ui/", [id, "", ""].map(Into::into))
+    }
+}
+
+/// A leader, and the messages that it has sent: `+a,b` is an alert, and `-a` an all-clear.
+struct Leader {
+    world: World,
+    tracker: Tracker,
+    ms: u64,
+    is_online: bool,
+    sent: Vec<String>,
+}
+
+impl Leader {
+    fn new() -> Self {
+        let receiver = Some(Receiver {
+            format: NotificationFormat::Webhook,
+            url: Sealed::default(),
+        });
+        let world = bramble().nodes(3).does(ProblemAction::SetReceiver { receiver });
+        Self {
+            world,
+            tracker: Tracker::default(),
+            ms: 0,
+            is_online: true,
+            sent: Vec::new(),
+        }
+    }
+
+    fn sees(&mut self, ids: &str, seconds: u64) -> &mut Self {
+        let mut survey = Survey::default();
+        for id in ids.split_whitespace() {
+            survey.add(problem(id), Onset::After(Duration::from_secs(10)));
+        }
+        for _ in 0..seconds / 2 {
+            self.ms += 2000;
+            if let Some(action) = self
+                .tracker
+                .observe(self.world.state.problems(), &survey, moment(self.ms))
+            {
+                self.world.apply(action);
+            }
+            let notices = self.world.state.problems().next_message();
+            if let Some(first) = notices.first().filter(|_| self.is_online) {
+                let keys: Vec<_> = notices.iter().map(|notice| notice.problem.key.as_str()).collect();
+                self.sent.push(format!(
+                    "{}{}",
+                    if first.resolved { '-' } else { '+' },
+                    keys.join(",")
+                ));
+                let numbers = notices.iter().map(|notice| notice.number).collect();
+                self.world.apply(ProblemAction::ConfirmNotices { numbers });
+            }
+        }
+        self
+    }
+}
+
+#[test]
+fn brief_problems_are_ignored_and_simultaneous_ones_share_a_message() {
+    let mut leader = Leader::new();
+    leader.sees("a", 8).sees("", 200).sees("a", 8).sees("", 200);
+    assert!(leader.sent.is_empty());
+    leader.sees("a", 4).sees("a b", 60).sees("b", 4).sees("", 60);
+    assert_eq!(leader.sent, ["+a,b", "-a,b"]);
+}
+
+#[test]
+fn a_lasting_problem_causes_no_further_writes() {
+    let mut leader = Leader::new();
+    let revision = leader.sees("a", 20).world.state.revision();
+    assert_eq!(leader.sees("a", 7200).world.state.revision(), revision);
+}
+
+#[test]
+fn repeats_while_the_network_is_down_are_sent_once() {
+    let mut leader = Leader {
+        is_online: false,
+        ..Leader::new()
+    };
+    for _ in 0..5 {
+        leader.sees("a", 20).sees("", 2000);
+    }
+    leader.is_online = true;
+    assert_eq!(leader.sees("", 20).sent, ["+a", "-a"]);
+}
+
+#[test]
+fn a_mute_ends_with_its_problem_unless_it_is_permanent() {
+    let mut leader = Leader::new();
+    for (id, always) in [("a", false), ("b", true)] {
+        leader.world.apply(ProblemAction::MuteProblem {
+            mute: Box::new(Mute {
+                problem: problem(id),
+                always,
+            }),
+        });
+    }
+    assert_eq!(leader.sees("a b", 20).sees("", 20).sees("a b", 20).sent, ["+a"]);
+    leader
+        .world
+        .apply(ProblemAction::UnmuteProblem { key: "b".to_owned() });
+    assert_eq!(leader.sees("a b", 2).sent, ["+a", "+b"]);
+}
+
+#[test]
+fn failing_functions_cannot_crowd_out_other_problems_or_fill_the_state() {
+    let mut leader = Leader {
+        is_online: false,
+        ..Leader::new()
+    };
+    for round in 0..12 {
+        let ids: Vec<_> = (0..200)
+            .map(|number| format!("function:f{round}-{number}.noisy"))
+            .collect();
+        let ids = format!("{} function:z.quiet node", ids.join(" "));
+        let recorded = leader.sees(&ids, 24).world.state.problems();
+        assert!(recorded.open.contains_key("node") && recorded.open.contains_key("function:z.quiet"));
+        assert!(recorded.open.len() <= MAX_PROBLEMS && recorded.outbox.len() <= MAX_NOTICES);
+    }
+}
+
+#[test]
+fn an_outage_is_recorded_once_and_not_for_a_pi_that_was_merely_unplugged_from_the_network() {
+    let mut leader = Leader::new();
+    let standstill = Standstill::new(true, Vec::new(), Duration::ZERO);
+    let outage = Box::new(Outage::new(
+        &leader.world.state,
+        pi(1),
+        &standstill,
+        Timestamp::default(),
+    ));
+    leader.world = leader.world.down(3).up(3);
+    for (witness, messages) in [(3, 0), (1, 2), (2, 2)] {
+        leader.world.apply(ProblemAction::RecordOutage {
+            outage: outage.clone(),
+            witness: pi(witness),
+        });
+        assert_eq!(leader.sees("", 10).sent.len(), messages);
+    }
+}
+
+#[test]
+fn the_rate_limit_holds_back_only_warnings_and_retry_after_holds_back_everything() {
+    let mut waiting = [Notice {
+        number: 1,
+        at: Timestamp::default(),
+        resolved: false,
+        problem: problem("a"),
+    }];
+    let mut pacing = Pacing::default();
+    for _ in 0..10 {
+        assert!(pacing.allows(&waiting, moment(0)));
+        pacing.succeeded(moment(0));
+    }
+    assert!(!pacing.allows(&waiting, moment(599_000)) && pacing.allows(&waiting, moment(600_000)));
+    waiting[0].problem.details.severity = Severity::Serious;
+    assert!(pacing.allows(&waiting, moment(0)));
+    pacing.failed(Some(Duration::MAX), moment(0));
+    assert!(!pacing.allows(&waiting, moment(600_000)) && pacing.allows(&waiting, moment(3_600_000)));
+}
+
+#[test]
+fn a_flapping_quorum_must_hold_for_longer_each_time() {
+    let mut stability = outage::Stability::default();
+    for (start, is_over) in [(0, true), (100_000, false)] {
+        assert!(!stability.observe(false, moment(start)));
+        assert_eq!(stability.observe(true, moment(start + 30_000)), is_over);
+        stability.note_end();
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 48, rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_flapping_problem_is_reported_without_a_flood(present in 2..100_u64, absent in 2..110_u64) {
+        let mut leader = Leader::new();
+        for _ in 0..50 {
+            leader.sees("a", present).sees("", absent);
+        }
+        prop_assert!((1..=5).contains(&leader.sent.len()), "{:?}", leader.sent);
+    }
+
+    #[test]
+    fn alerts_and_all_clears_alternate_despite_elections_and_network_faults(
+        steps in prop::collection::vec((any::<[bool; 3]>(), 2..90_u64), 0..40),
+    ) {
+        let mut leader = Leader::new();
+        for ([is_present, is_online, is_new_leader], seconds) in steps {
+            if is_new_leader {
+                leader.tracker = Tracker::default();
+            }
+            leader.is_online = is_online;
+            leader.sees(if is_present { "a" } else { "" }, seconds);
+        }
+        leader.is_online = true;
+        prop_assert!(leader.sees("", 1900).sent.chunks(2).all(|pair| pair == ["+a", "-a"]));
+    }
+}

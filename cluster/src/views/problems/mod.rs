@@ -1,0 +1,132 @@
+//! Finds the bramble's problems from the state and the nodes' reports, and lists them.
+
+mod nodes;
+#[cfg(test)]
+mod tests;
+mod upkeep;
+mod workloads;
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use api::{
+    Message, NodeVitals, Timestamp,
+    problems::{ListedProblem, ProblemList},
+};
+
+pub(super) use nodes::node_warnings;
+
+use crate::{
+    access::permissions::{Permission, allows},
+    leader::memory::{JUST_ON_S, LeaderMemory},
+    problems::{Onset, Problem, Survey, Tracker},
+    state::State,
+    time::{CLOCK_IS_SET_FROM, Moment},
+};
+
+/// Everything from which problems are found.
+#[derive(Clone, Copy, Debug)]
+pub struct Evidence<'a> {
+    /// The replicated state.
+    pub state: &'a State,
+    /// The leader's memory, or an empty one on another controller.
+    pub memory: &'a LeaderMemory,
+    /// The monotonic time.
+    pub now: Moment,
+    /// The wall-clock time, which may be wrong.
+    pub wall: Timestamp,
+    /// When the uploaded HTTPS certificate expires.
+    pub certificate_expires: Option<Timestamp>,
+    /// Why the last notification could not be sent.
+    pub receiver_error: Option<&'a Message>,
+    /// Why the last heartbeat could not be sent.
+    pub heartbeat_error: Option<&'a Message>,
+}
+
+impl Evidence<'_> {
+    /// Runs all checks.
+    pub fn survey(&self) -> Survey {
+        let mut survey = Survey::default();
+        nodes::check(self, &mut survey);
+        workloads::check(self, &mut survey);
+        upkeep::check(self, &mut survey);
+        survey
+    }
+
+    fn leader_vitals(&self) -> Option<&NodeVitals> {
+        self.memory.reports.vitals(self.state.leader()?)
+    }
+
+    /// Whether the leader was elected just after it booted, which suggests that all Pis were switched on together.
+    fn follows_power_on(&self) -> bool {
+        let term_s = self.now.since(self.memory.reports.began).as_secs();
+        self.leader_vitals()
+            .is_some_and(|vitals| (1..term_s + JUST_ON_S).contains(&vitals.uptime_s))
+    }
+
+    /// Whether the clock is known to be set. Otherwise it may be behind, so it cannot prove that a problem has ended.
+    fn is_clock_set(&self) -> bool {
+        self.wall >= CLOCK_IS_SET_FROM
+            && self
+                .leader_vitals()
+                .is_some_and(|vitals| vitals.sensors.clock_set != Some(false))
+    }
+}
+
+/// Returns the problems that were found, and the recorded ones that cannot be checked at the moment.
+pub fn current(state: &State, survey: Survey, tracker: &Tracker) -> Vec<Problem> {
+    let Survey { found, mut unknown } = survey;
+    let mut problems = Vec::new();
+    for (key, (problem, onset)) in found {
+        if matches!(onset, Onset::ExpectedFor(_)) && !tracker.is_due(&key) {
+            unknown.insert(key);
+        } else {
+            unknown.remove(&key);
+            problems.push(problem);
+        }
+    }
+    let recorded = unknown.iter().filter_map(|key| state.problems.open.get(key));
+    problems.extend(recorded.map(|open| open.problem.clone()));
+    problems
+}
+
+/// Lists the `current` and the muted problems for `user`. Only admins see those about apps and settings.
+pub fn list(state: &State, current: &[Problem], user: &str) -> ProblemList {
+    let recorded = state.problems();
+    let is_admin = allows(state, user, Permission::ChangeNodes, None).is_ok();
+    let muted = recorded.muted.iter().filter(|(_, mute)| mute.always);
+    let mut all: BTreeMap<_, _> = muted.map(|(key, mute)| (key, (&mute.problem, false))).collect();
+    all.extend(current.iter().map(|problem| (&problem.key, (problem, true))));
+    let mut all: Vec<_> = all.into_values().collect();
+    all.sort_by_key(|&(problem, _)| {
+        (
+            Reverse(problem.details.severity),
+            problem.node.is_none(),
+            &problem.details.id,
+        )
+    });
+    let mut list = ProblemList::default();
+    for (problem, active) in all {
+        let is_public = problem.node.is_some()
+            || problem.function.is_some()
+            || ["no-leader", nodes::NO_SPARE].contains(&problem.key.as_str());
+        if !is_admin && !is_public {
+            continue;
+        }
+        let mute = recorded.muted.get(&problem.key);
+        let section = if mute.is_some() {
+            &mut list.muted
+        } else {
+            &mut list.problems
+        };
+        section.push(ListedProblem {
+            details: problem.details.clone(),
+            since: recorded
+                .open
+                .get(&problem.key)
+                .map(|open| open.since.to_rfc3339()),
+            active,
+            always_muted: mute.is_some_and(|mute| mute.always),
+        });
+    }
+    list
+}

@@ -1,0 +1,224 @@
+use std::time::Duration;
+
+use api::{
+    power::PowerAction,
+    sensors::{Severity, Warning},
+    sync::SyncRequest,
+};
+
+use super::*;
+use crate::{
+    Command, NodeAction, ProblemAction, SettingsAction,
+    roles::Role,
+    sealed::Sealed,
+    settings::sticks::{SavedBackup, StickBackups},
+    testing::{World, bramble, counters, moment, pi, report},
+};
+
+fn day(number: u64) -> Timestamp {
+    CLOCK_IS_SET_FROM.after(Duration::from_hours(24 * number))
+}
+
+/// A bramble that Pi 1 leads.
+struct Watched {
+    world: World,
+    memory: LeaderMemory,
+    tracker: Tracker,
+    ms: u64,
+    wall: Timestamp,
+    certificate_expires: Option<Timestamp>,
+}
+
+impl Watched {
+    fn new(mut world: World) -> Self {
+        world.state.leader = Some(pi(1));
+        let memory = LeaderMemory::new(&world.state, moment(0));
+        Self {
+            world,
+            memory,
+            tracker: Tracker::default(),
+            ms: 0,
+            wall: day(0),
+            certificate_expires: None,
+        }
+    }
+
+    fn hears(&mut self, node: u128, change: impl FnOnce(&mut SyncRequest)) -> &mut Self {
+        let mut request = report(&self.world.state, node);
+        request.vitals.uptime_s = 1_000_000;
+        change(&mut request);
+        self.memory
+            .record_report(&self.world.state, pi(node), &request, moment(self.ms));
+        self
+    }
+
+    fn survey(&self) -> Survey {
+        let evidence = Evidence {
+            state: &self.world.state,
+            memory: &self.memory,
+            now: moment(self.ms),
+            wall: self.wall,
+            certificate_expires: self.certificate_expires,
+            receiver_error: None,
+            heartbeat_error: None,
+        };
+        evidence.survey()
+    }
+
+    /// Lets time pass, and returns the kinds of the recorded problems.
+    fn after(&mut self, seconds: u64) -> String {
+        for _ in 0..seconds / 2 {
+            self.ms += 2000;
+            self.memory.failures.judge(&self.world.state, moment(self.ms));
+            let survey = self.survey();
+            if let Some(action) = self
+                .tracker
+                .observe(self.world.state.problems(), &survey, moment(self.ms))
+            {
+                self.world.apply(action);
+            }
+        }
+        let open = self.world.state.problems.open.values();
+        open.map(|open| open.problem.details.kind.as_str())
+            .collect::<Vec<_>>()
+            .join(" ")
+    }
+}
+
+#[test]
+fn a_hardware_problem_lasts_until_its_node_reports_otherwise() {
+    let mut watched = Watched::new(bramble().nodes(2));
+    for code in ["hot", "too-hot"] {
+        let warnings = [(code, Severity::Warning), ("card-slow", Severity::Notice)];
+        let warnings = warnings.map(|(code, severity)| Warning::new(code, severity, "".into(), "".into()));
+        assert_eq!(
+            watched
+                .hears(2, |report| report.vitals.problems = warnings.into())
+                .after(70),
+            "heat"
+        );
+    }
+    let mut successor = Watched::new(watched.world);
+    assert_eq!(successor.after(600), "heat");
+    assert_eq!(successor.hears(2, |_| ()).after(20), "");
+}
+
+#[test]
+fn a_planned_absence_is_a_problem_only_if_the_pi_fails_to_return() {
+    for (order, leaders_uptime_s, quiet_s, expected) in [
+        (None, 9000, 8, "node-lost"),
+        (None, 40, 80, "node-lost"),
+        (Some(PowerAction::Reboot), 9000, 590, "node-lost"),
+        (Some(PowerAction::Shutdown), 40, 590, "node-lost"),
+        (Some(PowerAction::Shutdown), 9000, 3600, ""),
+    ] {
+        let mut world = bramble().nodes(3);
+        if let Some(action) = order {
+            world = world.does(NodeAction::Power {
+                action,
+                nodes: [(pi(3), 1)].into(),
+            });
+        }
+        let mut watched = Watched::new(world.down(3));
+        watched.hears(1, |report| report.vitals.uptime_s = leaders_uptime_s);
+        assert_eq!(
+            [watched.after(quiet_s), watched.after(20)],
+            ["", expected],
+            "{order:?}"
+        );
+    }
+}
+
+#[test]
+fn a_failing_schedule_lasts_until_a_call_succeeds() {
+    let world = bramble()
+        .nodes(1)
+        .deployed(r#"env,"annotations": {"schedule": "@every 1h"}"#)
+        .settled();
+    let mut watched = Watched::new(world);
+    let mut failed = counters("env", 1, 0);
+    failed.finished = [(500, 1)].into();
+    watched
+        .hears(1, |_| ())
+        .hears(1, |report| report.counters = vec![failed]);
+    assert_eq!(watched.after(60), "schedule-failing");
+
+    let mut successor = Watched::new(watched.world);
+    assert_eq!(successor.hears(1, |_| ()).after(600), "schedule-failing");
+    assert_eq!(
+        successor
+            .hears(1, |report| report.counters = vec![counters("env", 1, 0)])
+            .after(20),
+        ""
+    );
+}
+
+#[test]
+fn an_old_backup_is_overdue_unless_a_stick_is_plugged_in() {
+    let last = Some(SavedBackup {
+        at: day(0),
+        node: String::new(),
+        missing_apps: Vec::new(),
+    });
+    let sticks = Some(StickBackups {
+        salt: String::new(),
+        key: Sealed::default(),
+        last,
+    });
+    let mut watched = Watched::new(
+        bramble()
+            .nodes(1)
+            .does(SettingsAction::SetStickBackups { sticks }),
+    );
+    assert_eq!(watched.hears(1, |_| ()).after(4300), "");
+    watched.wall = day(9);
+    assert_eq!(watched.after(4300), "backup-overdue");
+    watched.memory.sticks_seen.insert(pi(1), moment(watched.ms));
+    assert_eq!(watched.after(20), "");
+
+    for (node, failure) in [(pi(1), Some(Message::from("It is full.").into())), (pi(2), None)] {
+        watched.world.state.apply(Command::by_bramble(
+            day(9),
+            ProblemAction::RecordBackupResult { node, failure },
+        ));
+        assert_eq!(watched.after(20), "backup-failed");
+    }
+    // The full stick is removed, and the other one was up to date.
+    watched.ms += 26 * 3_600_000;
+    assert_eq!(watched.after(4300), "");
+    assert!(watched.world.state.problems.backup_failures.is_empty());
+}
+
+#[test]
+fn an_unset_clock_does_not_clear_an_expiring_certificate() {
+    let mut watched = Watched::new(bramble().nodes(1));
+    watched.hears(1, |_| ());
+    for (wall, expires, expected) in [
+        (day(59), 90, ""),
+        (day(61), 90, "certificate-expiring"),
+        (Timestamp::default(), 90, "certificate-expiring"),
+        (Timestamp::default(), 180, ""),
+    ] {
+        (watched.wall, watched.certificate_expires) = (wall, Some(day(expires)));
+        assert_eq!(watched.after(20), expected);
+    }
+}
+
+#[test]
+fn only_admins_see_problems_with_settings() {
+    let world = bramble()
+        .nodes(2)
+        .down(2)
+        .user("ada", Role::Admin, None)
+        .user("vic", Role::Viewer, None);
+    let watched = Watched {
+        certificate_expires: Some(day(1)),
+        ..Watched::new(world)
+    };
+    let state = &watched.world.state;
+    let current = current(state, watched.survey(), &watched.tracker);
+    assert_eq!(
+        ["ada", "vic"].map(|user| list(state, &current, user).problems.len()),
+        [2, 1]
+    );
+}

@@ -1,0 +1,214 @@
+//! Finds problems with backups, the HTTPS certificate and the notifications themselves.
+
+use std::time::Duration;
+
+use api::{NodeId, Timestamp, ToMessage, message, sensors::Severity};
+
+use super::Evidence;
+use crate::{
+    problems::{BACKUP_FAILED, Onset, Problem, Survey},
+    state::command::Actor,
+};
+
+const PROMPTLY: Onset = Onset::After(Duration::from_secs(10));
+
+/// The age at which a backup is overdue. It leaves a day's slack for plugging in a stick once a week.
+const BACKUP_AGE: Duration = Duration::from_hours(8 * 24);
+
+/// A node with a USB stick asks for a backup every hour, and soon after it boots.
+const STICK_INTERVAL: Duration = Duration::from_mins(70);
+const FIRST_REQUEST: Duration = Duration::from_mins(10);
+
+/// After a failure, it asks only once a day.
+const FAILED_STICK_INTERVAL: Duration = Duration::from_hours(25);
+
+const CERTIFICATE_NOTICE: Duration = Duration::from_hours(30 * 24);
+
+const BACKUP_PAGE: &str = "/ui/settings#backup";
+const OVERDUE: &str = "backup-overdue";
+
+pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
+    check_backups(evidence, survey);
+    check_certificate(evidence, survey);
+    for (id, title, error) in [
+        (
+            "notifications-failing",
+            message!("problems.receiver-failing", "Notifications cannot be sent"),
+            evidence.receiver_error,
+        ),
+        (
+            "heartbeat-failing",
+            message!("problems.heartbeat-failing", "The heartbeat cannot be sent"),
+            evidence.heartbeat_error,
+        ),
+    ] {
+        if let Some(error) = error {
+            let fix = message!(
+                "problems.sending-fix",
+                "Check the network and the address. The bramble keeps trying."
+            );
+            let texts = [title, error.clone().sentence(), fix];
+            survey.add(
+                Problem::new(id, Severity::Warning, "/ui/settings#notifications", texts),
+                Onset::ListOnly,
+            );
+        }
+    }
+}
+
+fn date(time: Timestamp) -> String {
+    time.to_rfc3339()
+        .chars()
+        .take_while(|letter| *letter != 'T')
+        .collect()
+}
+
+/// Whether a stick that failed may still be plugged into `node`.
+fn may_have_stick(evidence: &Evidence<'_>, node: NodeId) -> bool {
+    let seen = evidence.memory.sticks_seen.get(&node).copied();
+    let limit = if seen.is_none() && evidence.follows_power_on() {
+        FIRST_REQUEST
+    } else {
+        FAILED_STICK_INTERVAL
+    };
+    evidence.now.since(seen.unwrap_or(evidence.memory.reports.began)) < limit
+}
+
+fn check_backups(evidence: &Evidence<'_>, survey: &mut Survey) {
+    let state = evidence.state;
+    let Some(sticks) = state.sticks() else { return };
+    let incomplete = sticks
+        .last
+        .as_ref()
+        .filter(|last| !last.missing_apps.is_empty())
+        .map(|last| {
+            message!(
+                "problems.backup-incomplete",
+                "The latest backup lacks these apps: {apps}.",
+                apps = last.missing_apps.join(", ")
+            )
+        });
+    let mut failures = state.problems.backup_failures.iter();
+    let failure = failures.find(|(node, _)| may_have_stick(evidence, **node));
+    if let Some(text) = failure.map(|(_, reason)| reason.message()).or(incomplete) {
+        let texts = [
+            message!("problems.backup-failed", "The USB backup failed"),
+            text,
+            message!(
+                "problems.backup-failed-fix",
+                "Fix the cause, then unplug the stick and plug it in again to retry."
+            ),
+        ];
+        survey.add(
+            Problem::new(BACKUP_FAILED, Severity::Warning, BACKUP_PAGE, texts),
+            PROMPTLY,
+        );
+        survey.unknown.insert(OVERDUE.to_owned());
+        return;
+    }
+    // An unchanged bramble saves nothing new, so an old backup is fine while a stick is plugged in.
+    if evidence
+        .memory
+        .sticks_seen
+        .values()
+        .any(|&seen| evidence.now.since(seen) < STICK_INTERVAL)
+    {
+        return;
+    }
+    let saved = sticks.last.as_ref().map(|last| last.at);
+    let (text, onset) = match saved.max(state.problems.backup_verified) {
+        None => (
+            message!(
+                "problems.backup-none",
+                "USB backups are turned on, but none has been saved yet."
+            ),
+            Onset::ExpectedFor(STICK_INTERVAL),
+        ),
+        Some(last) if evidence.wall.since(last) >= BACKUP_AGE => {
+            let delay = if evidence.follows_power_on() {
+                FIRST_REQUEST
+            } else {
+                STICK_INTERVAL
+            };
+            let has_changed = state.apps().iter().next().is_some()
+                || state
+                    .activity()
+                    .any(|event| event.actor != Actor::Bramble && event.time > last);
+            (
+                message!(
+                    "problems.backup-old",
+                    "The USB backup was last brought up to date on {date}.",
+                    date = date(last)
+                ),
+                if has_changed {
+                    Onset::After(delay)
+                } else {
+                    Onset::ExpectedFor(delay)
+                },
+            )
+        }
+        Some(_) => {
+            if !evidence.is_clock_set() {
+                survey.unknown.insert(OVERDUE.to_owned());
+            }
+            return;
+        }
+    };
+    let texts = [
+        message!("problems.backup-overdue", "A backup is overdue"),
+        text,
+        message!(
+            "problems.backup-overdue-fix",
+            "Plug a USB stick into any Pi, or turn USB backups off."
+        ),
+    ];
+    survey.add(
+        Problem::new(OVERDUE, Severity::Warning, BACKUP_PAGE, texts),
+        onset,
+    );
+}
+
+fn check_certificate(evidence: &Evidence<'_>, survey: &mut Survey) {
+    let Some(expires) = evidence.certificate_expires else {
+        return;
+    };
+    let date = date(expires);
+    let id = format!("certificate-expiring:{date}");
+    if expires.since(evidence.wall) > CERTIFICATE_NOTICE {
+        if !evidence.is_clock_set() {
+            survey.unknown.insert(id);
+        }
+        return;
+    }
+    let (severity, title) = if expires > evidence.wall {
+        (
+            Severity::Warning,
+            message!(
+                "problems.certificate-expiring",
+                "The HTTPS certificate expires on {date}",
+                date
+            ),
+        )
+    } else {
+        (
+            Severity::Serious,
+            message!(
+                "problems.certificate-expired",
+                "The HTTPS certificate expired on {date}",
+                date
+            ),
+        )
+    };
+    let texts = [
+        title,
+        message!(
+            "problems.certificate-text",
+            "Browsers and other clients refuse an expired certificate."
+        ),
+        message!(
+            "problems.certificate-fix",
+            "Upload a renewed certificate under Settings, or remove this one."
+        ),
+    ];
+    survey.add(Problem::new(&id, severity, "/ui/settings#https", texts), PROMPTLY);
+}

@@ -1,0 +1,179 @@
+//! Finds apps that have stopped and schedules that fail.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use api::{
+    FunctionName, Message, ToMessage, message,
+    sensors::Severity,
+    v1::{AppPhase, FunctionPhase},
+};
+
+use super::Evidence;
+use crate::{
+    access::visibility::is_private_function,
+    apps,
+    functions::Function,
+    nodes::NodePhase,
+    problems::{Onset, Problem, Survey},
+    views::summary,
+};
+
+/// The time that restarts and retries get to fix a failure.
+const RECOVERY_TIME: Duration = Duration::from_secs(45);
+
+/// The time that an app may take to start, which includes pulling its images.
+const START_TIME: Duration = Duration::from_mins(30);
+
+/// The time that the leader may take to reach a time server.
+const CLOCK_TIME: Duration = Duration::from_mins(5);
+
+pub(super) fn check(evidence: &Evidence<'_>, survey: &mut Survey) {
+    check_apps(evidence, survey);
+    check_schedules(evidence, survey);
+}
+
+fn check_apps(&Evidence { state, memory, .. }: &Evidence<'_>, survey: &mut Survey) {
+    for (name, app) in state.apps().iter().filter(|(_, app)| !app.stopped) {
+        let id = format!("app-stopped:{name}");
+        let (phase, text) = apps::view::phase(memory.nodes(state), name, app);
+        let onset = match phase {
+            AppPhase::Running => continue,
+            AppPhase::Offline if state.node(app.home.node).is_some() => Onset::ListOnly,
+            AppPhase::Offline | AppPhase::Failing | AppPhase::Stopped => Onset::After(RECOVERY_TIME),
+            AppPhase::Starting | AppPhase::Stopping | AppPhase::Moving | AppPhase::Restoring => {
+                Onset::ExpectedFor(START_TIME)
+            }
+        };
+        let fix = if phase == AppPhase::Offline {
+            message!(
+                "problems.app-offline-fix",
+                "Bring its Pi back, or recover the app from a standby copy or a backup."
+            )
+        } else {
+            message!(
+                "problems.app-stopped-fix",
+                "Find the cause with `bramble app logs {name}`. If you no longer need the app, stop or remove it.",
+                name
+            )
+        };
+        let texts = [
+            message!("problems.app-stopped", "The app {name} is not running", name),
+            text,
+            fix,
+        ];
+        survey.add(
+            Problem::new(&id, Severity::Serious, &format!("/ui/apps/{name}"), texts),
+            onset,
+        );
+    }
+}
+
+fn check_schedules(evidence: &Evidence<'_>, survey: &mut Survey) {
+    let Evidence { state, memory, .. } = *evidence;
+    // Pupils' mistakes are part of a lesson, and may be private.
+    let scheduled = state.functions().iter().filter(|(name, function)| {
+        function.spec.written_schedule().is_some()
+            && state.pupil(name.namespace()).is_none()
+            && !is_private_function(state, name)
+            && state.suspension(name).is_none()
+    });
+    let mut dead_letters = None;
+    let mut needs_clock = false;
+    for (name, function) in scheduled {
+        needs_clock |= function
+            .spec
+            .schedule()
+            .is_some_and(|schedule| schedule.needs_clock());
+        let id = format!("schedule-failing:{name}");
+        let dead_letter = dead_letters
+            .get_or_insert_with(|| failed_last_runs(evidence))
+            .remove(name);
+        let Some(text) = failure(evidence, name, function).or(dead_letter) else {
+            // Failures are forgotten at a power cut or a deployment, so only a success ends the problem.
+            if !memory.failures.last_call_succeeded(name, function) {
+                survey.unknown.insert(id);
+            }
+            continue;
+        };
+        let texts = [
+            message!(
+                "problems.schedule-failing",
+                "The scheduled function {name} is failing",
+                name
+            ),
+            text,
+            message!(
+                "problems.schedule-failing-fix",
+                "Find the cause with `bramble why {name}` and `bramble logs {name}`. The next successful run clears this problem.",
+                name
+            ),
+        ];
+        let link = format!("/ui/functions/{}/{}", name.namespace(), name.name());
+        let problem = Problem {
+            function: Some(name.clone()),
+            ..Problem::new(&id, Severity::Warning, &link, texts)
+        };
+        let awaits_lost_node = state.wanted(function) > 0
+            && state.nodes().values().any(|node| node.phase == NodePhase::Down)
+            && state.replicas_of(name).all(|(_, replica)| {
+                state
+                    .node(replica.node)
+                    .is_none_or(|node| node.phase == NodePhase::Down)
+            });
+        survey.add(
+            problem,
+            if awaits_lost_node {
+                Onset::ListOnly
+            } else {
+                Onset::After(RECOVERY_TIME)
+            },
+        );
+    }
+    if needs_clock && !evidence.is_clock_set() {
+        let texts = [
+            message!("problems.clock", "The clock is not set"),
+            message!(
+                "problems.clock-text",
+                "Schedules may run at the wrong time, or not at all."
+            ),
+            message!(
+                "problems.clock-fix",
+                "Set the clocks under Settings or with `bramble clock --set`."
+            ),
+        ];
+        let problem = Problem::new("clock-not-set", Severity::Warning, "/ui/settings#general", texts);
+        survey.add(problem, Onset::ExpectedFor(CLOCK_TIME));
+    }
+}
+
+/// Returns the reason why a scheduled function cannot run, or why its calls fail.
+fn failure(
+    &Evidence { state, memory, .. }: &Evidence<'_>,
+    name: &FunctionName,
+    function: &Function,
+) -> Option<Message> {
+    if let Err(error) = function.spec.check_schedule() {
+        return Some(error.message().sentence());
+    }
+    let replicas: Vec<_> = state.replicas_of(name).map(|(_, replica)| replica).collect();
+    if !replicas.iter().any(|replica| state.is_serving(replica))
+        && matches!(
+            summary::phase(state, memory, name, function, &replicas, 0),
+            FunctionPhase::Failing | FunctionPhase::Waiting
+        )
+    {
+        return Some(summary::sentence(state, memory, name));
+    }
+    memory.failures.failing(name, function)
+}
+
+/// Returns the reason for each dead letter that was queued at or after its function's latest run.
+fn failed_last_runs<'a>(evidence: &Evidence<'a>) -> BTreeMap<&'a FunctionName, Message> {
+    let queue = evidence.state.queue();
+    let failed = queue.calls().filter(|(_, call, batch)| {
+        call.failed.is_some() && queue.fired(&call.function).is_some_and(|fired| batch.at >= fired)
+    });
+    failed
+        .filter_map(|(_, call, _)| Some((&call.function, call.failure()?.sentence())))
+        .collect()
+}

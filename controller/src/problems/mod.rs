@@ -1,0 +1,174 @@
+//! Watches for problems, and notifies the admin (docs/operating/problems.md).
+//!
+//! - [`mod@http`]: the list, muting and the settings
+//! - [`delivery`]: the leader's loops that send the outbox and the heartbeat
+//! - [`outage`]: the alert that a surviving controller sends when there is no leader
+//! - [`payload`], [`send`]: the requests
+
+mod delivery;
+mod http;
+mod outage;
+mod payload;
+mod send;
+
+use std::{
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use api::{Message, NodeId, Timestamp};
+use cluster::{
+    LeaderMemory, ProblemAction, State,
+    problems::{Onset, Problem, Survey, Tracker, outage::OutageStatus},
+    state::versions::{Release, nodes_before},
+    views::problems::{Evidence, current},
+};
+use tokio_util::sync::CancellationToken;
+use transport::{Client, https::describe};
+
+pub(crate) use send::URL_PURPOSE;
+
+use crate::{
+    http::{NodeRoute, Route, bind},
+    leader::{Bramble, LeaderTask, Vault, run_while_leading},
+};
+
+/// The handles for problems and notifications. Clones share everything.
+#[derive(Clone, Debug)]
+pub(crate) struct Problems {
+    bramble: Bramble,
+    vault: Vault,
+    bulk: Client,
+    /// The file that holds an outage until a leader has recorded it.
+    outage_file: PathBuf,
+    local: Arc<Mutex<Local>>,
+}
+
+/// The data that is not replicated.
+#[derive(Debug, Default)]
+struct Local {
+    tracker: Tracker,
+    receiver_error: Option<Message>,
+    heartbeat_error: Option<Message>,
+    outage: OutageStatus,
+}
+
+impl Problems {
+    pub(crate) fn new(bramble: &Bramble, vault: &Vault, bulk: &Client, log_dir: &Path) -> Self {
+        Self {
+            bramble: bramble.clone(),
+            vault: vault.clone(),
+            bulk: bulk.clone(),
+            // Recovery replaces the log's folder.
+            outage_file: log_dir.with_extension("outage"),
+            local: Arc::default(),
+        }
+    }
+
+    /// Returns the feature's management API routes.
+    pub(crate) fn routes(&self) -> Vec<Route> {
+        bind(self, [http::routes()])
+    }
+
+    /// Returns the feature's routes on the node-to-node port.
+    pub(crate) fn node_routes(&self) -> Vec<NodeRoute> {
+        vec![NodeRoute::exact(outage::PATH, self, outage::serve)]
+    }
+
+    /// Runs the feature's loops until `stop` is cancelled.
+    pub(crate) async fn run(&self, stop: &CancellationToken) {
+        tokio::join!(
+            Box::pin(stop.run_until_cancelled(run_while_leading(&self.bramble, stop, Watch(self)))),
+            Box::pin(delivery::run(self, stop)),
+            Box::pin(outage::run(self, stop)),
+        );
+    }
+
+    fn local(&self) -> MutexGuard<'_, Local> {
+        self.local.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn survey(&self, state: &State, memory: &LeaderMemory) -> Survey {
+        let certificate = state
+            .https()
+            .given
+            .as_ref()
+            .and_then(|given| describe(&given.chain));
+        let local = self.local();
+        let evidence = Evidence {
+            state,
+            memory,
+            now: self.bramble.clock.now(),
+            wall: self.bramble.clock.wall(),
+            certificate_expires: certificate.and_then(|given| Timestamp::from_rfc3339(&given.expires)),
+            receiver_error: local.receiver_error.as_ref(),
+            heartbeat_error: local.heartbeat_error.as_ref(),
+        };
+        evidence.survey()
+    }
+
+    /// Returns the current problems. This also works without a leader.
+    fn current(&self) -> Vec<Problem> {
+        let bramble = &self.bramble;
+        let state = bramble.seen_state();
+        let mut survey = if bramble.is_followed() {
+            self.survey(&state, &bramble.memory())
+        } else {
+            self.survey(&state, &LeaderMemory::new(&state, bramble.clock.now()))
+        };
+        if let Some(noticed) = bramble.standstill.noticed() {
+            let problem = cluster::problems::outage::problem(&state, bramble.id, &noticed.standstill);
+            survey.add(problem, Onset::ListOnly);
+        }
+        current(&state, survey, &self.local().tracker)
+    }
+}
+
+/// Whether problems may be written to the log. Until an admin uses the feature, that waits for every node to be
+/// updated, because any of them may have to replace a lost controller.
+fn may_record(bramble: &Bramble) -> bool {
+    let state = bramble.state();
+    state.problems().is_configured()
+        || (nodes_before(&state, Release::V0_8).is_empty() && bramble.all_controllers_have(Release::V0_8))
+}
+
+/// Records why a backup to a USB stick failed, or that it succeeded.
+pub(crate) async fn record_backup_result(bramble: &Bramble, node: NodeId, failure: Option<Message>) {
+    let failure = failure.map(Into::into);
+    if may_record(bramble) {
+        bramble
+            .propose_and_log(ProblemAction::RecordBackupResult { node, failure }.into())
+            .await;
+    }
+}
+
+/// Records the problems that begin and end.
+struct Watch<'a>(&'a Problems);
+
+impl LeaderTask for Watch<'_> {
+    const INTERVAL: Duration = Duration::from_secs(2);
+
+    async fn pass(&mut self) -> Option<Duration> {
+        let (problems, bramble) = (self.0, &self.0.bramble);
+        let action = {
+            let (state, mut memory) = (bramble.state(), bramble.memory());
+            let survey = problems.survey(&state, &memory);
+            let tracker = &mut problems.local().tracker;
+            let action = tracker.observe(state.problems(), &survey, bramble.clock.now());
+            let mut listed = current(&state, survey, tracker);
+            listed.retain(|problem| !state.problems().muted.contains_key(&problem.key));
+            memory.problems = listed.iter().map(|problem| problem.details.severity).collect();
+            action
+        };
+        if let Some(action) = action.filter(|_| may_record(bramble)) {
+            bramble.propose_and_log(action.into()).await;
+        }
+        None
+    }
+
+    fn reset(&mut self) {
+        self.0.local().tracker = Tracker::default();
+        self.0.bramble.memory().problems.clear();
+    }
+}
