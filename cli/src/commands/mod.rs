@@ -40,10 +40,12 @@ mod manage;
 mod namespace;
 mod new;
 mod nodes;
+mod notifications;
 mod out;
 mod package;
 mod passwords;
 mod power;
+mod problems;
 mod protect;
 mod recover;
 mod run;
@@ -94,6 +96,10 @@ pub(crate) enum Command {
     User(users::UserCommand),
     /// List, admit, remove and manage nodes
     Nodes(list::NodesArgs),
+    /// List the problems that need attention, or mute one
+    Problems(problems::ProblemsArgs),
+    /// Set up and test notifications about problems
+    Notifications(notifications::NotificationsArgs),
     /// Shut down nodes after moving their work to other nodes
     #[command(after_help = "Examples:
   bramble shutdown pi-4b-7f2a
@@ -220,6 +226,8 @@ async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result
         Command::Token(command) => tokens::run(command, out).await,
         Command::User(command) => users::run(command, out).await,
         Command::Nodes(args) => list::nodes(args, out).await,
+        Command::Problems(args) => problems::run(args, out).await,
+        Command::Notifications(args) => notifications::run(args, out).await,
         Command::Shutdown(args) => power::power(args, PowerAction::Shutdown, out).await,
         Command::Reboot(args) => power::power(args, PowerAction::Reboot, out).await,
         Command::Recover(args) => recover::recover(args, out).await,
