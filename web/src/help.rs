@@ -66,6 +66,7 @@ pub(crate) fn guide_for(module: &str) -> &'static str {
         "app_files" => "/ui/help/apps/files",
         "images" => "/ui/help/functions/images",
         "secrets" => "/ui/help/getting-started/portal#store-a-secret",
+        "problems" => "/ui/help/operating/problems",
         "activity" => "/ui/help/operating/troubleshooting",
         "lessons" | "plan" => "/ui/help/teaching/lessons",
         "report" => "/ui/help/teaching/lessons#print-and-download-work",

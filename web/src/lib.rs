@@ -55,6 +55,7 @@ pub fn router(controller: Controller) -> Router {
         .route("/ui/images", get(pages::images))
         .route("/ui/secrets", get(pages::secrets))
         .route("/ui/activity", get(pages::activity))
+        .route("/ui/problems", get(pages::problems))
         .route("/ui/lessons", get(pages::lessons))
         .route("/ui/lessons/report", get(pages::report))
         .route("/ui/plans/{name}", get(plans::page))

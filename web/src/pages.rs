@@ -280,6 +280,10 @@ page!(
     secrets, SecretsPage, "secrets.html", "secrets"
 );
 page!(
+    /// The problems that need attention.
+    problems, ProblemsPage, "problems.html", "problems"
+);
+page!(
     /// The activity list.
     activity, ActivityPage, "activity.html", "activity"
 );

@@ -18,7 +18,7 @@ const ANSWER_MS = 3000;
 const BANNER_AFTER_MS = 2500;
 // A browser has six connections to a place, for all its tabs together: who is not looked at lets go of its one soon.
 const HIDDEN_MS = 2_000;
-const KINDS = ["nodes", "functions", "activity", "lessons", "waiting", "scene"];
+const KINDS = ["nodes", "functions", "activity", "lessons", "waiting", "problems", "scene"];
 /** Buttons in these change the bramble. */
 const CHANGES = ["[data-needs^=change_]", "[data-needs=teach]", "[data-changes]"].map((place) => `button${place}, ${place} button`).join();
 
@@ -104,6 +104,8 @@ function open() {
   for (const kind of KINDS) source.addEventListener(kind, (event) => receive(event, (data) => heard(kind, data)));
   source.addEventListener("standstill", (event) => receive(event, stand));
   source.addEventListener("ping", alive);
+  // A new stream sends no event if there are no problems.
+  source.onopen = () => last.problems && heard("problems", []);
   source.onerror = () => lost(0);
   silence = setTimeout(() => lost(SILENCE_MS), SILENCE_MS);
 }

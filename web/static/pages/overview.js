@@ -76,3 +76,7 @@ on("nodes", async (data) => {
   show();
 });
 on("functions", (data) => { functions = data; show(); });
+on("problems", (severities) => {
+  $("problem-count").textContent = severities.length || "";
+  $("problem-count").className = `status ${severities.includes("serious") ? "bad" : "warn"}`;
+});

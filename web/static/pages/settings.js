@@ -8,6 +8,7 @@ import "../mqtt.js";
 import "../job-limits.js";
 import "../wheels.js";
 import "../https.js";
+import "../notifications.js";
 import "../backup.js";
 import "../updates.js";
 import { changesPassword } from "../password.js";
