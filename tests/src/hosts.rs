@@ -23,7 +23,7 @@ mod resolver;
 use std::{
     collections::BTreeSet,
     io::Write,
-    net::Ipv4Addr,
+    net::{Ipv4Addr, TcpListener},
     sync::{Arc, Mutex},
     thread::sleep,
     time::Duration,
@@ -38,6 +38,7 @@ pub use laptop::Answer;
 pub use machine::HOSTNAME;
 pub use resolver::{Resolver, Software};
 
+use crate::inbox::Inbox;
 use laptop::{Destination, Laptop};
 use machine::Machine;
 
@@ -151,6 +152,15 @@ impl Lan {
     /// Starts a resolver on the laptop, whose host name is `name`. [`Self::ask`] cannot be used while it runs.
     pub fn resolver(&self, software: Software, name: &str) -> Resolver {
         Resolver::start(&self.laptop.machine, software, name)
+    }
+
+    /// Starts a receiver of notifications on the laptop.
+    pub fn inbox(&self) -> Inbox {
+        let listener = self
+            .laptop
+            .machine
+            .inside(|| TcpListener::bind((Ipv4Addr::new(10, 77, 0, LAPTOP), 0)));
+        Inbox::start(listener.expect("there is a free port"))
     }
 
     /// Returns a URL at which the test program reaches whatever `resolver` finds for `bramble.local`.

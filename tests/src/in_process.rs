@@ -35,6 +35,7 @@ use tracing::Dispatch;
 
 use crate::{
     http_client::{Answer, Client},
+    inbox::Inbox,
     reserved::Reserved,
     table::PASSWORD,
 };
@@ -220,6 +221,13 @@ impl Nodes {
             }
             self.pass(Duration::from_secs(1));
         }
+    }
+
+    /// Starts a receiver of notifications, which runs in step with the nodes.
+    pub fn inbox(&self) -> Inbox {
+        let (inbox, server) = Inbox::new(std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        self.outside.spawn(server);
+        inbox
     }
 
     /// The time that has passed since the beginning.

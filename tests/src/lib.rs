@@ -11,6 +11,7 @@
 //! - [`docker`]: a Docker Engine for one test
 //! - [`reserved`]: addresses for the programs that a test starts
 //! - [`preload`]: replacements for system calls
+//! - [`inbox`]: a server that receives notifications
 //! - [`rogue`]: a server that impersonates a bramble
 //! - [`linearizable`]: clients of the key-value store, and a check of their results
 //! - [`loops`], [`plot`]: call loops that trigger autoscaling, and a chart of the result
@@ -32,6 +33,7 @@ pub mod following;
 pub mod hosts;
 pub mod http_client;
 pub mod in_process;
+pub mod inbox;
 pub mod linearizable;
 pub mod loops;
 pub mod plot;

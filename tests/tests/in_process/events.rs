@@ -48,6 +48,8 @@ fn the_loss_of_the_leader_triggers_a_function_once() {
     nodes.unplug(leader);
     let lost = nodes.wait("the loss", |nodes| received(nodes, "node.lost").pop());
     assert_eq!(lost["node"], entry["name"]);
+    let problem = nodes.wait("the problem", |nodes| received(nodes, "problem.began").pop());
+    assert_eq!(problem["node"], entry["name"]);
     nodes.power_on(leader);
     nodes.wait("the return", |nodes| received(nodes, "node.returned").pop());
     nodes.wait("the new leader", |nodes| received(nodes, "leader.changed").pop());
@@ -58,6 +60,10 @@ fn the_loss_of_the_leader_triggers_a_function_once() {
 
     nodes.pass(Duration::from_secs(30));
     assert_eq!(received(&nodes, "node.lost"), [lost]);
+    assert_eq!(
+        received(&nodes, "problem.ended")[0]["problem"],
+        problem["problem"]
+    );
     assert!(received(&nodes, "node.joined").is_empty());
     let trigger = &nodes.ask(0, "GET", ENV, &Value::Null).json()["trigger"];
     assert!(

@@ -35,6 +35,7 @@ mod overload;
 mod plugs;
 mod power;
 mod privacy;
+mod problems;
 mod protection;
 mod queue;
 mod recovering;

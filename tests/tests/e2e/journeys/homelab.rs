@@ -10,6 +10,7 @@ use super::{
 };
 
 const APP: &str = "/api/v1/apps/mosquitto";
+const RECEIVER: &str = "/api/v1/notifications/receiver";
 const BROKER_PASSWORD: &str = "violet-paper-otter";
 const PASSPHRASE: &str = "green-otter-paper-violet";
 
@@ -66,7 +67,7 @@ pub(super) fn journey(target: &mut Target) {
     survive_a_blackout(target);
     assert_everything_works(target);
     shop::assert_stock(target);
-    survive_the_loss_of_the_leader(target);
+    hear_about_lost_pis(target);
 }
 
 /// Checks the app's data, the function that uses it, the MQTT trigger and the schedule.
@@ -167,24 +168,75 @@ pub(super) fn cut_the_power(target: &mut Target) {
     wait_for_all_nodes(target);
 }
 
-fn survive_the_loss_of_the_leader(target: &mut Target) {
-    let nodes = target.nodes();
-    if nodes.iter().filter(|node| node["votes"] == true).count() < 3 {
-        println!("omitted: the loss of the leader, which needs three controllers");
+/// Unplugs the leader and then another Pi. Each sends exactly one alert and one all-clear.
+fn hear_about_lost_pis(target: &mut Target) {
+    let Some(inbox) = target.inbox() else {
+        println!("omitted: notifications, which need a server on the Pis' network");
+        let nodes = target.nodes();
+        if nodes.iter().filter(|node| node["votes"] == true).count() >= 3 {
+            let leader = name(nodes.iter().find(|node| node["leader"] == true).unwrap());
+            target.set_power(leader, false);
+            deploy_and_plug_back_in(target, leader);
+        } else {
+            println!("omitted: the loss of the leader, which needs three controllers");
+        }
         return;
+    };
+    target.send("PUT", RECEIVER, &json!({"format": "webhook", "url": inbox.url}));
+    target.send("POST", &format!("{RECEIVER}/test"), &Value::Null);
+    // A slow start after the blackout may have been reported.
+    target.wait("three voters, and earlier problems to end", || {
+        let messages = inbox.messages();
+        let count = |status| {
+            let matching = messages.iter().filter(|message| message.starts_with(status));
+            matching
+                .map(|message| message.matches(' ').count())
+                .sum::<usize>()
+        };
+        target.nodes().iter().all(|node| node["votes"] == true)
+            && count("problem") == count("resolved")
+            && target.get("/api/v1/notifications")["pending"] == 0
+            && inbox.messages() == messages
+    });
+    let mut expected = inbox.messages();
+    let mut previous = String::new();
+    for is_leader in [true, false] {
+        let node = target.wait("a Pi to unplug", || {
+            target
+                .nodes()
+                .into_iter()
+                .find(|node| node["leader"] == is_leader && name(node) != previous)
+        });
+        let node = name(&node);
+        let unplugged = Instant::now();
+        target.set_power(node, false);
+        expected.push(format!("problem node-lost:{node}"));
+        target.wait("the alert", || inbox.messages().len() >= expected.len());
+        println!("alert after {:.1?} (leader: {is_leader})", unplugged.elapsed());
+        deploy_and_plug_back_in(target, node);
+        expected.push(format!("resolved node-lost:{node}"));
+        target.wait("the all-clear", || inbox.messages().len() >= expected.len());
+        assert_eq!(inbox.messages(), expected);
+        node.clone_into(&mut previous);
     }
-    let leader = target.wait("a leader", || {
-        target.nodes().into_iter().find(|node| node["leader"] == true)
+    target.wait("three voters", || {
+        target.nodes().iter().all(|node| node["votes"] == true)
     });
-    target.set_power(name(&leader), false);
-    target.wait("another leader", || {
-        let mut nodes = target.nodes().into_iter();
-        nodes.any(|node| node["leader"] == true && node["name"] != leader["name"])
+    assert_eq!(inbox.messages(), expected);
+}
+
+fn deploy_and_plug_back_in(target: &mut Target, node: &str) {
+    target.wait("a leader among the others", || {
+        target
+            .nodes()
+            .iter()
+            .any(|other| other["leader"] == true && name(other) != node)
     });
-    let update = json!({"service": "env", "image": "bramble/env:latest", "envVars": {"LEADER": "new"}});
+    let update = json!({"service": "env", "image": "bramble/env:latest", "envVars": {"LOST": node}});
     target.send("PUT", "/system/functions", &update);
-    target.expect("env", "", "LEADER=new");
-    target.set_power(name(&leader), true);
+    target.expect("env", "", &format!("LOST={node}"));
+
+    target.set_power(node, true);
     wait_for_all_nodes(target);
     assert_everything_works(target);
 }

@@ -11,6 +11,7 @@ use tests::{
     browser::Browser,
     demo::{Answer, Client},
     hosts::{PASSWORD, Resolver, Software},
+    inbox::Inbox,
 };
 use wait::{Check, Wait};
 
@@ -54,6 +55,11 @@ impl Target {
     /// Whether the Pis may be emulated.
     pub(super) fn is_slow(&self) -> bool {
         self.docker.is_none()
+    }
+
+    /// Starts a receiver of notifications on the Pis' network, unless the caller controls that network.
+    pub(super) fn inbox(&self) -> Option<Inbox> {
+        Some(self.docker.as_ref()?.bramble.lan.inbox())
     }
 
     pub(super) fn url(&self) -> String {

@@ -36,6 +36,7 @@ mod pages;
 mod people;
 mod plans;
 mod preview;
+mod problems;
 mod race;
 mod run;
 mod safety;

@@ -1,0 +1,127 @@
+//! An HTTP server that collects notifications and heartbeats.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::{
+    io,
+    net::TcpListener,
+    sync::{Arc, Mutex},
+    thread,
+};
+
+use serde_json::Value;
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
+    net::TcpStream,
+};
+
+/// The part of [`Inbox::url`] that a bramble must never reveal.
+pub const SECRET: &str = "violet-otter-7f2a";
+
+/// A handle to the server.
+#[derive(Clone, Debug)]
+pub struct Inbox {
+    /// The address for both notifications and heartbeats.
+    pub url: String,
+    received: Arc<Mutex<Received>>,
+}
+
+#[derive(Debug, Default)]
+struct Received {
+    messages: Vec<Value>,
+    heartbeats: usize,
+    is_failing: bool,
+}
+
+impl Inbox {
+    /// Returns an inbox, and the server for the caller to run.
+    pub fn new(listener: TcpListener) -> (Self, impl Future<Output = ()> + Send) {
+        let inbox = Self {
+            url: format!("http://{}/{SECRET}", listener.local_addr().unwrap()),
+            received: Arc::default(),
+        };
+        let handle = inbox.clone();
+        let server = async move {
+            listener.set_nonblocking(true).unwrap();
+            let listener = tokio::net::TcpListener::from_std(listener).unwrap();
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(inbox.clone().respond(stream));
+            }
+        };
+        (handle, server)
+    }
+
+    /// Runs an inbox in its own thread.
+    pub fn start(listener: TcpListener) -> Self {
+        let (inbox, server) = Self::new(listener);
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_io()
+            .build()
+            .unwrap();
+        thread::spawn(move || runtime.block_on(server));
+        inbox
+    }
+
+    async fn respond(self, stream: TcpStream) -> io::Result<()> {
+        let (mut stream, mut head) = (BufReader::new(stream), String::new());
+        while !head.ends_with("\r\n\r\n") {
+            if stream.read_line(&mut head).await? == 0 {
+                return Ok(());
+            }
+        }
+        let length = head
+            .lines()
+            .find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+        let mut body = vec![0; length.unwrap_or(0)];
+        stream.read_exact(&mut body).await?;
+        let status = self.accept(&head, &body);
+        // Like many servers, this one quotes the path in its response.
+        let response = format!("HTTP/1.1 {status} {SECRET}\r\nconnection: close\r\n\r\n{SECRET}");
+        stream.write_all(response.as_bytes()).await
+    }
+
+    fn accept(&self, head: &str, body: &[u8]) -> u16 {
+        let mut received = self.received.lock().unwrap();
+        if received.is_failing || !head.contains(SECRET) {
+            return 503;
+        }
+        if head.starts_with("GET ") {
+            received.heartbeats += 1;
+        } else {
+            received.messages.push(serde_json::from_slice(body).unwrap());
+        }
+        200
+    }
+
+    /// Makes the server refuse all requests, or accept them again.
+    pub fn set_failing(&self, is_failing: bool) {
+        self.received.lock().unwrap().is_failing = is_failing;
+    }
+
+    /// Returns the number of heartbeats.
+    pub fn heartbeats(&self) -> usize {
+        self.received.lock().unwrap().heartbeats
+    }
+
+    /// Returns each message as its status and its problems' ids, such as `resolved node-lost:pi-1`. It omits problems
+    /// with the machine that runs the tests.
+    pub fn messages(&self) -> Vec<String> {
+        const HARDWARE: [&str; 6] = ["memory", "card-", "heat", "power", "network-", "root-"];
+        let summarise = |message: &Value| {
+            let ids = message["problems"]
+                .as_array()?
+                .iter()
+                .filter_map(|problem| problem["id"].as_str());
+            let mut words = vec![message["status"].as_str()?];
+            words.extend(ids.filter(|id| !HARDWARE.iter().any(|kind| id.starts_with(kind))));
+            (words.len() > 1 || words == ["test"]).then(|| words.join(" "))
+        };
+        self.received
+            .lock()
+            .unwrap()
+            .messages
+            .iter()
+            .filter_map(summarise)
+            .collect()
+    }
+}
