@@ -128,7 +128,7 @@ impl FeatureAction for BackupAction {
     }
 
     fn needs_version_3(&self) -> bool {
-        matches!(self, Self::Restore { items, .. } if items.iter().any(Item::is_protected))
+        matches!(self, Self::Restore { items, .. } if items.iter().any(Item::needs_version_3))
     }
 
     fn takes_space(&self) -> bool {

@@ -189,17 +189,18 @@ impl Item {
             | Self::Class { .. }
             | Self::PupilNamespace { .. }
             | Self::ProtectedNamespace { .. } => Release::V0_8,
-            Self::Function(function) if !function.spec.events.is_empty() => Release::V0_8,
             _ => Release::V0_6,
         }
     }
 
     /// See [`crate::Action::needs_version_3`].
-    pub(super) fn is_protected(&self) -> bool {
+    pub(super) fn needs_version_3(&self) -> bool {
         match self {
             Self::ProtectedFunction(_) | Self::ProtectedNamespace { .. } => true,
             // Earlier releases stored the annotations without acting on them.
-            Self::Function(function) => function.spec.is_protected(),
+            Self::Function(function) | Self::FunctionWithData(function) => {
+                function.spec.is_protected() || !function.spec.events.is_empty()
+            }
             _ => false,
         }
     }

@@ -202,9 +202,6 @@ impl FeatureAction for FunctionAction {
 
     fn first_release(&self) -> Release {
         match self {
-            Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. } if !spec.events.is_empty() => {
-                Release::V0_8
-            }
             Self::PutFunction { .. }
             | Self::RemoveFunction { .. }
             | Self::PutImageFacts { .. }
@@ -225,7 +222,8 @@ impl FeatureAction for FunctionAction {
     }
 
     fn needs_version_3(&self) -> bool {
-        matches!(self, Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. } if spec.is_protected())
+        matches!(self, Self::PutFunction { spec, .. } | Self::DeploySource { spec, .. }
+            if spec.is_protected() || !spec.events.is_empty())
     }
 
     fn takes_space(&self) -> bool {

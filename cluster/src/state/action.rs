@@ -139,8 +139,8 @@ impl Action {
         self.feature().needs_version_2()
     }
 
-    /// Whether the action has a restriction that controllers before 0.8 would ignore: a protected function or namespace,
-    /// or a limited token.
+    /// Whether the action has a setting that controllers before 0.8 would ignore: a protected function or namespace,
+    /// a limited token, or event triggers.
     pub fn needs_version_3(&self) -> bool {
         self.feature().needs_version_3()
     }

@@ -63,7 +63,7 @@ impl Bramble {
         if action.needs_version_3() && !self.all_controllers_have(Release::V0_8) {
             return Err(ApiError::unavailable(message!(
                 "leader.protection-during-update",
-                "protected functions and limited tokens cannot be saved during an update; try again when it has finished"
+                "protected functions, limited tokens and event triggers cannot be saved during an update; try again when it has finished"
             )));
         }
         let removes_functions = matches!(

@@ -16,6 +16,7 @@ fn received(nodes: &Nodes, kind: &str) -> Vec<Value> {
     for call in &calls {
         assert_eq!(call.headers["content-type"], "application/json");
         assert_eq!(call.headers["x-connector"], "event-connector");
+        assert_eq!(call.headers["x-bramble-caller"], "trigger:event");
     }
     calls
         .iter()
@@ -26,7 +27,8 @@ fn received(nodes: &Nodes, kind: &str) -> Vec<Value> {
 #[test]
 fn the_loss_of_the_leader_triggers_a_function_once() {
     let mut nodes = with_function(3);
-    let subscribe = |events: &str| json!({"annotations": {"bramble.events": events}});
+    let subscribe =
+        |events: &str| json!({"annotations": {"bramble.events": events, "bramble.auth": "required"}});
     let refused = nodes.ask(0, "PATCH", ENV, &subscribe("node.lots"));
     assert_eq!(refused.status, 400);
     assert!(refused.text().contains("did you mean `node.lost`?"));
