@@ -385,6 +385,7 @@ impl LeaderMemory {
         self.has_name_clash = !state.nodes().values().all(|node| names.insert(&node.facts.name));
         self.heard.retain(|id, _| state.node(*id).is_some());
         self.lights.retain(|id, _| state.node(*id).is_some());
+        self.sticks_seen.retain(|id, _| state.node(*id).is_some());
         self.reports.forget_removed(state);
         self.decisions
             .retain(|(name, _), _| state.function(name).is_some());
