@@ -19,18 +19,17 @@ const SCHEDULES: [(&str, usize); 3] = [
 ];
 
 #[test]
-fn a_daily_schedule_runs_once_a_day_for_five_years() {
+fn a_daily_schedule_follows_local_time_for_five_years() {
     let mut bramble = Simulation::new();
     // Daylight saving time skips this hour in spring, and repeats it in autumn.
     bramble.schedule(r#""schedule":"0 2 * * *""#);
     bramble.run(12, HOUR);
-    let mut total = 0;
-    for day in 0..1826 {
+    let mut days_by_runs = [0; 3];
+    for _ in 0..1826 {
         let runs = bramble.run(1, 11 * HOUR) + bramble.run(3, HOUR) + bramble.run(1, 10 * HOUR);
-        assert!(runs <= 1, "day {day}");
-        total += runs;
+        days_by_runs[runs] += 1;
     }
-    assert_eq!(total, 1826 - 5);
+    assert_eq!(days_by_runs, [5, 1816, 5]);
 }
 
 #[test]

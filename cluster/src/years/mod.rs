@@ -2,6 +2,7 @@
 
 mod clocks;
 mod growth;
+mod unattended;
 
 use std::{mem, sync::Arc, time::Duration};
 

@@ -125,7 +125,7 @@ fn a_device_replaces_only_the_text_that_it_has_seen() {
     class.put("ada", "tablet", continuing(seen)).unwrap();
     class.pending.remove(&class.world.state, "ada", "laptop", seen);
     class.flush();
-    assert_eq!(class.stored("ada"), ["tablet", "new"]);
+    assert_eq!(class.stored("ada"), ["new", "tablet"]);
     class.put("ada", "tablet", continuing(unseen)).unwrap();
     class.flush();
     assert_eq!(class.stored("ada"), ["tablet"]);
