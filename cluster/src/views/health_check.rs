@@ -36,7 +36,7 @@ pub(super) fn advice(state: &State, memory: &LeaderMemory, function: &Function) 
         )),
         (Some(true), None) => Some(message!(
             "status.health-check-missing",
-            "Its image has no HEALTHCHECK, so only the HTTP liveness check runs. Add one to the image, or remove the annotation `bramble.healthcheck`."
+            "Its image has no HEALTHCHECK, so only the HTTP liveness check runs. Rebuild it with a HEALTHCHECK and a new LABEL, so that it counts as a new image, or remove the annotation `bramble.healthcheck`."
         )),
         _ => None,
     }
