@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use api::{
-    FunctionName, FunctionSpec, NodeId, ToMessage, event_triggers::EventKind, message, source::Source,
+    FunctionName, FunctionSpec, Message, NodeId, ToMessage, event_triggers::EventKind, message,
+    source::Source,
 };
 
 use crate::{
@@ -19,6 +20,10 @@ use crate::{
         outcome::Refusal,
     },
 };
+
+fn code_changed(name: &FunctionName) -> Message {
+    message!("source.changed", "The code of {name} was changed.", name)
+}
 
 fn outdated_by(current: &SourceVersion) -> Refusal {
     Refusal::SourceChanged {
@@ -98,6 +103,9 @@ impl Change<'_> {
             Some(source) => {
                 let earlier = self.make_room(name, &source)?;
                 self.set_source(name, Arc::clone(&source), BTreeMap::new(), earlier);
+                if !changes.by_run {
+                    self.emit(EventKind::FunctionDeployed, Some(name), None, &code_changed(name));
+                }
                 SourceVersion {
                     data,
                     by_run: changes.by_run,
@@ -229,7 +237,7 @@ impl Change<'_> {
 
     /// Every save triggers functions, but the activity list gets one entry for a series of saves by the same user.
     fn record_change(&mut self, name: &FunctionName) {
-        let text = message!("source.changed", "The code of {name} was changed.", name);
+        let text = code_changed(name);
         self.emit(EventKind::FunctionDeployed, Some(name), None, &text);
         let is_recent =
             |event: &Event| text == event.text && event.actor == *self.actor && self.is_recent(event);
