@@ -104,9 +104,9 @@ impl Change<'_> {
         if self.state.function(name).is_none() {
             return Err(Refusal::NoSuchFunction(name.clone()));
         }
-        self.delete_function(name);
         let text = message!("functions.removed", "{name} was removed.", name);
         self.emit(EventKind::FunctionRemoved, Some(name), None, &text);
+        self.delete_function(name);
         self.record(Some(name.clone()), None, text);
         Ok(())
     }

@@ -59,7 +59,8 @@ impl LeaderTask for EventRelay<'_> {
 
     async fn pass(&mut self) -> Option<Duration> {
         let queue = self.queue;
-        self.guard.expire(queue.bramble.clock.now());
+        self.guard
+            .expire(&queue.bramble.state(), queue.bramble.clock.now());
         let batches = plan(&queue.bramble.state(), &self.guard);
         if batches.is_empty() {
             return None;

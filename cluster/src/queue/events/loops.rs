@@ -6,13 +6,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use api::{FunctionName, FunctionSpec, event_triggers::EventKind};
+use api::{FunctionName, event_triggers::EventKind};
 
 use super::{Batch, Event, Subject};
 use crate::{state::State, time::Moment};
-
-/// The longest time that a function's timeout adds to a pause.
-const MAX_RUN_TIME: Duration = Duration::from_secs(3600);
 
 /// The events of one kind that count as similar.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,6 +44,8 @@ struct Streak {
     /// The number of batches. Events in the same batch cannot have caused each other.
     rounds: u32,
     events: u32,
+    /// All of its calls have lower numbers than this.
+    next_call: u64,
     ends: Moment,
 }
 
@@ -57,7 +56,7 @@ pub struct LoopGuard {
 }
 
 /// Returns the pause that ends a streak. It must be longer than one turn of a loop.
-fn pause(kind: EventKind, subscriber: &FunctionSpec) -> Duration {
+fn pause(kind: EventKind) -> Duration {
     let minutes = match kind {
         EventKind::FunctionDeployed
         | EventKind::FunctionRemoved
@@ -68,13 +67,26 @@ fn pause(kind: EventKind, subscriber: &FunctionSpec) -> Duration {
         // Long enough for a Pi to reboot.
         _ => 5,
     };
-    Duration::from_secs(60 * minutes) + subscriber.exec_timeout().unwrap_or_default().min(MAX_RUN_TIME)
+    Duration::from_secs(60 * minutes)
 }
 
 impl LoopGuard {
-    /// Forgets the streaks that have ended.
-    pub fn expire(&mut self, now: Moment) {
-        self.streaks.retain(|_, streak| now < streak.ends);
+    /// Forgets the streaks that have ended. A pause starts only when the streak's calls have finished, because each
+    /// attempt may cause another event.
+    pub fn expire(&mut self, state: &State, now: Moment) {
+        if self.streaks.is_empty() {
+            return;
+        }
+        let mut oldest = BTreeMap::<&FunctionName, u64>::new();
+        for (number, call, _) in state.queue.calls().filter(|(_, call, _)| call.failed.is_none()) {
+            oldest.entry(&call.function).or_insert(number);
+        }
+        self.streaks.retain(|(name, kind, _), streak| {
+            if oldest.get(name).is_some_and(|number| *number < streak.next_call) {
+                streak.ends = now.after(pause(*kind));
+            }
+            now < streak.ends
+        });
     }
 
     pub(super) fn allows(&self, subscriber: &FunctionName, event: &Event) -> bool {
@@ -96,12 +108,11 @@ impl LoopGuard {
             }
         }
         for ((name, kind, scope), events) in counts {
-            if let Some(function) = state.function(&name) {
-                let streak = self.streaks.entry((name, kind, scope)).or_default();
-                streak.rounds += 1;
-                streak.events += events;
-                streak.ends = now.after(pause(kind, &function.spec));
-            }
+            let streak = self.streaks.entry((name, kind, scope)).or_default();
+            streak.rounds += 1;
+            streak.events += events;
+            streak.next_call = state.queue.next;
+            streak.ends = now.after(pause(kind));
         }
     }
 }

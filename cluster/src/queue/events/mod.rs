@@ -24,6 +24,7 @@ use api::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::access::visibility::is_private_function;
 use crate::state::{
     State,
     apply::Change,
@@ -57,6 +58,8 @@ struct Event {
     actor: Actor,
     text: String,
     subject: Subject,
+    /// Whether its function was private. It may have been removed since.
+    is_private: bool,
 }
 
 /// What an event is about.
@@ -156,6 +159,10 @@ impl Change<'_> {
             time: self.at,
             actor: self.actor.clone(),
             text: text[..text.floor_char_boundary(MAX_TEXT_BYTES)].to_owned(),
+            is_private: subject
+                .function
+                .as_ref()
+                .is_some_and(|name| is_private_function(self.state, name)),
             subject,
         };
         let functions = self.state.functions.iter();

@@ -82,7 +82,7 @@ fn may_see(state: &State, subscriber: &FunctionName, event: &Event) -> bool {
         return true;
     };
     let is_own = subject.namespace() == subscriber.namespace();
-    if is_private_function(state, subject) {
+    if event.is_private || is_private_function(state, subject) {
         is_own && is_private_function(state, subscriber)
     } else {
         is_own || state.pupil(subscriber.namespace()).is_none()

@@ -33,7 +33,7 @@ fn action(state: &State, batch: &Batch) -> QueueAction {
 /// Runs one pass of the leader, and returns its batches as one.
 fn pass(world: &mut World, guard: &mut LoopGuard, second: u64) -> Batch {
     let (mut all, now) = (Batch::default(), moment(second * 1000));
-    guard.expire(now);
+    guard.expire(&world.state, now);
     for batch in plan(&world.state, guard) {
         world.apply(action(&world.state, &batch)).into_result().unwrap();
         guard.record(&world.state, &batch, now);
@@ -193,7 +193,13 @@ fn loops_end_and_delivery_resumes_after_a_pause() {
             if batch.calls.is_empty() {
                 assert!(batch.dropped[0].1.contains("repeated too often"));
                 world = world.deployed("env");
-                assert_eq!(pass(&mut world, &mut guard, round * 20 + 60).calls.len(), 2);
+                // The earlier calls are still being retried.
+                guard.expire(&world.state, moment(9_000_000));
+                world = world.deployed(&on("a", "function.deployed"));
+                assert!(!plan(&world.state, &guard)[0].dropped.is_empty());
+                let done = (0..world.state.queue.next).collect();
+                world = world.does(QueueAction::settle(done, BTreeMap::new()));
+                assert_eq!(pass(&mut world, &mut guard, 9060).calls.len(), 3);
                 break;
             }
             for function in batch.calls.iter().flat_map(deploys) {
@@ -260,6 +266,7 @@ fn private_work_is_reported_only_to_its_owner() {
 #[test]
 fn events_about_tasks_are_withheld() {
     let mut world = class().deployed(r#"quiz,"annotations":{"bramble.task":"true"}"#);
+    world = world.does(FunctionAction::RemoveFunction { name: name("quiz") });
     assert_eq!(plan(&world.state, &LoopGuard::default()).len(), 1);
     assert!(deliver(&mut world).is_empty());
 }
