@@ -125,6 +125,8 @@ function showDetails(fn) {
   showPlacements(fn.placements);
   logs.replicas(fn.placements);
   const why = fn.why ?? fn.sentences;
+  const advice = why.find((_, at) => fn.why_i18n?.[at]?.id.startsWith("status.health-check-"));
+  say($("health-check-advice"), advice?.replaceAll("`", "") ?? "").hidden = !advice;
   $("why").replaceChildren(...why.map((sentence) => h("li", null, withCode(sentence))));
   if (fn.error_response) $("why").append(h("li", null, parts("function.error_response", { response: h("code", null, fn.error_response) })));
   const byCode = Object.entries(fn.invocations_by_code ?? {});

@@ -25,6 +25,8 @@ fn a_function_is_configured_without_annotations() {
     saving_one_control_keeps_everything_else(&visit);
     simultaneous_patches_are_all_kept(&visit);
     events_are_chosen_from_a_list(&visit);
+    patch(&visit, &json!({"annotations": {"bramble.healthcheck": "true"}}));
+    says(&visit.browser, "#health-check-advice", "has no HEALTHCHECK");
     the_page_is_translated_and_read_only_for_viewers(&visit);
     visit.no_complaints("configuring", &["400 (Bad Request)"]);
 }
