@@ -7,8 +7,10 @@ use api::{
 
 use super::*;
 use crate::{
-    FunctionAction, LessonAction, NodeAction, Outcome, QueueAction,
+    BackupAction, FunctionAction, LessonAction, NodeAction, Outcome, QueueAction,
     access::shares::{Resource, share},
+    backup,
+    functions::data::FileChanges,
     queue::{QueuedCall, triggers},
     state::{command::Expect, versions::controllers_without},
     testing::{World, bramble, moment, name, pi, put, spec},
@@ -86,6 +88,47 @@ fn a_new_subscriber_gets_no_earlier_events() {
     let world = world.does(FunctionAction::RemoveFunction { name: name("second") });
     let mut world = world.deployed(&on("second", "node.*")).up(2);
     assert_eq!(deliver(&mut world), ["first node.lost", "second node.returned"]);
+}
+
+#[test]
+fn a_restored_subscriber_gets_only_new_events() {
+    let old = bramble().deployed(&on("audit", "*")).deployed("env").build();
+    let restore = BackupAction::Restore {
+        revision: old.revision(),
+        items: backup::items(&old),
+    };
+    let mut world = bramble().nodes(2).does(restore).down(2);
+    assert_eq!(deliver(&mut world), ["audit node.lost"]);
+}
+
+#[test]
+fn saved_code_counts_as_a_deployment_unless_a_run_wrote_it() {
+    let source = |code: &str| -> Arc<api::source::Source> {
+        serde_json::from_value(serde_json::json!({"runtime": "shell", "files": {"handler.sh": code}}))
+            .unwrap()
+    };
+    let mut world = bramble().deployed(&on("audit", "*"));
+    for code in ["echo 1", "echo 2", "echo 3"] {
+        world = world.does(FunctionAction::DeploySource {
+            spec: spec("bell"),
+            source: source(code),
+            expect: Expect::Any,
+        });
+    }
+    for (code, by_run) in [("echo 4", false), ("echo 5", true)] {
+        let based_on = world.state.revision().0;
+        let changes = FileChanges {
+            source: Some(source(code)),
+            data: BTreeMap::new(),
+            by_run,
+        };
+        world = world.does(FunctionAction::ChangeFiles {
+            name: name("bell"),
+            based_on,
+            changes,
+        });
+    }
+    assert_eq!(deliver(&mut world), ["audit function.deployed"; 4]);
 }
 
 #[test]
