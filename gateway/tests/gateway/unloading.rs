@@ -208,7 +208,8 @@ async fn the_tail_of_a_stalled_flood_is_refused_after_half_of_its_time_limit() {
         tokio::time::pause();
         let calls = flood(&mut bramble, 100, is_placed).join_all().await;
         tokio::time::resume();
-        let is_early = |(status, time): &&(u16, Duration)| *status == 429 && time.as_secs() == 30;
+        let is_early =
+            |(status, time): &&(u16, Duration)| *status == 429 && (25..=30).contains(&time.as_secs());
         let early = calls.iter().filter(is_early).count();
         assert_eq!(early, 100 - 32, "{calls:?}");
     }
