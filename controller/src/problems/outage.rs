@@ -49,7 +49,10 @@ pub(super) async fn serve(problems: Problems, request: NodeRequest) -> Result<Ve
             return Err(StatusCode::SERVICE_UNAVAILABLE);
         }
     }
-    let has_leader = problems.has_leader();
+    // A leader that has lost its majority may still have followers, which must not reassure it.
+    let followed = problems.bramble.standstill.followed();
+    let follows_caller = !problems.bramble.is_leader() && followed.is_some_and(|(leader, _)| leader == from);
+    let has_leader = problems.has_leader() && !follows_caller;
     Ok(encode(&OutageStatus {
         has_leader,
         ..problems.local().outage
@@ -182,6 +185,7 @@ impl Witness<'_> {
                 problem,
             }];
             if let Err(error) = problems.notify(&Notification::about(&notices)).await {
+                warn!(reason = %error.reason, "failed to report the loss of quorum; retrying");
                 return error.retry_after;
             }
             info!("sent a notification about the loss of quorum");

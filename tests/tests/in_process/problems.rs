@@ -86,6 +86,15 @@ fn a_lost_leader_sends_one_alert_and_one_all_clear_despite_a_power_cut() {
 
 #[test]
 fn several_survivors_send_one_alert_and_the_all_clear_survives_their_restart() {
+    lose_three_of_five_controllers(false);
+}
+
+#[test]
+fn a_leader_with_too_few_followers_reports_the_loss_of_quorum() {
+    lose_three_of_five_controllers(true);
+}
+
+fn lose_three_of_five_controllers(leader_survives: bool) {
     let mut nodes = Nodes::set(5, KEY);
     nodes.power_on_all();
     nodes.first_visit(0);
@@ -95,15 +104,19 @@ fn several_survivors_send_one_alert_and_the_all_clear_survives_their_restart() {
         (nodes.up(0).iter().filter(|node| node["votes"] == true).count() == 5).then_some(())
     });
     let inbox = subscribe(&mut nodes);
-    (2..5).for_each(|node| nodes.unplug(node));
+    let mut up = nodes.up(0);
+    up.sort_by_key(|node| node["leader"] != leader_survives);
+    let order: Vec<_> = up.iter().map(|node| nodes.number(node)).collect();
+    let (survivors, lost) = order.split_at(2);
+    lost.iter().for_each(|node| nodes.unplug(*node));
     assert_eq!(receive(&mut nodes, &inbox, 1), OUTAGE[..1]);
-    let problems = listed(&mut nodes, 0);
+    let problems = listed(&mut nodes, survivors[0]);
     assert!(
         problems.len() == 4 && problems.contains(&"no-leader".to_owned()),
         "{problems:?}"
     );
 
-    (0..2).for_each(|node| nodes.unplug(node));
+    survivors.iter().for_each(|node| nodes.unplug(*node));
     nodes.power_on_all();
     assert_eq!(receive(&mut nodes, &inbox, 2), OUTAGE);
 }
