@@ -133,6 +133,9 @@ pub struct FunctionSpec {
     /// not start schedules that never ran.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standalone_schedule: bool,
+    /// The protection annotations that a deployment keeps unless it sets them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub pinned: BTreeSet<String>,
     /// The events that trigger it. Specs from before version 0.8 have none, whatever their annotations say.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub events: BTreeSet<EventKind>,
@@ -225,6 +228,7 @@ impl FunctionSpec {
             secrets: secrets(written)?,
             read_only_root: written.read_only_root_filesystem,
             standalone_schedule: false,
+            pinned: BTreeSet::new(),
             events: BTreeSet::new(),
         };
         spec.check_amounts()?;

@@ -3,12 +3,14 @@
 //! Gateways check direct calls, and controllers check queued calls and jobs. Both use [`Policy::check`]
 //! (docs/internals/decisions/0055-protected-functions.md).
 
+mod annotations;
 mod denial;
 mod identity;
 mod policy;
 #[cfg(test)]
 mod tests;
 
+pub use annotations::ANNOTATIONS;
 pub use denial::Denial;
 pub use identity::{CallKey, Identity, KnownToken, NewCallKey, token_in};
 pub use policy::Policy;

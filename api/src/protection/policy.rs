@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ALLOW, ALLOW_FROM, ANONYMOUS, AUTH, Denial, Identity, REQUIRED};
+use super::{ALLOW, ALLOW_FROM, ANONYMOUS, AUTH, Denial, Identity};
 use crate::{FunctionName, FunctionSpec, namespaces::Network};
 
 /// The rules for calling a protected function.
@@ -21,20 +21,6 @@ pub struct Policy {
     pub networks: Option<BTreeSet<Network>>,
 }
 
-impl FunctionSpec {
-    /// Whether its own annotations restrict who may call it. Its namespace may do so too.
-    pub fn is_protected(&self) -> bool {
-        [AUTH, ALLOW, ALLOW_FROM]
-            .iter()
-            .any(|key| self.annotations.contains_key(*key))
-    }
-
-    /// Makes it require credentials.
-    pub fn require_auth(&mut self) {
-        self.annotations.insert(AUTH.to_owned(), REQUIRED.to_owned());
-    }
-}
-
 impl Policy {
     /// Returns the rules for `spec`, or `None` if anyone may call it. Earlier releases stored annotations without
     /// validating them, so an invalid value protects the function and admits nobody.
@@ -43,13 +29,13 @@ impl Policy {
             return None;
         }
         let list = |key: &str| spec.annotations.get(key).map(|text| items(text));
-        let grants = list(ALLOW)
-            .into_iter()
-            .flatten()
-            .filter_map(|text| grant(text, spec.name.namespace()));
+
         Some(Self {
             allows_anonymous: !namespace_requires_auth && list(AUTH).is_none() && list(ALLOW).is_none(),
-            grants: grants.chain([Identity::function(&spec.name).name]).collect(),
+            grants: spec
+                .grants()
+                .chain([Identity::function(&spec.name).name])
+                .collect(),
             networks: list(ALLOW_FROM).map(|items| items.filter_map(|text| text.parse().ok()).collect()),
         })
     }

@@ -63,8 +63,7 @@ pub(crate) async fn protect(args: ProtectArgs, out: &Out) -> Result<(), Failure>
     let name = connect::of(&name);
     out.line(format!("Protected: {name}."))?;
     out.note(format!(
-        "Create a token for it with `bramble token create NAME --function {name}`.\n\
-         A deployment replaces all annotations, so add `{AUTH}: {REQUIRED}` to your stack file or deploy command too."
+        "Create a token for it with `bramble token create NAME --function {name}`."
     ));
     Ok(())
 }

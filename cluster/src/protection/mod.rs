@@ -41,6 +41,23 @@ impl State {
         )
     }
 
+    /// Returns the spec for a copy of `original`. It has the original's protection, and keeps any that was added to an
+    /// earlier copy.
+    pub fn spec_for_copy(&self, original: &FunctionSpec, name: FunctionName) -> FunctionSpec {
+        let mut copy = FunctionSpec {
+            name,
+            ..original.clone()
+        };
+        if self.requires_auth(original.name.namespace()) {
+            copy.require_auth();
+        }
+        copy.pinned.clear();
+        if let Some(earlier) = self.function(&copy.name) {
+            copy.keep_pinned(&earlier.spec);
+        }
+        copy
+    }
+
     fn has_protection(&self) -> bool {
         self.namespaces.values().any(|namespace| namespace.auth_required)
             || self

@@ -86,6 +86,16 @@ fn a_function_stays_protected_when_restored_into_an_open_namespace() {
     }
 }
 
+#[test]
+fn a_copy_from_a_protected_namespace_is_protected() {
+    let state = bramble()
+        .namespace("home", namespace(true))
+        .deployed("door.home")
+        .build();
+    let original = &state.function(&name("door.home")).unwrap().spec;
+    assert!(state.spec_for_copy(original, name("door.ada")).is_protected());
+}
+
 fn changes() -> Vec<Action> {
     let user = |role, hash: &str| AccessAction::SaveUser {
         name: "anna".to_owned(),

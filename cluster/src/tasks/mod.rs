@@ -104,8 +104,7 @@ impl State {
 
     /// Returns the spec of a pupil's copy.
     fn copy_spec(&self, task: Task<'_>, pupil: &str) -> Arc<FunctionSpec> {
-        let mut spec = task.spec.clone();
-        spec.name = task.copy_name(pupil);
+        let mut spec = self.spec_for_copy(task.spec, task.copy_name(pupil));
         spec.annotations.remove(tasks::ANNOTATION);
         spec.secrets.clear();
         self.bounded(Arc::new(spec))

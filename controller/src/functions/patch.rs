@@ -54,6 +54,7 @@ async fn change(
         if base.has_dormant_schedule() && !patch.changes_schedule() {
             spec.standalone_schedule = false;
         }
+        spec.pin_changes(&base);
         let spec = Arc::new(spec);
         let action = FunctionAction::PutFunction {
             spec: Arc::clone(&spec),

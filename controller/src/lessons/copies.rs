@@ -147,7 +147,7 @@ fn copies(state: &State, code: &str, spec: &FunctionSpec, source: &SourceVersion
                     Some(_) => Expect::Present,
                     None => Expect::Absent,
                 },
-                spec: Arc::new(FunctionSpec { name, ..spec.clone() }),
+                spec: Arc::new(state.spec_for_copy(spec, name)),
             },
         }
     };

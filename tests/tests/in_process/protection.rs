@@ -267,3 +267,25 @@ fn the_public_port_accepts_tokens_but_not_passwords() {
         [401, 401, 200]
     );
 }
+
+#[test]
+fn a_deployment_removes_only_the_protection_that_a_deployment_has_set() {
+    let mut nodes = home(1, &json!({"bramble.auth": "required"}));
+    let visitor = nodes.visitor(0);
+    for (annotations, expected) in [
+        (json!({}), 200),
+        (json!({"bramble.auth": "required"}), 401),
+        (json!({"colour": "red"}), 401),
+        (json!({"bramble.auth": null}), 200),
+    ] {
+        nodes.change(0, "PATCH", DOOR, &json!({"annotations": annotations}));
+        nodes.change(
+            0,
+            "PUT",
+            "/system/functions",
+            &json!({"service": "door", "image": "bramble/env:latest"}),
+        );
+        nodes.pass(Duration::from_secs(1));
+        assert_eq!(status(&mut nodes, &visitor, WAYS[0]), expected, "{annotations}");
+    }
+}

@@ -31,8 +31,10 @@ fn after(actions: impl IntoIterator<Item = Action>) -> State {
 }
 
 fn actions() -> Vec<(&'static str, Action)> {
-    let door = r#"{"service":"door","image":"door","annotations":{"bramble.auth":"required"}}"#;
-    let spec = Arc::new(FunctionSpec::check(&serde_json::from_str(door).unwrap(), "").unwrap());
+    let door = r#"{"service":"door","image":"door"}"#;
+    let mut spec = FunctionSpec::check(&serde_json::from_str(door).unwrap(), "").unwrap();
+    spec.require_auth();
+    let spec = Arc::new(spec);
     let token = Token {
         user: "ada".to_owned(),
         name: "doorbell".to_owned(),

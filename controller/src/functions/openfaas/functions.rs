@@ -140,12 +140,19 @@ async fn save(
     let bramble = &functions.bramble;
     let namespace = namespace(bramble, &who.user, &deployment.namespace, &query.namespace)?;
     let spec = Arc::new(validate(functions, &deployment, namespace).await?);
-    let action = Action::Function(match deployment.source.take().map(Arc::new) {
+    let mut action = Action::Function(match deployment.source.take().map(Arc::new) {
         Some(source) => FunctionAction::DeploySource { spec, source, expect },
         None => FunctionAction::PutFunction { spec, expect },
     });
     functions.packages.prepare(&who.user, &action).await?;
     let _shared = functions.deploying.read().await;
+    if let Action::Function(
+        FunctionAction::DeploySource { spec, .. } | FunctionAction::PutFunction { spec, .. },
+    ) = &mut action
+        && let Some(before) = bramble.state().function(&spec.name)
+    {
+        Arc::make_mut(spec).keep_pinned(&before.spec);
+    }
     bramble.change(&who.user, action).await?;
     Ok(StatusCode::ACCEPTED)
 }

@@ -1,0 +1,82 @@
+//! Edits the annotations that protect a function.
+//!
+//! A deployment replaces all annotations. Those that were set in another way are *pinned*, so that deploying an
+//! unchanged stack file does not open the function.
+
+use std::collections::BTreeSet;
+
+use super::{ALLOW, ALLOW_FROM, AUTH, REQUIRED, grant, items};
+use crate::FunctionSpec;
+
+/// The annotations that restrict who may call a function.
+pub const ANNOTATIONS: [&str; 3] = [AUTH, ALLOW, ALLOW_FROM];
+
+impl FunctionSpec {
+    /// Whether its own annotations restrict who may call it. Its namespace may do so too.
+    pub fn is_protected(&self) -> bool {
+        ANNOTATIONS.iter().any(|key| self.annotations.contains_key(*key))
+    }
+
+    /// Makes it require credentials.
+    pub fn require_auth(&mut self) {
+        if self
+            .annotations
+            .insert(AUTH.to_owned(), REQUIRED.to_owned())
+            .is_none()
+        {
+            self.pinned.insert(AUTH.to_owned());
+        }
+    }
+
+    /// Pins the annotations that a patch has changed, and those that were pinned `before`.
+    pub fn pin_changes(&mut self, before: &Self) {
+        for key in ANNOTATIONS {
+            let value = self.annotations.get(key);
+            if value.is_some() && (value != before.annotations.get(key) || before.pinned.contains(key)) {
+                self.pinned.insert(key.to_owned());
+            }
+        }
+    }
+
+    /// Keeps the annotations that were pinned `before`, unless this deployment gives them other values.
+    pub fn keep_pinned(&mut self, before: &Self) {
+        for (key, value) in before
+            .annotations
+            .iter()
+            .filter(|(key, _)| before.pinned.contains(*key))
+        {
+            if *self
+                .annotations
+                .entry(key.clone())
+                .or_insert_with(|| value.clone())
+                == *value
+            {
+                self.pinned.insert(key.clone());
+            }
+        }
+    }
+
+    /// Returns the names of the callers in [`ALLOW`].
+    pub fn grants(&self) -> impl Iterator<Item = String> {
+        let written = self
+            .annotations
+            .get(ALLOW)
+            .into_iter()
+            .flat_map(|text| items(text));
+        written.filter_map(|item| grant(item, self.name.namespace()))
+    }
+
+    /// Removes `callers` from [`ALLOW`]. The function stays protected even if no grant is left.
+    pub fn revoke(&mut self, callers: &BTreeSet<String>) {
+        let written = self.annotations.remove(ALLOW).unwrap_or_default();
+        let kept: Vec<_> = items(&written)
+            .filter(|item| grant(item, self.name.namespace()).is_some_and(|name| !callers.contains(&name)))
+            .collect();
+        if kept.is_empty() {
+            self.pinned.remove(ALLOW);
+            self.require_auth();
+        } else {
+            self.annotations.insert(ALLOW.to_owned(), kept.join(", "));
+        }
+    }
+}
