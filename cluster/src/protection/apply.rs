@@ -1,6 +1,6 @@
 //! Sends changed rules to the nodes at once, without waiting for new replicas.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use api::{FunctionName, message, protection::Policy};
 
@@ -48,6 +48,30 @@ impl Change<'_> {
         };
         self.record(None, None, text);
         self.resend(|function| function.namespace() == name);
+    }
+
+    /// Removes the grants of the callers in `before` that no longer exist, so that nobody inherits them with the name.
+    pub(crate) fn revoke_removed(&mut self, before: &BTreeSet<String>) {
+        let removed = before - &self.state.grantees();
+        if removed.is_empty() {
+            return;
+        }
+        for (name, mut function) in self.state.functions.clone() {
+            // Only the function's owners can recreate a neighbour, as `deploy --replace` does.
+            let suffix = format!(".{}", name.namespace());
+            let is_neighbour = |caller: &str| caller.starts_with("function:") && caller.ends_with(&suffix);
+            let revoked: BTreeSet<_> = function
+                .spec
+                .grants()
+                .filter(|caller| removed.contains(caller) && !is_neighbour(caller))
+                .collect();
+            if !revoked.is_empty() {
+                let policy = self.state.policy(&name);
+                Arc::make_mut(&mut Arc::make_mut(&mut function).spec).revoke(&revoked);
+                self.state.functions.insert(name.clone(), function);
+                self.announce_policy(&name, policy);
+            }
+        }
     }
 
     /// Resends the complete routes, because they include the tokens, and the orders, because older nodes must stop

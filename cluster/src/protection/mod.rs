@@ -4,7 +4,7 @@ mod apply;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
     FunctionName, FunctionSpec, NodeFacts, SessionId,
@@ -108,6 +108,30 @@ impl State {
         self.tokens
             .keys()
             .filter_map(|id| Some((*id, self.known_token(*id)?)))
+            .collect()
+    }
+
+    /// Returns the names of the existing users, tokens and functions that have a grant.
+    pub(crate) fn grantees(&self) -> BTreeSet<String> {
+        let granted: BTreeSet<_> = self
+            .functions
+            .values()
+            .flat_map(|function| function.spec.grants())
+            .collect();
+        if granted.is_empty() {
+            return granted;
+        }
+        let users = self.users.keys().map(|name| Identity::user(name));
+        let tokens = self
+            .tokens
+            .values()
+            .map(|token| Identity::user(&token.user).with_token(&token.name, BTreeSet::new()));
+        let callers = users
+            .chain(tokens)
+            .chain(self.functions.keys().map(Identity::function));
+        callers
+            .map(|caller| caller.name)
+            .filter(|name| granted.contains(name))
             .collect()
     }
 

@@ -96,6 +96,32 @@ fn a_copy_from_a_protected_namespace_is_protected() {
     assert!(state.spec_for_copy(original, name("door.ada")).is_protected());
 }
 
+#[test]
+fn a_reused_name_does_not_inherit_a_grant() {
+    let world = bramble()
+        .namespace("garden", namespace(false))
+        .user("anna", Role::Invoker, None)
+        .user("ben", Role::Invoker, None)
+        .does(token("ben"))
+        .deployed("pump.garden")
+        .deployed("button")
+        .deployed(r#"door,"annotations":{"bramble.allow":"user:anna,token:ben/ci,function:pump.garden"}"#)
+        .deployed(r#"lamp,"annotations":{"bramble.allow":"user:anna,user:ben,function:button"}"#)
+        .does(AccessAction::RemoveUser {
+            name: "anna".to_owned(),
+        })
+        .does(AccessAction::RemoveTokens {
+            ids: [SessionId::from_token("ben")].into(),
+        })
+        .does(FunctionAction::RemoveFunction {
+            name: name("pump.garden"),
+        })
+        .does(FunctionAction::RemoveFunction { name: name("button") });
+    let [door, lamp] = ["door", "lamp"].map(|function| &world.state.function(&name(function)).unwrap().spec);
+    assert!(door.is_protected() && door.grants().next().is_none());
+    assert_eq!(lamp.annotations["bramble.allow"], "user:ben, function:button");
+}
+
 fn changes() -> Vec<Action> {
     let user = |role, hash: &str| AccessAction::SaveUser {
         name: "anna".to_owned(),

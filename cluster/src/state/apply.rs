@@ -5,11 +5,14 @@
 
 use api::{Revision, Timestamp};
 
-use crate::state::{
-    State,
-    action::Action,
-    command::{Actor, Command},
-    outcome::{Outcome, Refusal},
+use crate::{
+    FunctionAction,
+    state::{
+        State,
+        action::Action,
+        command::{Actor, Command},
+        outcome::{Outcome, Refusal},
+    },
 };
 
 impl State {
@@ -19,11 +22,15 @@ impl State {
             .revision
             .max(command.action.follows_revision().unwrap_or_default());
         let revision = last.0 + 1;
-        let affects_users = matches!(
+        let affects_callers = matches!(
             command.action,
-            Action::Access(_) | Action::Lesson(_) | Action::Merge(_)
+            Action::Access(_)
+                | Action::Lesson(_)
+                | Action::Merge(_)
+                | Action::Function(FunctionAction::RemoveFunction { .. })
         );
-        let tokens = affects_users.then(|| self.gateway_tokens());
+        let tokens = affects_callers.then(|| self.gateway_tokens());
+        let grantees = affects_callers.then(|| self.grantees());
         let mut change = Change {
             state: self,
             at: command.at,
@@ -33,6 +40,9 @@ impl State {
         };
         match change.checked(command.action) {
             Ok(()) => {
+                if let Some(before) = grantees {
+                    change.revoke_removed(&before);
+                }
                 if tokens.is_some_and(|before| before != change.state.gateway_tokens()) {
                     change.routes_changed();
                 }
