@@ -122,6 +122,17 @@ fn a_reused_name_does_not_inherit_a_grant() {
     assert_eq!(lamp.annotations["bramble.allow"], "user:ben, function:button");
 }
 
+#[test]
+fn replicas_leave_the_open_network_without_waiting_for_their_replacements() {
+    let world = bramble()
+        .current_node(1)
+        .deployed("door")
+        .settled()
+        .deployed(DOOR)
+        .planned();
+    assert!(world.serving_versions("door").is_empty());
+}
+
 fn changes() -> Vec<Action> {
     let user = |role, hash: &str| AccessAction::SaveUser {
         name: "anna".to_owned(),

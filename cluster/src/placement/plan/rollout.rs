@@ -56,7 +56,7 @@ pub(super) struct Done {
 impl<'a, 'd> Rollout<'a, 'd> {
     /// Classifies the function's `replicas`. Some are drained immediately and replaced as if they were missing: those
     /// in `evicted`, those failing on a node that can never run them or whose card has failed, and those that may no
-    /// longer use their node's devices, or whose node is too old to protect them.
+    /// longer use their node's devices, or whose node or network cannot protect them.
     pub(super) fn new(
         name: &'a FunctionName,
         function: &'a Function,
@@ -87,12 +87,14 @@ impl<'a, 'd> Rollout<'a, 'd> {
                     || rollout.draft.has_failed_card(replica.node)
                     || (replica.version == function.version
                         && packages::lacking(state, node, &function.spec).is_some());
+                let is_on_open_network = || state.egress_of(function, replica.version).is_none();
                 let forbidden = request.is_some_and(|request| match Mobility::of(request.spec) {
                     Mobility::Free => false,
                     Mobility::DeviceBound => schedule::forbidden(node, request).is_some(),
                 });
                 forbidden
                     || state.would_expose(&node.facts, &function.spec)
+                    || (state.is_protected(&function.spec) && is_on_open_network())
                     || (replica.phase == Phase::Failing && unfit)
             };
             // A replica that is ready may still fail each call there, if the card cannot be read either.
