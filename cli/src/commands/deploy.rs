@@ -5,6 +5,7 @@ use std::time::Duration;
 use api::{
     FunctionName,
     openfaas::{DeleteFunctionRequest, FunctionDeployment},
+    protection,
 };
 use clap::{ArgAction, Args};
 use http::Method;
@@ -15,6 +16,7 @@ use super::{
     describe,
     failure::{Exit, Failure},
     out::Out,
+    protect,
     stack::{Selection, StackFunction, Texts, source},
     wait,
 };
@@ -184,6 +186,14 @@ pub(crate) async fn send(
 ) -> Result<(), Failure> {
     let name = connect::function(&deployment.service, Some(&deployment.namespace))?;
     out.line(format!("Deploying: {}.", connect::of(&name)))?;
+    if deployment
+        .annotations
+        .iter()
+        .flatten()
+        .any(|(key, _)| protection::ANNOTATIONS.contains(&key.as_str()))
+    {
+        protect::check_support(api, &name).await?;
+    }
     if how.replace {
         match remove(api, &name).await {
             Err(failure) if failure.exit != Exit::NotFound => return Err(failure),

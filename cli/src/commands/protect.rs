@@ -87,8 +87,8 @@ pub(crate) async fn unprotect(args: UnprotectArgs, out: &Out) -> Result<(), Fail
     ))
 }
 
-async fn annotate(api: &Api, name: &FunctionName, annotations: Value) -> Result<(), Failure> {
-    // An older bramble would store the annotations and ignore them.
+/// Fails for an older bramble, which would store the annotations and ignore them.
+pub(super) async fn check_support(api: &Api, name: &FunctionName) -> Result<(), Failure> {
     if let Err(failure) = api
         .send_json(
             Method::POST,
@@ -108,6 +108,11 @@ async fn annotate(api: &Api, name: &FunctionName, annotations: Value) -> Result<
             failure
         });
     }
+    Ok(())
+}
+
+async fn annotate(api: &Api, name: &FunctionName, annotations: Value) -> Result<(), Failure> {
+    check_support(api, name).await?;
     match api
         .send_json(
             Method::PATCH,
