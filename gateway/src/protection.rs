@@ -11,7 +11,8 @@ use std::{
 use api::{
     FunctionName, NodeId, Timestamp,
     protection::{
-        CALL_KEY_HEADER, CALLBACK_HEADER, CALLER_HEADER, Denial, IDENTIFY_PREFIX, Identity, Policy, token_in,
+        CALL_KEY_HEADER, CALLBACK_HEADER, CALLER_HEADER, Denial, IDENTIFY_PREFIX, Identity, Policy,
+        is_credential, token_in,
     },
     sync::Routes,
     versioned::decode,
@@ -96,11 +97,11 @@ pub(crate) fn refuse(function: &FunctionName, denial: &Denial) -> Answer {
 }
 
 /// Returns the `Authorization` header if it is meant for the gateway. A function that only limits networks may use the
-/// header for its own credentials.
+/// header for its own bearer tokens.
 fn authorization<'a>(policy: &Policy, headers: &'a Headers) -> Option<&'a [u8]> {
     headers
         .get(AUTHORIZATION)
-        .filter(|value| !policy.allows_anonymous || token_in(value).is_some())
+        .filter(|value| !policy.allows_anonymous || is_credential(value))
 }
 
 /// Replaces a request's credentials with the name of its caller.
@@ -235,10 +236,7 @@ impl Inner {
                 if token_in(value).is_some() {
                     return Ok(None);
                 }
-                if !value
-                    .get(..6)
-                    .is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"basic "))
-                {
+                if !is_credential(value) {
                     return Err(Denial::InvalidCredentials);
                 }
                 (AUTHORIZATION, value)

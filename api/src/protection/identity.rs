@@ -106,6 +106,14 @@ impl KnownToken {
     }
 }
 
+/// Whether an `Authorization` header has the form of a bramble's password or token.
+pub fn is_credential(authorization: &[u8]) -> bool {
+    authorization
+        .get(..6)
+        .is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"basic "))
+        || token_in(authorization).is_some()
+}
+
 /// Returns the hash of the token in an `Authorization` header, where it is a bearer token or a Basic password.
 pub fn token_in(authorization: &[u8]) -> Option<SessionId> {
     let hash = |text: &str| is_token(text).then(|| SessionId::from_token(text));

@@ -12,7 +12,7 @@ mod tests;
 
 pub use annotations::ANNOTATIONS;
 pub use denial::Denial;
-pub use identity::{CallKey, Identity, KnownToken, NewCallKey, token_in};
+pub use identity::{CallKey, Identity, KnownToken, NewCallKey, is_credential, token_in};
 pub use policy::Policy;
 pub(crate) use policy::{grant, items};
 

@@ -7,7 +7,9 @@ use std::net::IpAddr;
 
 use api::{
     FunctionName, NodeId,
-    protection::{CALL_KEY_HEADER, CALLBACK_HEADER, Denial, IDENTIFY_PREFIX, Identity, token_in},
+    protection::{
+        CALL_KEY_HEADER, CALLBACK_HEADER, Denial, IDENTIFY_PREFIX, Identity, is_credential, token_in,
+    },
     versioned::encode,
 };
 use cluster::protection::is_enforced_by;
@@ -91,7 +93,7 @@ impl Protection {
         let has_key = headers.contains_key(CALL_KEY_HEADER);
         let has_credentials = headers
             .get(AUTHORIZATION)
-            .is_some_and(|value| !policy.allows_anonymous || token_in(value.as_bytes()).is_some());
+            .is_some_and(|value| !policy.allows_anonymous || is_credential(value.as_bytes()));
         if has_credentials && !has_key {
             policy.check_address(address)?;
         }

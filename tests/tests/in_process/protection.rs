@@ -230,6 +230,10 @@ fn only_a_trusted_proxy_can_report_an_allowed_address() {
         let visitor = nodes.visitor(node);
         let from = |last: u8| visitor.clone().from_address([127, 0, 0, last].into());
         for path in &WAYS[..2] {
+            assert_eq!(
+                caller(&mut nodes, &from(9).signed_in("admin", PASSWORD), path),
+                "user:admin"
+            );
             for client in [from(9), from(2).with("x-forwarded-for", "127.0.0.9")] {
                 assert_eq!(caller(&mut nodes, &client, path), "anonymous");
             }
