@@ -265,7 +265,8 @@ impl Queue {
         headers.insert(CALLER, caller.unwrap_or(super::UNKNOWN_CALLER));
         let callers = Callers {
             caller: admitted,
-            callback_caller: self.admit_chained(&function, &headers),
+            callback_caller: target(&url)
+                .and_then(|(receiver, _)| self.admit_chained(&function, &receiver, &headers)),
         };
         let (function, path) = target(&url).ok_or_else(|| {
             message!(

@@ -94,10 +94,22 @@ impl Queue {
         })
     }
 
-    /// Returns the caller for a further callback that `function` has named in its response, if it has access.
-    pub(super) fn admit_chained(&self, function: &FunctionName, response: &HeaderMap) -> Option<String> {
-        let (next, identity) = (callback_function(response)?, Identity::function(function));
+    /// Returns the caller for a further callback that `function` has named in its response. That callback carries the
+    /// result of `receiver`, which a client chose, so both functions need access.
+    pub(super) fn admit_chained(
+        &self,
+        function: &FunctionName,
+        receiver: &FunctionName,
+        response: &HeaderMap,
+    ) -> Option<String> {
+        let next = callback_function(response)?;
         let policy = self.bramble.state().policy(&next)?;
-        policy.check(&next, Some(&identity), None).ok().map(str::to_owned)
+        let admit = |caller| {
+            policy
+                .check(&next, Some(&Identity::function(caller)), None)
+                .ok()
+                .map(str::to_owned)
+        };
+        admit(receiver).and(admit(function))
     }
 }
