@@ -3,9 +3,16 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use agent::{Callers, engine::CallerIdentity};
+use agent::{
+    Callers,
+    engine::{CallerIdentity, GATEWAY_NAMES},
+};
+use api::{FunctionName, sync::Routes};
 use controller::{CALLER, CALLING_FUNCTION, UNKNOWN_CALLER};
-use http::{HeaderValue, Request};
+use http::{
+    HeaderValue, Request,
+    header::{AUTHORIZATION, HOST},
+};
 use tokio::time::{Instant, sleep};
 
 /// How long to wait for an unknown replica, which may send a request before this node has seen it start.
@@ -16,7 +23,12 @@ const AGAIN: Duration = Duration::from_millis(50);
 
 /// Sets [`CALLING_FUNCTION`] if a function at `client` queues a call, and [`CALLER`] if its network rules apply to a
 /// callback. Removes both headers otherwise.
-pub(crate) async fn identify<B>(request: &mut Request<B>, client: IpAddr, callers: &Callers) {
+pub(crate) async fn identify<B>(
+    request: &mut Request<B>,
+    client: IpAddr,
+    callers: &Callers,
+    routes: &Routes,
+) {
     request.headers_mut().remove(CALLER);
     request.headers_mut().remove(CALLING_FUNCTION);
     if !request.uri().path().starts_with("/async-function/") {
@@ -25,7 +37,7 @@ pub(crate) async fn identify<B>(request: &mut Request<B>, client: IpAddr, caller
     let client = client.to_canonical();
     let has_rules = request.headers().contains_key("x-callback-url") && callers.is_confined(client);
     let recognise = || callers.function(CallerIdentity::Address(client));
-    let function = if has_rules {
+    let function = if has_rules || needs_identity(request, routes) {
         wait_for(recognise).await
     } else {
         recognise()
@@ -40,6 +52,19 @@ pub(crate) async fn identify<B>(request: &mut Request<B>, client: IpAddr, caller
         headers.insert(CALLER, name.clone().unwrap_or(UNKNOWN_CALLER));
     }
     headers.extend(name.map(|name| (CALLING_FUNCTION, name)));
+}
+
+/// Whether a container queues a call of a protected function without credentials.
+fn needs_identity<B>(request: &Request<B>, routes: &Routes) -> bool {
+    let host = request
+        .headers()
+        .get(HOST)
+        .and_then(|host| host.to_str().ok()?.split(':').next());
+    let name = request.uri().path().split('/').nth(2);
+    let route = name.and_then(|name| routes.functions.get(&name.parse::<FunctionName>().ok()?));
+    host.is_some_and(|host| GATEWAY_NAMES.contains(&host))
+        && !request.headers().contains_key(AUTHORIZATION)
+        && route.is_some_and(|route| route.policy.is_some())
 }
 
 /// Retries `recognise` briefly, until it finds the caller.

@@ -289,7 +289,7 @@ impl RequestRouter {
         // Only nodes may set this header, for the visitors whose requests they pass on.
         request.headers_mut().remove(forward::VISITOR);
         request.extensions_mut().insert(Visitor::at(visitor));
-        caller::identify(&mut request, client.ip(), self.kv.callers()).await;
+        caller::identify(&mut request, client.ip(), self.callers(), &self.gateway.routes()).await;
         match self
             .https
             .port()
