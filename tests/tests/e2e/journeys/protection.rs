@@ -63,9 +63,3 @@ pub(super) fn protect_a_function(target: &Target) {
         target.remove(name, "openfaas-fn");
     }
 }
-
-#[test]
-#[ignore = "the homelab journey includes this step"]
-fn the_step_alone() {
-    protect_a_function(&Target::start().unwrap());
-}
