@@ -22,12 +22,10 @@ fn a_released_version_neither_serves_nor_restores_a_protected_function() {
     door["annotations"] = json!({"bramble.auth": "required"});
     let protect = || admin.send("PUT", "/system/functions", door.to_string());
     assert!(protect().text().contains("until these controllers are updated"));
-    assert!(
-        admin
-            .send("PUT", "/api/v1/controllers", json!({"count": 1}).to_string())
-            .status
-            .is_success()
-    );
+    for node in table.pis[0].nodes().iter().filter(|node| node["leader"] != true) {
+        let path = format!("/api/v1/nodes/{}/controller", node["name"].as_str().unwrap());
+        assert_eq!(admin.send("PUT", &path, r#"{"wish":"excluded"}"#).status, 204);
+    }
     wait_for("the released Pis to become workers", || protect().status == 202);
 
     for pi in &table.pis[1..] {
