@@ -45,7 +45,7 @@ impl Simulation {
 
     /// Turns the waiting event into a dead letter. It is large, so that the namespace soon reaches its limit.
     fn fail_event_call(&mut self, guard: &mut LoopGuard) {
-        guard.expire(self.uptime);
+        guard.expire(self.state(), self.uptime);
         let batch = events::plan(self.state(), guard).remove(0);
         assert_eq!(batch.calls.len(), 1);
         let settled = Settled {
