@@ -154,6 +154,26 @@ fn a_failing_schedule_lasts_until_a_call_succeeds() {
 }
 
 #[test]
+fn a_backup_dated_months_ahead_is_overdue() {
+    let last = Some(SavedBackup {
+        at: day(90),
+        node: String::new(),
+        missing_apps: Vec::new(),
+    });
+    let sticks = Some(StickBackups {
+        salt: String::new(),
+        key: Sealed::default(),
+        last,
+    });
+    let mut watched = Watched::new(
+        bramble()
+            .nodes(1)
+            .does(SettingsAction::SetStickBackups { sticks }),
+    );
+    assert_eq!(watched.hears(1, |_| ()).after(4300), "backup-overdue");
+}
+
+#[test]
 fn an_old_backup_is_overdue_unless_a_stick_is_plugged_in() {
     let last = Some(SavedBackup {
         at: day(0),

@@ -116,7 +116,13 @@ fn check_backups(evidence: &Evidence<'_>, survey: &mut Survey) {
         return;
     }
     let saved = sticks.last.as_ref().map(|last| last.at);
-    let (text, onset) = match saved.max(state.problems.backup_verified) {
+    // A wrong clock may have dated a backup in the future, which must not hide that none has followed.
+    let age = |at: Timestamp| evidence.wall.since(at).max(at.since(evidence.wall));
+    let latest = saved
+        .into_iter()
+        .chain(state.problems.backup_verified)
+        .min_by_key(|at| age(*at));
+    let (text, onset) = match latest {
         None => (
             message!(
                 "problems.backup-none",
@@ -124,7 +130,7 @@ fn check_backups(evidence: &Evidence<'_>, survey: &mut Survey) {
             ),
             Onset::ExpectedFor(STICK_INTERVAL),
         ),
-        Some(last) if evidence.wall.since(last) >= BACKUP_AGE => {
+        Some(last) if evidence.is_clock_set() && age(last) >= BACKUP_AGE => {
             let delay = if evidence.follows_power_on() {
                 FIRST_REQUEST
             } else {
