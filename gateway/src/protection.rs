@@ -211,6 +211,10 @@ impl Inner {
                     .ok_or(Denial::InvalidCredentials)?
                     .identify(now)?,
             ),
+            // A password must be checked even if anonymous callers are allowed.
+            (None, None) if authorization(policy, headers).is_some() => {
+                return Err(Denial::InvalidCredentials);
+            }
             _ => identity,
         };
         let name = policy.check(&entry.function, identity, address(&table.routes, caller, headers))?;
