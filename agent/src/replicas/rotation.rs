@@ -141,6 +141,8 @@ struct Round<'a, H> {
     loaded: Vec<ReplicaId>,
     /// The replicas that got permission to start in this round.
     granted: Vec<ReplicaId>,
+    /// The replicas that are waiting for their victims to stop.
+    heirs: Vec<ReplicaId>,
     /// The bytes that no replica has requested.
     free: i64,
     steps: Vec<Step>,
@@ -246,6 +248,7 @@ impl Replicas {
             now,
             loaded,
             granted: Vec::new(),
+            heirs: Vec::new(),
             free,
             steps: Vec::new(),
         };
@@ -363,6 +366,7 @@ impl<H: Host> Round<'_, H> {
         }
         let awaited = self.awaited(replica);
         self.free -= awaited.map_or(0, |bytes| (request - bytes).max(0));
+        self.heirs.extend(awaited.map(|_| replica));
         awaited.is_some()
     }
 
@@ -389,7 +393,7 @@ impl<H: Host> Round<'_, H> {
                 && other_name.namespace() == name.namespace()
                 && sandbox_kind(other.desired) == kind
         };
-        let container = self.container(desired);
+        let container = self.container(desired, known);
         let is_at_hand =
             container == Container::Recycled || container == Container::Unused && !is_short_of_memory;
         if lacking <= 0 && (is_at_hand || !is_called) {
@@ -449,8 +453,17 @@ impl<H: Host> Round<'_, H> {
     }
 
     /// Returns the container that `desired` would get, after the starts that have not taken theirs yet.
-    fn container(&self, desired: &DesiredReplica) -> Container {
+    fn container(&self, desired: &DesiredReplica, known: &Known) -> Container {
         let mut supply = self.host.supply(desired);
+        // A sandbox is vacant before its stop is reported. If newcomers took it then, its heir could wait for ever.
+        if known.turn.victims.is_empty() {
+            let heirs = self
+                .heirs
+                .iter()
+                .map(|heir| self.wanted[heir].spec.name.namespace());
+            let promised = heirs.filter(|namespace| *namespace == desired.spec.name.namespace());
+            supply.recycled = supply.recycled.saturating_sub(promised.count());
+        }
         for other in self.loaded() {
             let is_pending = matches!(other.known.actual.busy, Some(Busy::Starting(_)))
                 || self.granted.contains(&other.replica);

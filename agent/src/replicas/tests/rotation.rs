@@ -143,6 +143,26 @@ fn a_call_recycles_the_sandbox_of_the_least_recently_used_sibling() {
 }
 
 #[test]
+fn a_later_call_does_not_take_the_sandbox_that_an_earlier_one_is_waiting_for() {
+    let mut node = Node::new([400, 400, 100, 100, 100].map(|mib| ('a', mib)));
+    node.call(2);
+    node.run(40);
+    assert_eq!(node.loaded(), [1, 2]);
+    // The sandbox becomes vacant between the two calls, but its stop has not been reported yet.
+    for (number, vacant) in [(3, 0), (4, 1)] {
+        node.call(number);
+        let Node { world, host, .. } = &mut node;
+        host.recycled.insert("a".into(), vacant);
+        world
+            .replicas
+            .asleep(|_| false, |replica| host.called.contains(&replica));
+        let mut steps = world.replicas.rotate(host, world.now);
+        steps.extend(world.replicas.steps(world.now));
+        assert!(matches!(steps[..], [Step::Stop { .. }]), "{steps:?}");
+    }
+}
+
+#[test]
 fn a_busy_namespace_takes_over_the_memory_of_an_idle_one() {
     let mut node = Node::new([('b', 400), ('a', 400), ('a', 400)]);
     node.world.wait(s(60));
