@@ -41,8 +41,8 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(15);
 /// The interval between checks of a draining replica's remaining invocations.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The interval between checks for an idle replica while another is waiting for its turn.
-const QUEUE_INTERVAL: Duration = Duration::from_millis(15);
+/// The shortest and longest interval between checks for an idle replica while another is waiting for its turn.
+const QUEUE_INTERVAL: (Duration, Duration) = (Duration::from_millis(15), Duration::from_millis(250));
 
 /// The time limit for a listing, after which the engine is considered unreachable.
 const LOOK_LIMIT: Duration = Duration::from_secs(30);
@@ -185,9 +185,11 @@ impl<E: Engine> Reconciler<E> {
                 look = !self.look().await;
                 looked_at = Instant::now();
             }
+            let began = Instant::now();
             self.act();
+            let took = began.elapsed();
             self.refresh_images().await;
-            let wait = if look { self.pause } else { self.next_pass() };
+            let wait = if look { self.pause } else { self.next_pass(took) };
             tokio::select! {
                 () = stop.cancelled() => break,
                 () = self.replicas.woken() => {}
@@ -469,14 +471,15 @@ impl<E: Engine> Reconciler<E> {
         });
     }
 
-    fn next_pass(&self) -> Duration {
+    fn next_pass(&self, last_took: Duration) -> Duration {
         let replicas = self.replicas.lock();
         let now = self.replicas.now();
         let due = replicas
             .due(now)
             .map_or(LOOK_INTERVAL, |due| due.saturating_sub(now));
         let longest = if replicas.has_queue() {
-            QUEUE_INTERVAL
+            // The node has priority over functions, so on a slow Pi its checks would delay their starts.
+            (last_took * 20).clamp(QUEUE_INTERVAL.0, QUEUE_INTERVAL.1)
         } else if replicas.is_draining() {
             DRAIN_INTERVAL
         } else {
