@@ -4,7 +4,7 @@
 
 # Each function requests 100 MiB, so fewer than half of them fit.
 dense_functions=18
-dense_calls=50
+dense_calls=36
 
 # deploy_dense FUNCTION ANNOTATIONS: deploys it at zero replicas. It responds with its name, a secret and the request.
 deploy_dense() {
@@ -16,11 +16,11 @@ deploy_dense() {
   }')"
 }
 
-# call_dense FUNCTION SECONDS: calls it after that delay, and prints the milliseconds and the outcome.
+# call_dense FUNCTION MILLISECONDS: calls it after that delay, and prints the milliseconds and the outcome.
 # A failure counts as the gateway's whole time limit.
 call_dense() {
-  local due=$((${EPOCHREALTIME/[.,]/} + $2 * 1000000)) response
-  sleep "$2"
+  local due=$((${EPOCHREALTIME/[.,]/} + $2 * 1000)) response
+  sleep "$2e-3"
   if response=$(responds one "$1.dense" "call-$2." "$1 hello call-$2."); then
     echo "$(((${EPOCHREALTIME/[.,]/} - due) / 1000)) correct"
   else
@@ -33,7 +33,8 @@ has_stable_containers() {
   on one 'list() { docker ps --all --format "{{.ID}} {{.State}}"; }; before=$(list) && sleep 6 && [ "$before" = "$(list)" ]'
 }
 
-# load_dense TITLE PREFIX ANNOTATIONS: calls a random function every second, and leaves the results in $work/PREFIX.calls.
+# load_dense TITLE PREFIX ANNOTATIONS: calls three random functions in the time of each docker run, because emulators differ
+# in speed. It leaves the results in $work/PREFIX.calls.
 load_dense() {
   local number name bare middle times jobs=() results=$work/$2.calls
   for number in $(seq "$dense_functions"); do deploy_dense "$2-$number" "$3"; done
@@ -45,7 +46,7 @@ load_dense() {
   for number in $(seq "$dense_calls"); do
     # A background job would have a different seed.
     name=$2-$((RANDOM % dense_functions + 1))
-    call_dense "$name" "$number" >>"$results" &
+    call_dense "$name" "$((number * bare / 3))" >>"$results" &
     jobs+=($!)
   done
   wait "${jobs[@]}"
