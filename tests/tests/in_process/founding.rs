@@ -40,6 +40,7 @@ fn a_bramble_that_lost_all_power_at_once_comes_back_with_everything() {
 #[test]
 fn an_idle_bramble_changes_nothing() {
     let mut nodes = Nodes::set(3, KEY);
+    (0..3).for_each(|node| nodes.leave_memory(node, 900));
     nodes.power_on_all();
     nodes.first_visit(0);
     nodes.wait_for_up(0, 3);
