@@ -293,3 +293,15 @@ fn a_deployment_removes_only_the_protection_that_a_deployment_has_set() {
         assert_eq!(status(&mut nodes, &visitor, WAYS[0]), expected, "{annotations}");
     }
 }
+
+#[test]
+fn protecting_an_already_protected_function_outlasts_the_next_deployment() {
+    let rules = json!({"bramble.auth": "required"});
+    let mut nodes = home(1, &rules);
+    nodes.change(0, "PATCH", DOOR, &json!({"annotations": rules}));
+    let open = json!({"service": "door", "image": "bramble/env:latest"});
+    nodes.change(0, "PUT", "/system/functions", &open);
+    nodes.pass(Duration::from_secs(1));
+    let visitor = nodes.visitor(0);
+    assert_eq!(status(&mut nodes, &visitor, WAYS[0]), 401);
+}
