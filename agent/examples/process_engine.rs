@@ -17,7 +17,10 @@ use agent::{
     },
     replicas::plan::Step,
 };
-use api::{FunctionSpec, Generation, ReplicaId, openfaas::FunctionDeployment, sync::DesiredReplica};
+use api::{
+    FunctionSpec, Generation, ReplicaId, functions::openfaas::FunctionDeployment,
+    leader::sync::DesiredReplica,
+};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut arguments = env::args_os().skip(1);

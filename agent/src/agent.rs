@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc};
 
-use api::{NodeId, sensors::Warning, updates::UpdateId};
+use api::{NodeId, nodes::sensors::Warning, updates::UpdateId};
 use futures_util::future::{BoxFuture, OptionFuture};
 use gateway::Gateway;
 use tokio::sync::{mpsc, watch};

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     MessageId,
+    encoding::versioned::{Versioned, decode, encode},
     text::hex,
-    versioned::{Versioned, decode, encode},
 };
 
 /// Path on the node-to-node port where a node with a USB stick downloads the current backup (GET) and sends its

@@ -9,7 +9,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Message, MessageId, Timestamp, message, versioned::Versioned};
+use crate::{Message, MessageId, Timestamp, encoding::versioned::Versioned, message};
 
 /// The node-port path at which a controller sends an [`Order`] and receives a [`Report`].
 pub const SELF_TEST_PATH: &str = "/v1/self-test";

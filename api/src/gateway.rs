@@ -9,7 +9,7 @@ use std::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Message, ToMessage, message, namespaces::Network};
+use crate::{Message, ToMessage, access::namespaces::Network, message};
 
 /// The label that makes a function available on [`GatewaySettings::public_port`].
 pub const PUBLIC: &str = "bramble.public";

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     FunctionName, NodeId,
+    encoding::versioned::Versioned,
     v1::{FunctionSample, NodeSample},
-    versioned::Versioned,
 };
 
 /// The node-port path of a [`HistoryCopy`], followed by the `until` of the previous copy from this leader, or by 0. The

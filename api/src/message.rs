@@ -398,7 +398,10 @@ mod tests {
         let sent = serde_json::to_string(&id).unwrap();
 
         assert_eq!(text, "It is off. Docker says no");
-        assert_eq!(crate::tolerant::from_str::<Option<MessageId>>(&sent).unwrap(), id);
+        assert_eq!(
+            crate::encoding::tolerant::from_str::<Option<MessageId>>(&sent).unwrap(),
+            id
+        );
         assert_eq!(
             to_value(id).unwrap()["args"]["items"],
             json!([{"id": "sentence", "args": {"clause": {"id": "example.off"}}}, "Docker says no"])

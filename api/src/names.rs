@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::versioned::Versioned;
+use crate::encoding::versioned::Versioned;
 
 /// The node-port path at which any member reads a node's [`NameClaim`]. Versions before 0.8 respond with 404.
 pub const CLAIM_PATH: &str = "/v1/names";

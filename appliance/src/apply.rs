@@ -20,7 +20,7 @@ use std::{
 };
 
 use api::{
-    settings::{self, editors},
+    settings::file::{self, editors},
     text,
 };
 
@@ -96,7 +96,7 @@ pub struct SettingsFile {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Said {
     /// The node's settings.
-    pub node: settings::Settings,
+    pub node: file::Settings,
     /// The system's settings, without invalid ones.
     pub card: Card,
     /// The lines that the node reads, as they were written.
@@ -154,7 +154,7 @@ impl Applied {
 
 /// Returns whether a file with this lower-case name may hold the text of `bramble.toml`.
 pub fn is_settings_file(name: &str) -> bool {
-    [settings::FILE_NAME, UNFINISHED].contains(&name) || copies::is_copy(name)
+    [file::FILE_NAME, UNFINISHED].contains(&name) || copies::is_copy(name)
 }
 
 /// Whether a file of this lower-case name may be a part of [`Found::files`].
@@ -175,8 +175,8 @@ pub fn read(found: &Found) -> Said {
         oddities,
     } = settings_file(found);
     let mut complaints = [doubts, oddities].concat();
-    let (for_node, for_card) = settings::parts::split(&text);
-    let (node, wrong) = settings::read(&for_node);
+    let (for_node, for_card) = file::parts::split(&text);
+    let (node, wrong) = file::read(&for_node);
     complaints.extend(wrong.iter().map(ToString::to_string));
     let (mut card, wrong) = card::read(&for_card);
     complaints.extend(wrong.iter().map(ToString::to_string));
@@ -340,15 +340,15 @@ pub fn settings_file(found: &Found) -> SettingsFile {
     let there = |name| found.files.contains_key(name) || found.unreadable.contains_key(name);
     // An empty one was cut off before anything was written.
     let is_unfinished = found.files.get(UNFINISHED).is_some_and(|bytes| !bytes.is_empty());
-    let own = match is_unfinished && !there(settings::FILE_NAME) {
+    let own = match is_unfinished && !there(file::FILE_NAME) {
         true => UNFINISHED,
-        false => settings::FILE_NAME,
+        false => file::FILE_NAME,
     };
     let name = copies::choose(found, own, &mut read);
     let Some(bytes) = bytes_of(found, name, &mut read.doubts) else {
         return read;
     };
-    if name != settings::FILE_NAME {
+    if name != file::FILE_NAME {
         read.oddities.push(format!(
             "{name}: the file should be called bramble.toml; it is used anyway"
         ));

@@ -6,7 +6,7 @@
 //! - `countries`: those with known rules for Wi-Fi.
 //! - `values`: checks countries, time zones and keys, wherever they are written.
 //!
-//! Not here: the node's own settings in the same file (`api::settings`), Imager's files (`imager`).
+//! Not here: the node's own settings in the same file (`api::settings::file`), Imager's files (`imager`).
 
 mod certificate;
 mod countries;

@@ -110,7 +110,7 @@ pub const LINKS: &[(&str, &str)] = &[
 mod tests {
     use std::{collections::BTreeSet, fs, path::Path};
 
-    use api::power::PowerAction;
+    use api::nodes::power::PowerAction;
 
     use super::*;
 

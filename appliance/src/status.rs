@@ -8,7 +8,7 @@ pub mod join;
 
 use std::{fmt::Write as _, net::IpAddr};
 
-use api::sensors::ACCESS_POINT_LIMIT;
+use api::nodes::sensors::ACCESS_POINT_LIMIT;
 use qrcode::{QrCode, render::unicode};
 
 /// Address ranges for containers, of which one is free in any network.
@@ -87,7 +87,10 @@ impl Status {
     /// Applies the node's file about the bramble's name: the current name, then one note per line.
     pub fn with_name(mut self, file: &str) -> Self {
         let mut lines = file.lines();
-        if let Some(name) = lines.next().filter(|name| api::settings::is_host_name(name)) {
+        if let Some(name) = lines
+            .next()
+            .filter(|name| api::settings::file::is_host_name(name))
+        {
             name.clone_into(&mut self.portal);
             self.name_notes = lines.map(str::to_owned).collect();
         }

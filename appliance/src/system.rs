@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use api::{power::PowerAction, updates::Architecture};
+use api::{nodes::power::PowerAction, updates::Architecture};
 use update::system::{Installer, KEY_FILE, kernel_option};
 
 use crate::{CARD, make_parent, run, settings::link};

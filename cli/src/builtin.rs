@@ -12,7 +12,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use api::store::Catalogue;
+use api::functions::store::Catalogue;
 
 /// A file's name and contents.
 type File = (&'static str, &'static [u8]);

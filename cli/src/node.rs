@@ -5,8 +5,8 @@ use std::{env, net::SocketAddr, path::PathBuf, process::ExitCode, time::Duration
 use agent::{EngineConfig, updates::Program};
 use anyhow::{Context, Result, bail};
 use api::{
-    node::EngineKind,
-    settings::{Peer, Settings},
+    nodes::facts::EngineKind,
+    settings::file::{Peer, Settings},
 };
 use clap::Args;
 use hardware::light::LightConfig;

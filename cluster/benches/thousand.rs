@@ -19,8 +19,8 @@ use std::{
 
 use api::{
     FunctionSpec, Memory, NodeFacts, NodeId, Timestamp,
-    sync::{FunctionCounters, Phase, ReplicaReport, SyncAnswer, SyncRequest},
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
+    leader::sync::{FunctionCounters, Phase, ReplicaReport, SyncAnswer, SyncRequest},
 };
 use cluster::{
     Action, Command, FunctionAction, LeaderMemory, Moment, NodeAction, State,

@@ -8,10 +8,12 @@ use std::{
 
 use api::{
     FunctionName, FunctionSpec, Generation, Memory, NodeFacts, NodeId, ReplicaId, Timestamp,
-    images::{HeldImage, ImageFacts, ImageSource, ImageVariant},
-    openfaas::FunctionDeployment,
-    power::PowerAction,
-    sync::{FunctionCounters, Phase, ReplicaReport, SyncRequest},
+    functions::{
+        images::{HeldImage, ImageFacts, ImageSource, ImageVariant},
+        openfaas::FunctionDeployment,
+    },
+    leader::sync::{FunctionCounters, Phase, ReplicaReport, SyncRequest},
+    nodes::power::PowerAction,
 };
 
 use crate::{

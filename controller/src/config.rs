@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use api::{NodeId, store::Catalogue};
+use api::{NodeId, functions::store::Catalogue};
 use gateway::Gateway;
 use transport::Client;
 use zeroize::Zeroizing;

@@ -5,7 +5,8 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use api::{
-    Generation, Message, NodeId, ToMessage, join::BrambleId, sync::RejectedPeer, text::metrics::Metrics, v1,
+    Generation, Message, NodeId, ToMessage, leader::sync::RejectedPeer, nodes::join::BrambleId,
+    text::metrics::Metrics, v1,
 };
 use axum::{Router, body::Body, response::Response};
 use cluster::{Recovery, State};

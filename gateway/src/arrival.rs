@@ -14,8 +14,8 @@ use std::{
 
 use api::{
     Generation,
-    sync::{LatestRoutes, ROUTES_PATH, Routes},
-    versioned::decode,
+    encoding::versioned::decode,
+    leader::sync::{LatestRoutes, ROUTES_PATH, Routes},
 };
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::{

@@ -16,7 +16,7 @@ use std::{
 };
 
 use api::text::metrics::{BUCKETS, Durations, bucket};
-use api::{FunctionName, Timestamp, sync::FunctionCounters};
+use api::{FunctionName, Timestamp, leader::sync::FunctionCounters};
 use http::StatusCode;
 use tokio::{sync::Notify, time::timeout};
 

@@ -9,7 +9,7 @@ use std::{
 
 use api::{
     NodeId, ReplicaId,
-    sync::{BRIEF_COUNTERS, FunctionCounters, RouteChanges, Routes},
+    leader::sync::{BRIEF_COUNTERS, FunctionCounters, RouteChanges, Routes},
 };
 use arc_swap::ArcSwap;
 use http::HeaderValue;

@@ -9,7 +9,7 @@ use std::{
     time::SystemTime,
 };
 
-use api::{Message, MessageId, Timestamp, message, message::Argument, sync::CallError};
+use api::{Message, MessageId, Timestamp, leader::sync::CallError, message, message::Argument};
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use http_body::{Body as HttpBody, Frame, SizeHint};

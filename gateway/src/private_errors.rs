@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use api::{FunctionName, Message, message, sync::ERROR_KEY_PREFIX};
+use api::{FunctionName, Message, leader::sync::ERROR_KEY_PREFIX, message};
 use http::{HeaderMap, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use http1::{Headers, Name};

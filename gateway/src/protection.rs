@@ -10,12 +10,12 @@ use std::{
 
 use api::{
     FunctionName, NodeId, Timestamp,
+    encoding::versioned::decode,
+    leader::sync::Routes,
     protection::{
         CALL_KEY_HEADER, CALLBACK_HEADER, CALLER_HEADER, Denial, IDENTIFY_PREFIX, Identity, Policy,
         is_credential, token_in,
     },
-    sync::Routes,
-    versioned::decode,
 };
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};

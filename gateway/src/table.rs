@@ -13,8 +13,8 @@ use std::{
 use api::{
     FunctionName, NodeId, ReplicaId, Timestamp,
     ids::DEFAULT_NAMESPACE,
+    leader::sync::{FunctionRoute, RouteChanges, Routes},
     protection::Policy,
-    sync::{FunctionRoute, RouteChanges, Routes},
 };
 use tokio::sync::Notify;
 use transport::Peer;

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use api::{Message, MessageId, NodeId, sync::PROBLEM_PREFIX};
+use api::{Message, MessageId, NodeId, leader::sync::PROBLEM_PREFIX};
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};

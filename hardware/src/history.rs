@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::sensors::Sensors;
+use api::nodes::sensors::Sensors;
 
 use crate::sensors::{Power, Throttled};
 

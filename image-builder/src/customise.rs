@@ -253,15 +253,15 @@ fn put(path: &Path, text: &str, update_key: Option<&[u8]>) -> Result<()> {
     let fat = opened.fat()?;
     let full = "cannot write the settings to the first partition";
     // Writing would begin by removing the only file that is left.
-    fat.finish(api::settings::FILE_NAME).context(full)?;
-    let is_misnamed = fat.read(apply::MISNAMED).is_ok() && fat.read(api::settings::FILE_NAME).is_err();
+    fat.finish(api::settings::file::FILE_NAME).context(full)?;
+    let is_misnamed = fat.read(apply::MISNAMED).is_ok() && fat.read(api::settings::file::FILE_NAME).is_err();
     if let Some(key) = update_key {
         fat.write(UPDATE_KEY, key).context(full)?;
     }
     // The settings last: after a failure before that, they are unchanged.
     fat.write("bramble-example.toml", overlay::settings().as_bytes())
         .context(full)?;
-    fat.write(api::settings::FILE_NAME, text.as_bytes())
+    fat.write(api::settings::file::FILE_NAME, text.as_bytes())
         .context(full)?;
     // Its settings are in the new file, or were to be forgotten. Beside a file with the right name it would be a user's
     // own.

@@ -145,8 +145,8 @@ mod tests {
 
     #[test]
     fn the_settings_on_a_card_say_nothing_as_they_are() {
-        let (node, card) = api::settings::parts::split(&settings());
-        assert_eq!(api::settings::read(&node), Default::default());
+        let (node, card) = api::settings::file::parts::split(&settings());
+        assert_eq!(api::settings::file::read(&node), Default::default());
         assert_eq!(appliance::card::read(&card), Default::default());
     }
 
@@ -156,8 +156,8 @@ mod tests {
             .lines()
             .map(|line| line.strip_prefix("#: ").unwrap_or(line).to_owned() + "\n")
             .collect();
-        let (node, card) = api::settings::parts::split(&used);
-        assert_eq!(api::settings::read(&node).1, []);
+        let (node, card) = api::settings::file::parts::split(&used);
+        assert_eq!(api::settings::file::read(&node).1, []);
         let (card, complaints) = appliance::card::read(&card);
         assert_eq!(complaints, []);
         assert!(card.access_point.is_some() && card.country.is_some() && card.time_zone.is_some());

@@ -4,8 +4,8 @@ use std::{net::SocketAddr, path::PathBuf, sync::Arc};
 
 use agent::{EngineConfig, updates::Program};
 use api::{
-    settings::{Peer, Settings},
-    store::Catalogue,
+    functions::store::Catalogue,
+    settings::file::{Peer, Settings},
 };
 use controller::Plugs;
 use gateway::Threads;

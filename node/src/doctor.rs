@@ -8,7 +8,13 @@ use std::{
 };
 
 use agent::doctor::{DoctorError, Subject, connect_to};
-use api::{NodeId, doctor::Report, node::EngineKind, sensors::Sensors, settings::Settings, updates::Version};
+use api::{
+    NodeId,
+    doctor::Report,
+    nodes::{facts::EngineKind, sensors::Sensors},
+    settings::file::Settings,
+    updates::Version,
+};
 use futures_util::future::join_all;
 use hardware::{
     doctor::{Facts, LightTest, PeerTest, report},

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use anyhow::Result;
-use api::{NodeId, settings::Settings};
+use api::{NodeId, settings::file::Settings};
 use transport::NodeKey;
 
 /// Removes everything that the node with the directory `state` created outside that directory.

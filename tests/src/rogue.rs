@@ -5,7 +5,7 @@ use std::{net::SocketAddr, sync::Arc};
 
 use api::{
     NodeId,
-    join::{Announcement, BrambleId, Role, Standing},
+    nodes::join::{Announcement, BrambleId, Role, Standing},
 };
 use fixtures::announcement;
 use futures_util::future::BoxFuture;

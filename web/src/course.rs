@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use api::{
+    functions::templates::{EXACT_MAP_MODE, HANDLER_TEMPLATE, OWN_CONVENTIONS},
     tasks::{ANNOTATION, INSTRUCTIONS_FILE},
-    templates::{EXACT_MAP_MODE, HANDLER_TEMPLATE, OWN_CONVENTIONS},
 };
 use axum::{
     Json,
@@ -83,7 +83,7 @@ fn entries(language: Language) -> Vec<Entry> {
 #[cfg(test)]
 mod tests {
     use api::{
-        source::{Runtime, Source},
+        functions::source::{Runtime, Source},
         tasks,
     };
 

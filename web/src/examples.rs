@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use api::{
     MessageId,
-    source::{Runtime, Source},
+    functions::source::{Runtime, Source},
 };
 use axum::{Json, response::IntoResponse};
 use http::{HeaderMap, header};

@@ -5,7 +5,7 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use api::{Message, settings::DEFAULT_NAME};
+use api::{Message, settings::file::DEFAULT_NAME};
 use askama::Template;
 use axum::{
     Extension, Router,

@@ -13,7 +13,7 @@ use api::{
             TUNNEL_PREFIX, Task, UNUSED_VOLUME_PREFIX,
         },
     },
-    versioned::decode,
+    encoding::versioned::decode,
 };
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};

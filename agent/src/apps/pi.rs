@@ -11,7 +11,7 @@ use std::{
 use api::{
     Generation, NodeId, ToMessage,
     apps::sync::{Answer, COPY_PREFIX, Order, Orders, Reason, Report, SYNC_PATH},
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
 };
 use bytes::Bytes;
 use futures_util::{StreamExt as _, future::BoxFuture};

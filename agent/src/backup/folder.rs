@@ -8,8 +8,8 @@ use std::{
 
 use api::{
     backup::{ENDING, FOOTER_BYTES, Footer, Header, MAX_HEAD_BYTES},
+    encoding::versioned::{decode, encode},
     text::replace,
-    versioned::{decode, encode},
 };
 use bytes::Bytes;
 

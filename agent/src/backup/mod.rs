@@ -25,9 +25,9 @@ use api::{
     Message, ToMessage as _,
     apps::sync::Reason,
     backup::{AGE_TYPE, BACKUP_PATH, Header, MAX_HEAD_BYTES, StickReport, UNAVAILABLE_HEADER, Unavailable},
+    encoding::versioned::encode,
     message,
     updates::UpdateId,
-    versioned::encode,
 };
 use bytes::Bytes;
 use gateway::Gateway;

@@ -13,7 +13,7 @@ use std::{
 
 use api::{
     NodeId,
-    join::{Announcement, Sighting},
+    nodes::join::{Announcement, Sighting},
 };
 use if_addrs::Interface;
 use mdns_sd::{

@@ -26,7 +26,7 @@ use std::future::Future;
 
 use api::{
     NodeId,
-    join::{Announcement, Sighting},
+    nodes::join::{Announcement, Sighting},
 };
 
 pub use interfaces::Interfaces;

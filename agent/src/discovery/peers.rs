@@ -12,8 +12,8 @@ use std::{
 
 use api::{
     NodeId,
-    join::{Announcement, Sighting},
-    settings::Peer,
+    nodes::join::{Announcement, Sighting},
+    settings::file::Peer,
 };
 use futures_util::future::join_all;
 use tokio::{
@@ -251,7 +251,7 @@ mod tests {
         atomic::{AtomicU32, Ordering},
     };
 
-    use api::{Memory, join::Standing};
+    use api::{Memory, nodes::join::Standing};
     use futures_util::future::BoxFuture;
     use tokio::net::TcpListener;
     use tokio_util::sync::CancellationToken;

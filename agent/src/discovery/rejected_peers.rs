@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use api::sync::RejectedPeer;
+use api::leader::sync::RejectedPeer;
 use tokio::time::Instant;
 
 /// The time for which repeats of a rejection are ignored.
@@ -70,7 +70,7 @@ impl RejectedPeers {
 
 #[cfg(test)]
 mod tests {
-    use api::sync::Wanted;
+    use api::leader::sync::Wanted;
 
     use super::*;
 

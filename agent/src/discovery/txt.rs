@@ -3,7 +3,7 @@
 
 use api::{
     Memory,
-    join::{Announcement, Role, Standing},
+    nodes::join::{Announcement, Role, Standing},
 };
 
 /// Version of the record. Records of other versions are ignored.
@@ -94,7 +94,7 @@ mod tests {
 
     use api::{
         NodeId,
-        join::{BrambleId, KeyTag},
+        nodes::join::{BrambleId, KeyTag},
     };
 
     use super::*;

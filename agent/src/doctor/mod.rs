@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use api::{Memory, Message, NodeId, ToMessage, message, sensors::Sensors};
+use api::{Memory, Message, NodeId, ToMessage, message, nodes::sensors::Sensors};
 use hardware::doctor::{CardTest, Facts, Foreign, LightTest, Machine, PeerTest, probes};
 use tokio::{task::spawn_blocking, time::timeout};
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{
     doctor::{CLOCK_READING_PATH, ClockReading},
-    versioned::decode,
+    encoding::versioned::decode,
 };
 use hardware::doctor::PeerTest;
 use http::Request;

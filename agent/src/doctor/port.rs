@@ -8,8 +8,8 @@ use std::{
 use api::{
     Memory, NodeId, NodeVitals, ToMessage,
     doctor::{CLOCK_READING_PATH, ClockReading, Order, Report},
+    encoding::versioned::{Versioned, decode, encode},
     message,
-    versioned::{Versioned, decode, encode},
 };
 use bytes::Bytes;
 use futures_util::future::join_all;

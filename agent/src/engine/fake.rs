@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use api::{FunctionName, Memory, ReplicaId, images::HeldImage};
+use api::{FunctionName, Memory, ReplicaId, functions::images::HeldImage};
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use tokio::sync::Notify;
 

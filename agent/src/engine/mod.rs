@@ -26,12 +26,14 @@ use std::{
 
 use api::{
     FunctionName, Generation, Memory, Message, Platform, ReplicaId, Timestamp, ToMessage,
-    images::HeldImage,
+    access::namespaces::Egress,
+    functions::{
+        images::HeldImage,
+        sandboxes::{Pool, SandboxKind},
+        source::Runtime,
+    },
+    leader::sync::DesiredReplica,
     message,
-    namespaces::Egress,
-    sandboxes::{Pool, SandboxKind},
-    source::Runtime,
-    sync::DesiredReplica,
 };
 use futures_util::stream::BoxStream;
 use tokio_util::sync::CancellationToken;

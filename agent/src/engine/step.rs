@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{FunctionName, Generation, ReplicaId, sync::DesiredReplica};
+use api::{FunctionName, Generation, ReplicaId, leader::sync::DesiredReplica};
 
 /// One step. Every step is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq)]

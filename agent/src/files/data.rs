@@ -16,9 +16,10 @@ use std::{
 };
 
 use api::{
-    FunctionName, Message, message,
+    FunctionName, Message,
+    functions::source::{DATA_PREFIX, DataFile, DataFiles, MAX_DATA_BYTES},
+    message,
     packages::is_sha256,
-    source::{DATA_PREFIX, DataFile, DataFiles, MAX_DATA_BYTES},
     text::replace,
 };
 use bytes::Bytes;
@@ -220,7 +221,7 @@ async fn download(
 mod tests {
     use std::time::SystemTime;
 
-    use api::source::{Runtime, Source, SourceAnswer};
+    use api::functions::source::{Runtime, Source, SourceAnswer};
 
     use super::*;
     use crate::files::{Kind as _, sources::SourceFiles};

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use api::{
+    encoding::versioned::{decode, encode},
+    functions::source::{KeptFiles, MAX_DATA_BYTES, RUN_FILES_PATH, RunFiles, too_much_data},
     message,
-    source::{KeptFiles, MAX_DATA_BYTES, RUN_FILES_PATH, RunFiles, too_much_data},
-    versioned::{decode, encode},
 };
 use bytes::Bytes;
 use gateway::Gateway;

@@ -27,9 +27,9 @@ use std::{
 
 use api::{
     FunctionName, Message, NodeId,
+    encoding::versioned::{Versioned, decode, encode},
+    functions::source::DataFiles,
     packages::WheelsByTarget,
-    source::DataFiles,
-    versioned::{Versioned, decode, encode},
 };
 use bytes::Bytes;
 use gateway::Gateway;

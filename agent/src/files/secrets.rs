@@ -11,9 +11,10 @@ use std::{
 };
 
 use api::{
-    FunctionName, Message, NodeId, message,
-    secrets::{MAX_SECRET_BYTES, SECRETS_PATH, SecretsAnswer, SecretsRequest, check_name},
-    sync::DesiredReplica,
+    FunctionName, Message, NodeId,
+    functions::secrets::{MAX_SECRET_BYTES, SECRETS_PATH, SecretsAnswer, SecretsRequest, check_name},
+    leader::sync::DesiredReplica,
+    message,
 };
 
 use crate::{
@@ -144,7 +145,7 @@ mod tests {
 
     use std::os::unix::fs::MetadataExt;
 
-    use api::secrets::{OpenSecret, SecretBytes};
+    use api::functions::secrets::{OpenSecret, SecretBytes};
 
     use super::*;
 

@@ -16,13 +16,14 @@ use std::{
 };
 
 use api::{
-    FunctionName, Message, NodeId, message,
-    packages::WheelsByTarget,
-    source::{
+    FunctionName, Message, NodeId,
+    functions::source::{
         DataFiles, MAX_SOURCE_BYTES, Runtime, SOURCE_PATH, SourceAnswer, SourceRequest, check_data_name,
         folders,
     },
-    sync::DesiredReplica,
+    leader::sync::DesiredReplica,
+    message,
+    packages::WheelsByTarget,
 };
 
 use crate::{
@@ -229,7 +230,7 @@ fn remove_old(directory: &Path, current: u64) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use api::source::Source;
+    use api::functions::source::Source;
 
     use super::*;
 

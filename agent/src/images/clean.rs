@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use api::images::{ImageOrigin, built_in};
+use api::functions::images::{ImageOrigin, built_in};
 
 /// One image of this node.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::images::Cleaned;
+use api::functions::images::Cleaned;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::images::HeldImage;
+use api::functions::images::HeldImage;
 use sha2::{Digest, Sha256};
 use tokio::sync::{mpsc, oneshot};
 

@@ -26,7 +26,7 @@ mod store;
 
 use std::{collections::BTreeSet, future::ready, pin::Pin};
 
-use api::{Platform, images::ImageFacts};
+use api::{Platform, functions::images::ImageFacts};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use http_body_util::BodyStream;
@@ -81,7 +81,7 @@ impl NeededImage {
     }
 
     /// Whether `held` is this image.
-    pub fn is(&self, held: &api::images::HeldImage) -> bool {
+    pub fn is(&self, held: &api::functions::images::HeldImage) -> bool {
         let digests = || held.digests.iter().filter_map(|text| text.split_once('@'));
         let known = |id: &str| self.ids.contains(id);
         held.platform == self.platform

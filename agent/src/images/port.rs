@@ -4,10 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use api::{
     Message, NodeId, Platform, ToMessage,
-    builds::BUILD_PATH,
-    images::{EXPORT_PATH, HELD_PATH, Holdings, LOAD_PATH, REMOVE_PATH},
+    encoding::versioned::{Versioned, encode},
+    functions::{
+        builds::BUILD_PATH,
+        images::{EXPORT_PATH, HELD_PATH, Holdings, LOAD_PATH, REMOVE_PATH},
+    },
     message,
-    versioned::{Versioned, encode},
 };
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};

@@ -8,12 +8,12 @@ use std::{
 
 use api::{
     FunctionName, Message, MessageId, NodeId,
-    images::{
+    encoding::versioned::{Versioned, decode, encode},
+    functions::images::{
         CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsAnswer, EXPORT_PATH, RegistryCredentials,
         USED_PATH, UsedImages,
     },
     message,
-    versioned::{Versioned, decode, encode},
 };
 use bytes::Bytes;
 use futures_util::StreamExt;

@@ -4,8 +4,10 @@ use std::{collections::BTreeSet, fmt::Debug};
 
 use api::{
     Message, ToMessage,
-    builds::BuildNews,
-    images::{HeldImage, Loaded},
+    functions::{
+        builds::BuildNews,
+        images::{HeldImage, Loaded},
+    },
 };
 use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
@@ -35,7 +37,7 @@ pub trait ImageStore: Debug + Send + Sync {
 
 /// Builds images into an engine's image storage.
 pub(crate) trait ImageBuilder: Debug + Send + Sync {
-    /// Runs the build that `request` describes (see [`api::builds`]), and sends its log and result to `news`. Cancels
+    /// Runs the build that `request` describes (see [`api::functions::builds`]), and sends its log and result to `news`. Cancels
     /// the build if the receiver is dropped.
     fn build(&self, request: Bytestream, news: mpsc::Sender<BuildNews>) -> BoxFuture<'_, ()>;
 }

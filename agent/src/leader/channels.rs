@@ -7,11 +7,9 @@ use std::collections::BTreeMap;
 
 use api::{
     FunctionName, Message, NodeVitals, ReplicaId,
-    join::BrambleId,
+    leader::sync::ReplicaUsage,
     names::NameReport,
-    power::PowerAction,
-    sensors::Warning,
-    sync::ReplicaUsage,
+    nodes::{join::BrambleId, power::PowerAction, sensors::Warning},
     updates::{SystemFacts, UpdateId, UpdateOrder, UpdateReport},
 };
 use tokio::{sync::watch, time::Instant};

@@ -11,9 +11,9 @@ use std::{
 
 use api::{
     NodeId,
+    encoding::versioned,
+    leader::totals::{FunctionTotals, Totals},
     text::replace,
-    totals::{FunctionTotals, Totals},
-    versioned,
 };
 use gateway::Gateway;
 use tracing::warn;

@@ -20,9 +20,9 @@ use std::{
 
 use api::{
     Generation, NodeId,
-    join::{BrambleId, Role, Sighting, Standing},
-    sync::Routes,
-    versioned::Versioned,
+    encoding::versioned::Versioned,
+    leader::sync::Routes,
+    nodes::join::{BrambleId, Role, Sighting, Standing},
 };
 use gateway::Gateway;
 use serde::{Deserialize, Serialize};
@@ -306,7 +306,7 @@ fn is_admitted(
 
 #[cfg(test)]
 mod tests {
-    use api::{Memory, join::Announcement};
+    use api::{Memory, nodes::join::Announcement};
     use gateway::GatewayConfig;
     use transport::{Authority, Client, Identity};
 

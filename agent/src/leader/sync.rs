@@ -1,4 +1,4 @@
-//! Synchronises with the leader: sends this node's report and counters, and receives orders and routes (`api::sync`).
+//! Synchronises with the leader: sends this node's report and counters, and receives orders and routes (`api::leader::sync`).
 //!
 //! The leader holds each request open for up to a second. When a replica changes phase or a call waits for a replica,
 //! the open request is replaced immediately. A node that cannot reach any controller leaves its replicas running.
@@ -7,12 +7,14 @@ use std::{cmp::Reverse, collections::BTreeSet, sync::Arc, time::Duration};
 
 use api::{
     Generation, Message, NodeId, NodeVitals,
-    images::Holdings,
-    sensors::{Severity, Warning},
-    sync::{BRIEF_WAIT, Orders, Phase, SILENCE, SYNC_PATH, SyncAnswer, SyncRequest},
-    totals::Totals,
+    encoding::versioned,
+    functions::images::Holdings,
+    leader::{
+        sync::{BRIEF_WAIT, Orders, Phase, SILENCE, SYNC_PATH, SyncAnswer, SyncRequest},
+        totals::Totals,
+    },
+    nodes::sensors::{Severity, Warning},
     updates::UpdateOrder,
-    versioned,
 };
 use bytes::Bytes;
 use gateway::Gateway;
@@ -349,7 +351,7 @@ impl Sync {
             facts.version = before;
         }
         facts.system = update.system;
-        if facts.engine != api::node::EngineKind::Fake {
+        if facts.engine != api::nodes::facts::EngineKind::Fake {
             facts.python = packages::facts().cloned();
         }
         let on_stick = self.inputs.update_on_stick.borrow().clone();
@@ -398,7 +400,7 @@ impl Sync {
         } = self.inputs.name.borrow().clone();
         vitals.name = report;
         let about_settings = self.inputs.settings_problems.iter().map(|problem| {
-            let (sentence, fix) = api::settings::explain(problem.clone());
+            let (sentence, fix) = api::settings::file::explain(problem.clone());
             Warning::new("settings-mistake", Severity::Warning, sentence, fix)
         });
         vitals

@@ -17,8 +17,8 @@ use std::{
 
 use api::{
     Timestamp,
-    clock::{ClockAnswer, ClockOrder, ClockOutcome, ClockReading, ClockSource, SET_LIMIT, is_plausible},
-    versioned::{decode, encode},
+    clocks::{ClockAnswer, ClockOrder, ClockOutcome, ClockReading, ClockSource, SET_LIMIT, is_plausible},
+    encoding::versioned::{decode, encode},
 };
 use bytes::Bytes;
 use gateway::{Body, text_response};
@@ -58,7 +58,7 @@ impl MachineClock {
         }
     }
 
-    /// Handles another node's request at [`api::clock::CLOCK_PATH`]. Only controllers may read or set the clock.
+    /// Handles another node's request at [`api::clocks::CLOCK_PATH`]. Only controllers may read or set the clock.
     pub async fn answer<B>(&self, request: Request<B>, from_controller: bool) -> Response<Body>
     where
         B: http_body::Body<Data = Bytes>,

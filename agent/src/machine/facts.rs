@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use api::{BoardDetails, Cpu, Devices, Memory, NodeFacts, node::EngineKind};
+use api::{BoardDetails, Cpu, Devices, Memory, NodeFacts, nodes::facts::EngineKind};
 use hardware::{Board, System, revision::Processor};
 
 use crate::{

@@ -6,12 +6,15 @@
 use std::{cmp::Reverse, collections::BTreeMap, fs, io::Write as _, path::Path, sync::Arc, time::Duration};
 
 use api::{
-    Memory, NodeVitals, ReplicaId, message,
-    node::Shortage,
-    sensors::{Card, CardKind, Link, MEMORY_SHORT, Sensors, Severity, Warning},
-    sync::ReplicaUsage,
+    Memory, NodeVitals, ReplicaId,
+    encoding::versioned::{Versioned, decode, encode_checked},
+    leader::sync::ReplicaUsage,
+    message,
+    nodes::{
+        facts::Shortage,
+        sensors::{Card, CardKind, Link, MEMORY_SHORT, Sensors, Severity, Warning},
+    },
     text::replace,
-    versioned::{Versioned, decode, encode_checked},
 };
 use hardware::{
     Board, CardSpeed, History, Known, Readings, System,

@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use api::{Memory, node::Shortage};
+use api::{Memory, nodes::facts::Shortage};
 
 /// The time after which an uninterrupted shortage is considered lasting. Stopping a few replicas takes about this long.
 const LASTS: Duration = Duration::from_secs(15);

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, fs};
 
-use api::{Cpu, Memory, NodeVitals, ReplicaId, sync::ReplicaUsage};
+use api::{Cpu, Memory, NodeVitals, ReplicaId, leader::sync::ReplicaUsage};
 
 use crate::config::VirtualBoard;
 

@@ -10,7 +10,7 @@ use std::{
 
 use api::{
     FunctionName, Generation, Memory, ReplicaId,
-    sync::{DesiredReplica, Phase, ReplicaReport},
+    leader::sync::{DesiredReplica, Phase, ReplicaReport},
 };
 use tokio::{
     sync::{Notify, watch},

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{Message, message, spec::Probe, sync::Phase};
+use api::{Message, functions::spec::Probe, leader::sync::Phase, message};
 
 use super::{Question, RETRY};
 use crate::{

@@ -11,7 +11,7 @@ use std::{
 
 use api::{
     FunctionName, ReplicaId,
-    logs::{LogLine, LogsRequest, RECENT},
+    functions::logs::{LogLine, LogsRequest, RECENT},
 };
 use futures_util::{FutureExt, StreamExt, future::BoxFuture, stream, stream::BoxStream};
 use tokio::{
@@ -146,7 +146,7 @@ fn named(function: &FunctionName, replica: ReplicaId, line: Written) -> LogLine 
 
 #[cfg(test)]
 mod tests {
-    use api::{Generation, namespaces::Egress};
+    use api::{Generation, access::namespaces::Egress};
 
     use super::*;
     use crate::engine::Ending;

@@ -39,9 +39,9 @@ use std::{
 
 use api::{
     FunctionName, Generation, Memory, Message, ReplicaId,
-    node::memory_for_replicas,
-    spec::Probe,
-    sync::{DesiredReplica, Phase, ReplicaReport},
+    functions::spec::Probe,
+    leader::sync::{DesiredReplica, Phase, ReplicaReport},
+    nodes::facts::memory_for_replicas,
 };
 
 use crate::{

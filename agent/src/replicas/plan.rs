@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use api::{Generation, Message, ReplicaId, sync::DesiredReplica};
+use api::{Generation, Message, ReplicaId, leader::sync::DesiredReplica};
 
 pub use crate::engine::Step;
 use crate::engine::{Seen, State};

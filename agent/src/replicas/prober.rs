@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use api::{ReplicaId, spec::Probe};
+use api::{ReplicaId, functions::spec::Probe};
 use tokio::{
     sync::mpsc,
     time::{Instant, sleep},

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use api::{Message, ReplicaId, ToMessage, message, spec::Probe, sync::DesiredReplica};
+use api::{Message, ReplicaId, ToMessage, functions::spec::Probe, leader::sync::DesiredReplica, message};
 use gateway::{Gateway, Hold};
 use tokio::{
     sync::{mpsc, watch},

@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use api::{ReplicaId, ToMessage, sync::DesiredReplica};
+use api::{ReplicaId, ToMessage, leader::sync::DesiredReplica};
 use gateway::{Gateway, Hold};
 use tokio::{
     sync::watch,

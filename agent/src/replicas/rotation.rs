@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use api::{Generation, Memory, ReplicaId, sync::DesiredReplica};
+use api::{Generation, Memory, ReplicaId, leader::sync::DesiredReplica};
 
 use super::{
     Known, Replicas,

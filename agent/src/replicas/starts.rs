@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::{
     Memory, ReplicaId,
-    sandboxes::{Pool, SANDBOX_MEMORY},
+    functions::sandboxes::{Pool, SANDBOX_MEMORY},
 };
 
 use super::{LAST_GENERATION, Replicas};

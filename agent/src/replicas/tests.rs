@@ -9,7 +9,7 @@ mod unloading;
 
 use super::*;
 use crate::engine::{Ending, fake::FakeEngine};
-use api::{FunctionSpec, openfaas::FunctionDeployment};
+use api::{FunctionSpec, functions::openfaas::FunctionDeployment};
 
 const R1: ReplicaId = ReplicaId(1);
 const R2: ReplicaId = ReplicaId(2);

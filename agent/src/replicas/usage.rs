@@ -10,7 +10,7 @@ use std::{
 
 use api::{
     Cpu, ReplicaId,
-    sync::{Phase, ReplicaUsage},
+    leader::sync::{Phase, ReplicaUsage},
 };
 use tokio::{
     sync::watch,

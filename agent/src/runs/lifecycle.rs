@@ -3,14 +3,15 @@
 use std::{future::pending, sync::Arc, time::Duration};
 
 use api::{
-    Message, ReplicaId, ToMessage as _, message,
+    Message, ReplicaId, ToMessage as _,
+    encoding::versioned::{decode, encode},
+    functions::source::RunFiles,
+    message,
     runs::{
         CheckRun, FailureEvent, NewRun, REPORT_PATH, Report, RunError, RunExit, RunKey, RunLimits,
         RunOutcome, Verdict, killed,
     },
-    source::RunFiles,
     streams::Exit,
-    versioned::{decode, encode},
 };
 use bytes::Bytes;
 use gateway::RunCall;

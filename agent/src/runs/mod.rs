@@ -21,9 +21,9 @@ use std::{
 use api::{
     Message, ReplicaId,
     apps::sync::Reason,
+    encoding::versioned::decode,
     message,
     runs::{CheckRun, MAX_REQUEST_BYTES, NewRun, NodeRequest, Operation, RunKey, RunLimits, not_found},
-    versioned::decode,
 };
 use bytes::Bytes;
 use gateway::{Body, Gateway};

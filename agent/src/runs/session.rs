@@ -14,9 +14,10 @@
 use std::{collections::BTreeMap, io};
 
 use api::{
-    Message, message,
+    Message,
+    functions::source::MAX_DATA_BYTES,
+    message,
     runs::{CheckRun, FailureEvent, NewRun},
-    source::MAX_DATA_BYTES,
     streams::Kind,
 };
 use futures_util::StreamExt as _;

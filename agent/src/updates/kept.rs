@@ -25,10 +25,11 @@ use std::{
 };
 
 use api::{
-    Message, MessageId, message,
+    Message, MessageId,
+    encoding::versioned::{Versioned, decode, encode_checked},
+    message,
     text::replace,
     updates::{UpdateId, Version},
-    versioned::{Versioned, decode, encode_checked},
 };
 use serde::{Deserialize, Serialize};
 use tracing::warn;

@@ -30,7 +30,7 @@ use std::{
 
 use api::{
     message,
-    sensors::{CONTROLLER_STOPPED, Warning},
+    nodes::sensors::{CONTROLLER_STOPPED, Warning},
     updates::{SystemFacts, UpdateOrder, Version},
 };
 use gateway::Gateway;

@@ -19,7 +19,7 @@ use std::{
 use agent::discovery::{Discovery, Event, Interfaces, Mdns, Peers};
 use api::{
     NodeId,
-    join::{BrambleId, KeyTag, Role, Sighting, Standing},
+    nodes::join::{BrambleId, KeyTag, Role, Sighting, Standing},
 };
 use fixtures::announcement;
 use futures_util::future::BoxFuture;

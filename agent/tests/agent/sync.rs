@@ -8,9 +8,11 @@ use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 use agent::engine::Ending;
 use api::{
     Generation, NodeId, ReplicaId,
-    namespaces::Egress,
-    sync::{MAX_WAIT, Phase, SILENCE, SyncAnswer, SyncRequest},
-    totals::{FunctionTotals, Totals},
+    access::namespaces::Egress,
+    leader::{
+        sync::{MAX_WAIT, Phase, SILENCE, SyncAnswer, SyncRequest},
+        totals::{FunctionTotals, Totals},
+    },
 };
 use tokio::time::{Instant, sleep, timeout};
 use transport::PeerStatus;
@@ -330,7 +332,7 @@ async fn route_changes_are_applied_if_they_fit_and_otherwise_all_routes_are_requ
         world.leader.answer.send_modify(|answer| {
             if let SyncAnswer::Orders(orders) = answer {
                 (orders.generation, orders.routes) = (revision(number), None);
-                orders.route_changes = Some(api::sync::RouteChanges {
+                orders.route_changes = Some(api::leader::sync::RouteChanges {
                     since: revision(since),
                     revision: revision(number),
                     functions: BTreeMap::new(),

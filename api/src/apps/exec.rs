@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{streams::TerminalSize, versioned::Versioned};
+use crate::{encoding::versioned::Versioned, streams::TerminalSize};
 
 /// Followed by a generation. Takes an [`Exec`] with its service, and is upgraded to a stream.
 pub const EXEC_PREFIX: &str = "/v1/apps/exec/";

@@ -6,7 +6,7 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::versioned::{Versioned, decode, encode};
+use crate::encoding::versioned::{Versioned, decode, encode};
 
 /// Followed by a generation. The query is a [`FileRequest`], and the bodies hold the content.
 pub const FILES_PREFIX: &str = "/v1/apps/files/";

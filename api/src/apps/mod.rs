@@ -18,7 +18,7 @@ use std::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Memory, versioned::Versioned};
+use crate::{Memory, encoding::versioned::Versioned};
 pub use model::{
     Build, Condition, File, Files, HealthCheck, Model, Mount, MountSource, Port, Protocol, PullPolicy,
     Restart, Service, Volume,

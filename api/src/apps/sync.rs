@@ -18,7 +18,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Model, Port};
 use crate::{
-    Devices, Generation, Message, MessageId, NodeId, ToMessage, images::ImageFacts, versioned::Versioned,
+    Devices, Generation, Message, MessageId, NodeId, ToMessage, encoding::versioned::Versioned,
+    functions::images::ImageFacts,
 };
 
 /// Where the leader takes a [`Report`], and responds with an [`Answer`].

@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, fmt, net::IpAddr};
 use serde::{Deserialize, Serialize};
 
 use super::{JobFailure, JobProgress, JobSpan};
-use crate::{FunctionName, NodeId, ReplicaId, versioned::Versioned};
+use crate::{FunctionName, NodeId, ReplicaId, encoding::versioned::Versioned};
 
 /// The node-port path for a [`Start`].
 pub const START_PATH: &str = "/v1/jobs/start";

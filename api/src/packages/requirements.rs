@@ -7,8 +7,9 @@ use sha2::{Digest as _, Sha256};
 
 use super::normalised;
 use crate::{
-    Message, message,
-    source::{Runtime, Source},
+    Message,
+    functions::source::{Runtime, Source},
+    message,
     text::hex,
 };
 

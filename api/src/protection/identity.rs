@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Denial;
-use crate::{FunctionName, SessionId, Timestamp, v1::is_token, versioned::Versioned};
+use crate::{FunctionName, SessionId, Timestamp, encoding::versioned::Versioned, v1::is_token};
 
 /// An authenticated caller.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 use serde::{Deserialize, Serialize};
 
 use super::{ALLOW, ALLOW_FROM, ANONYMOUS, AUTH, Denial, Identity};
-use crate::{FunctionName, FunctionSpec, namespaces::Network};
+use crate::{FunctionName, FunctionSpec, access::namespaces::Network};
 
 /// The rules for calling a protected function.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

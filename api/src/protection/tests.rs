@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::{FunctionSpec, SessionId, Timestamp, spec::SpecError};
+use crate::{FunctionSpec, SessionId, Timestamp, functions::spec::SpecError};
 
 fn door(annotations: &Value) -> Result<FunctionSpec, SpecError> {
     let deployment = json!({"service": "door", "image": "door", "annotations": annotations});

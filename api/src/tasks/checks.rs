@@ -7,8 +7,9 @@ use toml::{
 
 use super::CHECKS_FILE;
 use crate::{
-    Message, message,
-    source::{Runtime, Source},
+    Message,
+    functions::source::{Runtime, Source},
+    message,
     suggest::nearest,
 };
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     MessageId,
-    clock::{ClockOutcome, ClockSource},
+    clocks::{ClockOutcome, ClockSource},
 };
 
 /// One item of the response to GET `/api/v1/clock`.

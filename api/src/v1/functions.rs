@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use super::{Event, Pupil, SourceInUse, Trigger};
 use crate::{
     MessageId,
+    functions::openfaas::FunctionStatus,
     ids::{NodeId, ReplicaId},
-    openfaas::FunctionStatus,
-    sync::Phase,
+    leader::sync::Phase,
 };
 
 /// Response to GET and body of PUT `/api/v1/sleep`.

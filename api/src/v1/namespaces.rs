@@ -7,8 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::Pupil;
 use crate::{
-    namespaces::{self, Egress},
-    shares::{Amount, Resource},
+    access::{
+        namespaces::{self, Egress},
+        shares::{Amount, Resource},
+    },
     units::{Cpu, Memory, Written},
 };
 

@@ -5,13 +5,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     MessageId,
-    devices::Devices,
     ids::NodeId,
-    join::BrambleId,
-    light::{Light, LightSettings, QuietHours},
-    node::BoardDetails,
-    power::PowerAction,
-    sensors::{Sensors, Warning},
+    nodes::{
+        devices::Devices,
+        facts::BoardDetails,
+        join::BrambleId,
+        light::{Light, LightSettings, QuietHours},
+        power::PowerAction,
+        sensors::{Sensors, Warning},
+    },
 };
 
 /// One node in GET `/api/v1/nodes`.

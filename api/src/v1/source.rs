@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     MessageId,
-    source::{DataFiles, Runtime},
+    functions::source::{DataFiles, Runtime},
 };
 
 /// The language and version of the source code that a function runs.

@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn a_deployer_of_all_namespaces_is_told_from_one_who_stays_as_they_are() {
-        let read = |text: &str| crate::any_case::from_slice::<UserChange>(text.as_bytes()).unwrap();
+        let read = |text: &str| crate::encoding::any_case::from_slice::<UserChange>(text.as_bytes()).unwrap();
         assert_eq!(read("{}").namespaces, None);
         assert_eq!(read(r#"{"namespaces":null}"#).namespaces, Some(None));
         let some = Some(Some(BTreeSet::from(["lab".to_owned()])));

@@ -12,8 +12,8 @@ use api::{
             ServiceReport, ServiceRoute, Task, VolumeUsage,
         },
     },
+    encoding::versioned::{decode, encode},
     message,
-    versioned::{decode, encode},
 };
 
 use crate::golden::matches_golden;

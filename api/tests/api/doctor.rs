@@ -3,7 +3,7 @@
 use api::{
     Timestamp,
     doctor::{Check, ClockReading, LightAnswer, Order, Part, Report, Verdict},
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
 };
 use fixtures::golden;
 

@@ -12,30 +12,36 @@ use api::{
     BoardDetails, Cpu, Device, FunctionName, FunctionSpec, Generation, Memory, NodeFacts, NodeId, NodeVitals,
     ReplicaId, Timestamp,
     backup::{Footer, Header, StickReport},
-    builds::{BuildNews, BuildOrder},
-    clock::{ClockAnswer, ClockOrder, ClockOutcome, ClockReading, ClockSource},
+    clocks::{ClockAnswer, ClockOrder, ClockOutcome, ClockReading, ClockSource},
+    encoding::versioned::Versioned,
+    functions::{
+        builds::{BuildNews, BuildOrder},
+        images::{
+            Cleaned, CredentialsAnswer, HeldImage, Holdings, ImageFacts, ImageOrigin, ImageSource,
+            ImageVariant, Loaded, RegistryCredentials, UsedImages,
+        },
+        logs::LogsRequest,
+        openfaas::FunctionDeployment,
+        sandboxes::{Pool, SandboxKind},
+        secrets::{KeyAnswer, KeyRequest, OpenSecret, SecretBytes, SecretsAnswer, SecretsRequest},
+        source::{Runtime, Source, SourceAnswer, SourceRequest},
+    },
     gateway::GatewaySettings,
-    images::{
-        Cleaned, CredentialsAnswer, HeldImage, Holdings, ImageFacts, ImageOrigin, ImageSource, ImageVariant,
-        Loaded, RegistryCredentials, UsedImages,
+    leader::{
+        sync::{
+            DesiredReplica, FunctionCounters, FunctionRoute, LatestRoutes, Orders, Phase, RejectedPeer,
+            ReplicaReport, ReplicaUsage, RouteChanges, Routes, SyncAnswer, SyncRequest, Wanted,
+        },
+        totals::{FunctionTotals, Totals},
     },
-    join::{Announcement, BrambleId, KeyTag, Role, Standing},
-    light::{Glow, Light, LightSignal, ReplicaLight},
-    logs::LogsRequest,
-    node::Shortage,
-    openfaas::FunctionDeployment,
-    power::PowerAction,
-    sandboxes::{Pool, SandboxKind},
-    secrets::{KeyAnswer, KeyRequest, OpenSecret, SecretBytes, SecretsAnswer, SecretsRequest},
-    sensors::{Card, CardKind, Link, Sensors, Severity, Warning},
-    source::{Runtime, Source, SourceAnswer, SourceRequest},
-    sync::{
-        DesiredReplica, FunctionCounters, FunctionRoute, LatestRoutes, Orders, Phase, RejectedPeer,
-        ReplicaReport, ReplicaUsage, RouteChanges, Routes, SyncAnswer, SyncRequest, Wanted,
+    nodes::{
+        facts::Shortage,
+        join::{Announcement, BrambleId, KeyTag, Role, Standing},
+        light::{Glow, Light, LightSignal, ReplicaLight},
+        power::PowerAction,
+        sensors::{Card, CardKind, Link, Sensors, Severity, Warning},
     },
-    totals::{FunctionTotals, Totals},
     updates::{SystemFacts, UpdateOrder, UpdateReport},
-    versioned::Versioned,
 };
 use fixtures::{facts, golden};
 
@@ -531,22 +537,22 @@ fn what_nodes_ask_of_logs_secrets_code_and_images_is_written_as_it_always_was() 
     matches_golden("source-answer-packages", &answer);
     answer
         .data
-        .insert("cat.png".to_owned(), api::source::DataFile::of(b"cat"));
+        .insert("cat.png".to_owned(), api::functions::source::DataFile::of(b"cat"));
     matches_golden("source-answer-data", &answer);
     let changes = [
         ("new.db".to_owned(), Some(vec![0, 255])),
         ("old.db".to_owned(), None),
     ];
-    let run = api::source::RunFiles {
+    let run = api::functions::source::RunFiles {
         function: name(),
         user: "ada".to_owned(),
         base: 7,
         changes: changes.into(),
     };
     matches_golden("run-files", &run);
-    let kept = api::source::KeptFiles {
+    let kept = api::functions::source::KeptFiles {
         version: Some(8),
-        ..api::source::KeptFiles::failed("no room".into())
+        ..api::functions::source::KeptFiles::failed("no room".into())
     };
     matches_golden("kept-files", &kept);
     matches_golden("key-request", &KeyRequest {});
@@ -664,13 +670,13 @@ fn the_beginning_of_a_backup_is_written_as_it_always_was() {
 #[test]
 fn the_certificates_of_a_node_are_written_as_they_always_were() {
     let names = BTreeSet::from(["bramble.local".to_owned()]);
-    let request = api::https::CertificatesRequest { names: names.clone() };
+    let request = api::settings::https::CertificatesRequest { names: names.clone() };
     matches_golden("certificates-request", &request);
-    let own = api::https::KeyedChain {
+    let own = api::settings::https::KeyedChain {
         chain: "a chain".to_owned(),
         key: SecretBytes(b"key".to_vec()),
     };
-    let certificates = api::https::Certificates {
+    let certificates = api::settings::https::Certificates {
         revision: 3,
         only: true,
         names,

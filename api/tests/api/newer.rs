@@ -3,12 +3,14 @@
 //! Not here: replicated data, which is read strictly (`cluster/tests/cluster/newer.rs`).
 
 use api::{
-    images::{Cleaned, CredentialsAnswer, Loaded, UsedImages},
-    join::Announcement,
-    logs::LogsRequest,
-    secrets::{KeyAnswer, KeyRequest, SecretsAnswer, SecretsRequest},
-    sync::{SyncAnswer, SyncRequest},
-    versioned::DecodeError,
+    encoding::versioned::DecodeError,
+    functions::{
+        images::{Cleaned, CredentialsAnswer, Loaded, UsedImages},
+        logs::LogsRequest,
+        secrets::{KeyAnswer, KeyRequest, SecretsAnswer, SecretsRequest},
+    },
+    leader::sync::{SyncAnswer, SyncRequest},
+    nodes::join::Announcement,
 };
 use serde_json::{Value, json};
 

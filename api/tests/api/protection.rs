@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use api::{
     SessionId, Timestamp,
+    encoding::versioned::Versioned,
+    leader::sync::{FunctionRoute, Routes},
     protection::{Identity, KnownToken, Policy},
-    sync::{FunctionRoute, Routes},
-    versioned::Versioned,
 };
 use serde::{Deserialize, Serialize};
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use api::versioned::{DecodeError, Versioned, decode, encode};
+use api::encoding::versioned::{DecodeError, Versioned, decode, encode};
 use serde_json::{Value, json};
 
 /// The messages in a file of this folder, by name.

@@ -3,7 +3,7 @@
 //! A second download is called `bramble (1).toml`, for example, and does not replace the template on a new card.
 
 use api::{
-    settings::{FILE_NAME, editors::PLAIN_TEXT_FIX},
+    settings::file::{FILE_NAME, editors::PLAIN_TEXT_FIX},
     text,
 };
 

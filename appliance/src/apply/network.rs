@@ -3,7 +3,7 @@
 use std::{fmt::Write as _, net::Ipv4Addr};
 
 use api::{
-    proxy::{EXCEPTIONS_VARIABLE, Exception, PROXY_VARIABLE},
+    settings::proxy::{EXCEPTIONS_VARIABLE, Exception, PROXY_VARIABLE},
     text::hex,
 };
 use sha1::{Digest, Sha1};

@@ -5,7 +5,7 @@ use std::{
     net::{IpAddr, Ipv4Addr},
 };
 
-use api::proxy::{Exception, Proxy, is_host_name};
+use api::settings::proxy::{Exception, Proxy, is_host_name};
 
 use super::Certificate;
 

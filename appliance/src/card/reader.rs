@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, collections::BTreeMap};
 
-use api::settings::{
+use api::settings::file::{
     SettingsProblem,
     parts::{self, Begins},
     pieces::{self, Piece, read_string},

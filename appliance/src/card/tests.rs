@@ -1,6 +1,6 @@
 //! Tests valid and invalid settings of a card.
 
-use api::settings::parts::split;
+use api::settings::file::parts::split;
 
 use super::{values::A_KEY, *};
 
@@ -10,10 +10,10 @@ const FULL: &str = "bramble = \"class-4b\"\n\n[card]\nwifi = [{ ssid = \"School\
 fn all(text: &str) -> (Card, Vec<String>, Vec<String>) {
     let (node, card) = split(text);
     let (read, complaints) = read(&card);
-    let told = |complaints: Vec<api::settings::SettingsProblem>| {
+    let told = |complaints: Vec<api::settings::file::SettingsProblem>| {
         complaints.iter().map(ToString::to_string).collect()
     };
-    (read, told(complaints), told(api::settings::read(&node).1))
+    (read, told(complaints), told(api::settings::file::read(&node).1))
 }
 
 fn networks(card: &Card) -> Vec<&str> {
@@ -26,7 +26,7 @@ fn networks(card: &Card) -> Vec<&str> {
 #[test]
 fn what_the_system_reads_and_what_the_node_reads_keep_their_lines() {
     let (node, card) = split(FULL);
-    assert_eq!(api::settings::read(&node).1, []);
+    assert_eq!(api::settings::file::read(&node).1, []);
     assert_eq!(node.lines().next(), Some("bramble = \"class-4b\""));
     assert!(!node.contains("wifi") && card.starts_with("\n\n[card]\n"));
     let (read, complaints) = read(&card);

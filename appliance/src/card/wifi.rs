@@ -1,8 +1,8 @@
 //! The settings of a Wi-Fi network, and their checks.
 
-use api::{
+use api::settings::{
+    file::{parts::NETWORK_KEYS, pieces::BACKSLASH_FIX},
     proxy::is_host_name,
-    settings::{parts::NETWORK_KEYS, pieces::BACKSLASH_FIX},
 };
 use toml::de::DeValue;
 

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use api::sensors::{ADDRESS_IN_USE_FILE, WIFI_CLIENTS_FILE};
+use api::nodes::sensors::{ADDRESS_IN_USE_FILE, WIFI_CLIENTS_FILE};
 use appliance::{
     apply::{Applied, CONTROL_DIRECTORY},
     status::{

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::openfaas::ScaleServiceRequest;
+use api::functions::openfaas::ScaleServiceRequest;
 use clap::Args;
 use http::Method;
 

@@ -261,7 +261,9 @@ impl Api {
             return failure;
         }
         let path = format!("/system/functions?namespace={}", name.namespace());
-        let there = self.get::<Vec<api::openfaas::FunctionStatus>>(&path).await;
+        let there = self
+            .get::<Vec<api::functions::openfaas::FunctionStatus>>(&path)
+            .await;
         let names: Vec<String> = there.unwrap_or_default().into_iter().map(|f| f.name).collect();
         let base = format!("Function {} was not found at {}.", of(name), self.base());
         Failure::not_found(match suggest::nearest(name.name(), &names) {

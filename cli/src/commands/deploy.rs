@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{
     FunctionName,
-    openfaas::{DeleteFunctionRequest, FunctionDeployment},
+    functions::openfaas::{DeleteFunctionRequest, FunctionDeployment},
     protection,
 };
 use clap::{ArgAction, Args};
@@ -227,7 +227,7 @@ pub(crate) async fn send(
         let patience = Duration::from_secs(u64::from(how.timeout));
         wait::until_ready(api, &name, patience, out).await?;
     }
-    if deployment.source.is_none() && api::images::built_in(&deployment.image).is_none() {
+    if deployment.source.is_none() && api::functions::images::built_in(&deployment.image).is_none() {
         advise_on_health_check(api, &name, out).await;
     }
     Ok(())

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use api::openfaas::FunctionDeployment;
+use api::functions::openfaas::FunctionDeployment;
 use clap::Args;
 
 use super::{
@@ -147,7 +147,7 @@ fn resources(
 
 #[cfg(test)]
 mod tests {
-    use api::{FunctionSpec, spec::SpecError};
+    use api::{FunctionSpec, functions::spec::SpecError};
 
     use super::*;
     use crate::commands::stack::Stack;

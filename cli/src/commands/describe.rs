@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::{openfaas::FunctionResources, sync::Phase, v1};
+use api::{functions::openfaas::FunctionResources, leader::sync::Phase, v1};
 use clap::Args;
 
 use super::{

@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, str::FromStr, time::Duration};
 
 use api::{
+    access::namespaces::Network,
     gateway::{self, GatewaySettings, PUBLIC},
-    namespaces::Network,
     text::duration,
 };
 use clap::Args;

@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::{images::Reference, v1};
+use api::{functions::images::Reference, v1};
 use bollard::Docker;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
@@ -247,7 +247,7 @@ async fn push_file(api: &Api, path: &Path, name: Option<&str>, out: &Out) -> Res
             })?;
             let reference: Reference = name
                 .parse()
-                .map_err(|error: api::images::ReferenceError| Failure::usage(error.to_string()))?;
+                .map_err(|error: api::functions::images::ReferenceError| Failure::usage(error.to_string()))?;
             let nodes: Vec<v1::Node> = api.get("/api/v1/nodes").await?;
             let wanted: BTreeSet<String> = nodes.into_iter().flat_map(|node| node.platforms).collect();
             let images: Vec<_> = oci

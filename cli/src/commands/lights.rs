@@ -3,7 +3,7 @@
 use std::{path::Path, time::Duration};
 
 use api::{
-    light::{Light, LightSettings, LightSignal, QuietHours},
+    nodes::light::{Light, LightSettings, LightSignal, QuietHours},
     v1::{Identify, WaitingNode},
 };
 use clap::Args;
@@ -88,7 +88,7 @@ fn quiet(text: &str) -> Result<Quiet, String> {
         hours => hours
             .parse()
             .map(|hours| Quiet(Some(hours)))
-            .map_err(|error: api::light::ParseQuietHoursError| error.to_string()),
+            .map_err(|error: api::nodes::light::ParseQuietHoursError| error.to_string()),
     }
 }
 

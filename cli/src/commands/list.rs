@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::{
-    power::PowerAction,
-    sensors::Sensors,
+    nodes::{power::PowerAction, sensors::Sensors},
     v1::{FunctionPhase, FunctionSummary, Node, NodePhase},
 };
 use clap::Args;

@@ -66,7 +66,7 @@ mod wait;
 
 use std::process::ExitCode;
 
-use api::{power::PowerAction, suggest, yaml};
+use api::{encoding::yaml, nodes::power::PowerAction, suggest};
 use clap::Subcommand;
 
 use failure::Failure;

@@ -4,11 +4,13 @@ use std::{collections::BTreeSet, fmt::Display, str::FromStr};
 
 use api::{
     Cpu, Memory,
+    access::{
+        namespaces::Egress,
+        shares::{Amount, Resource},
+    },
+    functions::openfaas::FunctionNamespace,
     ids::{IdError, is_dns_label},
-    namespaces::Egress,
-    openfaas::FunctionNamespace,
-    shares::{Amount, Resource},
-    topic,
+    queue::topic,
     units::Written,
     v1::{ChangeNamespace, Namespace, Quota},
 };

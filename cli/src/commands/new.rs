@@ -4,7 +4,7 @@ use std::{fs, io, path::Path};
 
 use api::{
     FunctionName,
-    templates::{self, EXACT_MAP_MODE, HANDLER_TEMPLATE, OWN_CONVENTIONS, TEMPLATES},
+    functions::templates::{self, EXACT_MAP_MODE, HANDLER_TEMPLATE, OWN_CONVENTIONS, TEMPLATES},
 };
 use clap::Args;
 

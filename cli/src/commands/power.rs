@@ -1,6 +1,6 @@
 //! `bramble shutdown` and `bramble reboot`.
 
-use api::{power::PowerAction, v1::Power};
+use api::{nodes::power::PowerAction, v1::Power};
 use clap::{ArgGroup, Args};
 use http::Method;
 

@@ -1,8 +1,8 @@
 //! `bramble problems`.
 
 use api::{
+    nodes::sensors::Severity,
     problems::{ListedProblem, MuteProblem, ProblemList},
-    sensors::Severity,
 };
 use clap::{Args, Subcommand};
 use http::Method;

@@ -5,7 +5,7 @@ use std::{
     path::PathBuf,
 };
 
-use api::{ids::DEFAULT_NAMESPACE, secrets::SecretError, text};
+use api::{functions::secrets::SecretError, ids::DEFAULT_NAMESPACE, text};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use clap::{ArgAction, Args, Subcommand};
 use http::Method;

@@ -6,9 +6,11 @@ use std::{
 };
 
 use api::{
-    https::{Https, HttpsOnly, NewCertificate},
     names::LocalNameSetting,
-    portal::{PortalName, TimeZone},
+    settings::{
+        general::{PortalName, TimeZone},
+        https::{Https, HttpsOnly, NewCertificate},
+    },
 };
 use clap::{Args, Subcommand, builder::BoolishValueParser};
 use http::Method;

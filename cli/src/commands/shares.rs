@@ -1,7 +1,7 @@
 //! `bramble namespace shares`, and the `--share` option.
 
 use api::{
-    shares::{Amount, Resource},
+    access::shares::{Amount, Resource},
     v1::{Namespace, Share},
 };
 use clap::Args;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
-    store::{Store, StoreEntry, StoreOption},
+    functions::store::{Store, StoreEntry, StoreOption},
     v1,
 };
 use clap::{Args, Subcommand};

@@ -24,7 +24,10 @@ use std::{
     time::Duration,
 };
 
-use api::{FunctionName, openfaas::FunctionDeployment, source::Source, stack::Configuration, templates};
+use api::{
+    FunctionName,
+    functions::{openfaas::FunctionDeployment, source::Source, stack::Configuration, templates},
+};
 use clap::Args;
 
 use super::{

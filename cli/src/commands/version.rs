@@ -1,6 +1,6 @@
 //! `bramble version` and `bramble completions`.
 
-use api::openfaas::GatewayInfo;
+use api::functions::openfaas::GatewayInfo;
 use clap::Args;
 use clap_complete::Shell;
 use serde_json::json;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{FunctionName, sync::Phase, v1};
+use api::{FunctionName, leader::sync::Phase, v1};
 use tokio::time::{Instant, sleep};
 
 use super::{
@@ -151,7 +151,7 @@ pub(crate) async fn until_ready(
 
 #[cfg(test)]
 mod tests {
-    use api::{source::Runtime, v1::SourceInUse};
+    use api::{functions::source::Runtime, v1::SourceInUse};
 
     use super::*;
 

@@ -8,7 +8,7 @@ use agent::engine::{
     docker,
 };
 use anyhow::{Context, Result, ensure};
-use api::{Cpu, node::EngineKind};
+use api::{Cpu, nodes::facts::EngineKind};
 use bollard::models::SystemInfoCgroupDriverEnum;
 
 use super::{cpu_shares::CpuShares, supervisor::VirtualPi};

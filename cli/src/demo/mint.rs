@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use api::{NodeId, node::EngineKind};
+use api::{NodeId, nodes::facts::EngineKind};
 use base64::Engine as _;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpSocket;
@@ -114,7 +114,7 @@ pub(super) fn nodes(
         docker: docker.map(str::to_owned),
     };
     let settings = toml::to_string(&settings).context("failed to write settings as TOML")?;
-    layout.write_private(api::settings::FILE_NAME, &settings)?;
+    layout.write_private(api::settings::file::FILE_NAME, &settings)?;
     let virtual_pi = |(index, (name, id, folder, addresses)): (usize, (String, NodeId, _, Addresses))| {
         let board = boards::lent_to(index);
         VirtualPi {
@@ -124,7 +124,7 @@ pub(super) fn nodes(
             node_port: addresses.node_port,
             metrics: addresses.metrics,
             https: addresses.https,
-            settings: layout.file(api::settings::FILE_NAME),
+            settings: layout.file(api::settings::file::FILE_NAME),
             board: VirtualBoard {
                 short: board.short.to_owned(),
                 model: board.model.to_owned(),
@@ -214,7 +214,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let layout = Layout::create(folder.path()).unwrap();
         let (nodes, _) = nodes(&layout, 3, EngineKind::Process, None).unwrap();
-        let (settings, complaints) = api::settings::read(&fs::read_to_string(&nodes[0].settings).unwrap());
+        let (settings, complaints) =
+            api::settings::file::read(&fs::read_to_string(&nodes[0].settings).unwrap());
         assert_eq!(complaints, []);
         assert_eq!(settings.peers.len(), 3);
         assert!(settings.join_key.unwrap().len() >= 16);

@@ -22,7 +22,7 @@ mod tour;
 use std::{io::IsTerminal, net::SocketAddr, path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result, bail};
-use api::node::EngineKind;
+use api::nodes::facts::EngineKind;
 use clap::{Args, Subcommand, ValueEnum};
 use tokio::{net::TcpListener, signal::unix::SignalKind, task::JoinSet, time::Instant};
 use tokio_util::sync::CancellationToken;

@@ -14,7 +14,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use api::{NodeId, power::PowerAction};
+use api::{NodeId, nodes::power::PowerAction};
 use tokio::{
     process::{Child, Command},
     time::{Instant, sleep, timeout},

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use api::{sync::Phase, v1};
+use api::{leader::sync::Phase, v1};
 use http::Method;
 use serde_json::json;
 use tokio::time::{Instant, sleep};

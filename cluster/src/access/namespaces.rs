@@ -36,7 +36,7 @@ pub struct Namespace {
     /// The shares that an admin has set; the others have their defaults.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub shares: Shares,
-    /// The egress of functions without the annotation [`api::namespaces::ANNOTATION`].
+    /// The egress of functions without the annotation [`api::access::namespaces::ANNOTATION`].
     pub egress: Egress,
     /// The widest egress that the annotation can request.
     pub egress_allowed: Egress,

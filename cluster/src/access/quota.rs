@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use api::{Cpu, FunctionSpec, Memory, Message, Quota, message, spec::Resources};
+use api::{Cpu, FunctionSpec, Memory, Message, Quota, functions::spec::Resources, message};
 
 use crate::state::State;
 

@@ -12,8 +12,8 @@ mod usage;
 
 use std::{collections::BTreeMap, error::Error, fmt};
 
-pub use api::shares::Resource;
-use api::{Message, ToMessage, ids::DEFAULT_NAMESPACE, message, shares::LOG_POOL, v1};
+pub use api::access::shares::Resource;
+use api::{Message, ToMessage, access::shares::LOG_POOL, ids::DEFAULT_NAMESPACE, message, v1};
 
 pub use usage::Usage;
 pub(crate) use usage::{secret_bytes, settings_bytes};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use api::{
     Cpu, Egress, Memory, Quota,
-    shares::LOG_SHARE_LABEL,
-    sync::{DesiredReplica, FunctionRoute},
+    access::shares::LOG_SHARE_LABEL,
+    leader::sync::{DesiredReplica, FunctionRoute},
 };
 
 use crate::{

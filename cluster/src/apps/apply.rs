@@ -8,9 +8,9 @@ use std::{
 use api::{
     Generation, Message, NodeId, ToMessage,
     apps::{MAX_APPS, sync::Reason},
-    event_triggers::EventKind,
     gateway::GatewaySettings,
     message,
+    queue::events::EventKind,
 };
 
 use super::{

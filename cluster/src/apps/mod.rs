@@ -40,7 +40,7 @@ use api::{
         Model, Port,
         sync::{CopyReport, Disk, Reason, Report},
     },
-    images::{ImageFacts, built_in},
+    functions::images::{ImageFacts, built_in},
 };
 use serde::{Deserialize, Serialize};
 

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use api::{Memory, Message, NodeId, ToMessage, apps::sync::CARD_RESERVE, message, node::EngineKind};
+use api::{Memory, Message, NodeId, ToMessage, apps::sync::CARD_RESERVE, message, nodes::facts::EngineKind};
 
 use super::{App, AppReports, Images, Outline, Place};
 use crate::{

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{Message, NodeId, Revision, event_triggers::EventKind};
+use api::{Message, NodeId, Revision, queue::events::EventKind};
 
 use crate::{
     access::users::User,

@@ -14,7 +14,7 @@ mod tests;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use api::{FunctionName, Message, Revision, ToMessage, images::ImageSource, message};
+use api::{FunctionName, Message, Revision, ToMessage, functions::images::ImageSource, message};
 
 pub use action::BackupAction;
 pub use exclusions::Exclusions;

@@ -2,8 +2,10 @@
 
 use api::{
     Revision, Timestamp,
-    images::ImageFacts,
-    source::{Runtime, Source},
+    functions::{
+        images::ImageFacts,
+        source::{Runtime, Source},
+    },
 };
 
 use super::*;

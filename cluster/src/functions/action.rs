@@ -4,8 +4,10 @@ use std::{collections::BTreeSet, fmt, sync::Arc};
 
 use api::{
     FunctionName, FunctionSpec, NodeId, Platform,
-    images::{Cleaned, ImageFacts},
-    source::Source,
+    functions::{
+        images::{Cleaned, ImageFacts},
+        source::Source,
+    },
 };
 use serde::{Deserialize, Serialize};
 

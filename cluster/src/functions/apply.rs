@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{FunctionName, FunctionSpec, Message, event_triggers::EventKind, message, spec::MAX_REPLICAS};
+use api::{
+    FunctionName, FunctionSpec, Message, functions::spec::MAX_REPLICAS, message, queue::events::EventKind,
+};
 
 use crate::{
     functions::{Function, secrets::SecretName},

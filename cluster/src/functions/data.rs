@@ -14,10 +14,10 @@ use std::{
 
 use api::{
     FunctionName, Message, ToMessage,
+    functions::source::{DataFile, Source, SourceError, check_data_name, check_data_size, folders},
     ids::DEFAULT_NAMESPACE,
     message,
     packages::REQUIREMENTS_FILE,
-    source::{DataFile, Source, SourceError, check_data_name, check_data_size, folders},
 };
 use serde::{Deserialize, Serialize};
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use api::{
     Egress, FunctionName, FunctionSpec, Message, Timestamp, ToMessage,
-    images::{ImageFacts, built_in},
+    functions::images::{ImageFacts, built_in},
     tasks::{self, CHECKS_FILE},
 };
 use serde::{Deserialize, Serialize};

@@ -20,12 +20,12 @@ use std::{
 
 use api::{
     Message, NodeId, Platform, Timestamp, ToMessage,
-    images::{
+    functions::images::{
         HeldImage, ImageFacts, ImageOrigin, ImageSource, ImageVariant, Reference, UsedImages, space_to_load,
     },
+    leader::sync::Orders,
     message,
-    node::EngineKind,
-    sync::Orders,
+    nodes::facts::EngineKind,
 };
 
 use crate::{

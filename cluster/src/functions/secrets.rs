@@ -7,7 +7,7 @@ mod tests;
 
 use std::{collections::BTreeMap, fmt, str::FromStr, sync::Arc};
 
-use api::{NodeId, ids::DEFAULT_NAMESPACE, secrets::check_name};
+use api::{NodeId, functions::secrets::check_name, ids::DEFAULT_NAMESPACE};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{functions::Function, sealed::Sealed, state::State};
@@ -20,7 +20,7 @@ pub struct SecretName {
 }
 
 impl SecretName {
-    /// Expects an existing namespace and a valid name (`api::secrets::check_name`).
+    /// Expects an existing namespace and a valid name (`api::functions::secrets::check_name`).
     pub fn new(namespace: &str, name: &str) -> Self {
         Self {
             namespace: namespace.to_owned(),

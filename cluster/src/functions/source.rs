@@ -6,8 +6,9 @@ use std::{
 };
 
 use api::{
-    FunctionName, FunctionSpec, Message, NodeId, Timestamp, message,
-    source::{DataFiles, Runtime, Source},
+    FunctionName, FunctionSpec, Message, NodeId, Timestamp,
+    functions::source::{DataFiles, Runtime, Source},
+    message,
 };
 use serde::{Deserialize, Serialize};
 use similar::TextDiff;

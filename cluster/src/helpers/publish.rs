@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use api::{Message, ToMessage, message, topic};
+use api::{Message, ToMessage, message, queue::topic};
 
 use crate::{
     access::shares::{Resource, share},

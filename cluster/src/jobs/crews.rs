@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use api::{FunctionName, FunctionSpec, NodeId, ids::DEFAULT_NAMESPACE, jobs::JobLimits, sync::Phase};
+use api::{FunctionName, FunctionSpec, NodeId, ids::DEFAULT_NAMESPACE, jobs::JobLimits, leader::sync::Phase};
 
 use super::{
     Entry,

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use api::{Quota, jobs::JobLimits, sync::Phase};
+use api::{Quota, jobs::JobLimits, leader::sync::Phase};
 
 use super::*;
 use crate::{

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use api::{FunctionName, totals::FunctionTotals};
+use api::{FunctionName, leader::totals::FunctionTotals};
 use serde::{Deserialize, Serialize};
 
 use crate::{

@@ -1,6 +1,6 @@
 //! Checks a user's change against the shares of its namespace.
 
-use api::{FunctionName, FunctionSpec, source::Source};
+use api::{FunctionName, FunctionSpec, functions::source::Source};
 
 use crate::{
     Action, BackupAction, Command, FunctionAction, LeaderAction, Outcome,

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use api::{
     NodeId,
-    sensors::{CONTROLLER_STOPPED, Card, Link, Sensors},
+    nodes::sensors::{CONTROLLER_STOPPED, Card, Link, Sensors},
 };
 
 use crate::{

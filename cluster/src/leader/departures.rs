@@ -8,7 +8,7 @@ use std::{
 
 use api::{
     FunctionName, NodeId,
-    sync::{Phase, SILENCE},
+    leader::sync::{Phase, SILENCE},
 };
 
 use crate::{

@@ -233,7 +233,7 @@ fn count(number: usize) -> u16 {
 
 #[cfg(test)]
 mod tests {
-    use api::{Memory, sync::FunctionCounters};
+    use api::{Memory, leader::sync::FunctionCounters};
 
     use super::*;
     use crate::{

@@ -4,8 +4,8 @@ use std::{cell::RefCell, collections::BTreeMap, time::Duration};
 
 use api::{
     FunctionName, Generation, NodeId, Timestamp,
-    light::{Glow, Light, LightSignal, REPLICA_PIXELS, ReplicaLight},
-    sync::{Orders, Phase},
+    leader::sync::{Orders, Phase},
+    nodes::light::{Glow, Light, LightSignal, REPLICA_PIXELS, ReplicaLight},
 };
 
 use crate::{leader::memory::LeaderMemory, placement::Replica, state::State};

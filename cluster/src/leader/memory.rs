@@ -7,9 +7,9 @@ use std::{
 
 use api::{
     FunctionName, NodeId, NodeVitals, ReplicaId, Revision,
-    light::Light,
-    sandboxes::Pool,
-    sync::{BRIEF_COUNTERS, FunctionCounters, Orders, Phase, ReplicaReport, SyncRequest},
+    functions::sandboxes::Pool,
+    leader::sync::{BRIEF_COUNTERS, FunctionCounters, Orders, Phase, ReplicaReport, SyncRequest},
+    nodes::light::Light,
 };
 
 use crate::{
@@ -113,7 +113,7 @@ pub struct LeaderMemory {
     /// When each node with a USB stick last asked for a backup.
     pub sticks_seen: BTreeMap<NodeId, Moment>,
     /// The severity of each problem that is not muted, for the portal's badge.
-    pub problems: Vec<api::sensors::Severity>,
+    pub problems: Vec<api::nodes::sensors::Severity>,
 }
 
 /// The latest report about a node's replicas and calls.

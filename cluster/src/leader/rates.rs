@@ -7,7 +7,7 @@ use std::{
 
 use api::{
     FunctionName, NodeId, Timestamp,
-    sync::FunctionCounters,
+    leader::sync::FunctionCounters,
     text::metrics::{BUCKETS, quantile},
 };
 

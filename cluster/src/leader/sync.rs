@@ -1,7 +1,7 @@
-//! The leader's side of the sync protocol (`api::sync`), as pure functions.
+//! The leader's side of the sync protocol (`api::leader::sync`), as pure functions.
 //!
 //! The caller proposes the actions that [`receive`] returns, and holds the request until [`answer`] returns a change.
-//! After `api::sync::MAX_WAIT`, it responds with [`orders_now`] as a heartbeat.
+//! After `api::leader::sync::MAX_WAIT`, it responds with [`orders_now`] as a heartbeat.
 //!
 //! Only phase transitions go into the log, so an idle bramble proposes nothing.
 
@@ -9,12 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
     Message, NodeId, ReplicaId,
+    access::shares::LOG_SHARE_LABEL,
     apps::HOSTS_LABEL,
-    light::Light,
-    power::PowerAction,
-    shares::LOG_SHARE_LABEL,
-    sync::{DesiredReplica, Orders, Phase, ReplicaReport, SyncRequest},
-    totals::Totals,
+    leader::{
+        sync::{DesiredReplica, Orders, Phase, ReplicaReport, SyncRequest},
+        totals::Totals,
+    },
+    nodes::{light::Light, power::PowerAction},
 };
 
 use crate::{

@@ -1,6 +1,6 @@
 //! Counts each function's calls since its first deployment.
 //!
-//! Gateways report their counters since process start, and `api::totals` merges them so that lost messages and
+//! Gateways report their counters since process start, and `api::leader::totals` merges them so that lost messages and
 //! restarts neither drop nor duplicate calls.
 //!
 //! The state holds a checkpoint, written at most every [`CHECKPOINT_EVERY`]. Newer totals are sent to the nodes,
@@ -10,8 +10,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use api::{
     FunctionName, NodeId,
-    sync::FunctionCounters,
-    totals::{FunctionTotals, Totals},
+    leader::{
+        sync::FunctionCounters,
+        totals::{FunctionTotals, Totals},
+    },
 };
 
 use crate::{

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use api::{
     FunctionName, NodeId, ReplicaId,
-    sync::{ReplicaReport, ReplicaUsage, SILENCE},
+    leader::sync::{ReplicaReport, ReplicaUsage, SILENCE},
 };
 
 use crate::{

@@ -9,7 +9,7 @@ mod tests;
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use api::{FunctionName, Timestamp, drafts::ListedDraft, source::Source};
+use api::{FunctionName, Timestamp, functions::source::Source, lessons::drafts::ListedDraft};
 use serde::{Deserialize, Serialize};
 
 pub use pending::{DraftError, PendingDrafts};

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use api::{
     Cpu, Memory, Quota, Timestamp,
-    source::{Runtime, Source},
+    functions::source::{Runtime, Source},
 };
 
 use super::*;

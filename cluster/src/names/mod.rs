@@ -6,7 +6,7 @@ mod tests;
 use api::{
     Message, NodeId, message,
     names::{LocalName, LocalNameSetting, NameReport},
-    settings::is_host_name,
+    settings::file::is_host_name,
 };
 
 use crate::{

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, fmt};
 
 use api::{
-    Devices, FunctionName, Message, MessageId, NodeFacts, NodeId, Timestamp, join::BrambleId,
-    power::PowerAction,
+    Devices, FunctionName, Message, MessageId, NodeFacts, NodeId, Timestamp,
+    nodes::{join::BrambleId, power::PowerAction},
 };
 use serde::{Deserialize, Serialize};
 
@@ -118,7 +118,7 @@ pub enum NodeAction {
     Power {
         /// Whether they shut down or reboot.
         action: PowerAction,
-        /// The nodes, each with the [incarnation](api::sync::SyncRequest::incarnation) of its process. The order does
+        /// The nodes, each with the [incarnation](api::leader::sync::SyncRequest::incarnation) of its process. The order does
         /// not apply to a later incarnation.
         nodes: BTreeMap<NodeId, u64>,
     },

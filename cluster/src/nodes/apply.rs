@@ -9,7 +9,8 @@ pub(crate) mod recovering;
 use std::sync::Arc;
 
 use api::{
-    Devices, Message, NodeFacts, NodeId, event_triggers::EventKind, message, power::PowerAction, sync::Phase,
+    Devices, Message, NodeFacts, NodeId, leader::sync::Phase, message, nodes::power::PowerAction,
+    queue::events::EventKind,
 };
 
 use crate::{

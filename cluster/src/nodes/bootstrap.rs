@@ -34,7 +34,7 @@ use std::{
 
 use api::{
     NodeId,
-    join::{BrambleId, KeyTag, Role, Sighting, Standing},
+    nodes::join::{BrambleId, KeyTag, Role, Sighting, Standing},
 };
 
 pub use meeting::{Meeting, SeenBramble, better, is_destination, meet, search_interval, should_switch};

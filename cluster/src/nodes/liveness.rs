@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use api::{NodeId, sync::SILENCE};
+use api::{NodeId, leader::sync::SILENCE};
 
 use crate::{
     NodeAction,

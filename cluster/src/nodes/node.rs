@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use api::{Devices, Generation, NodeFacts, NodeId, Timestamp, join::BrambleId};
+use api::{Devices, Generation, NodeFacts, NodeId, Timestamp, nodes::join::BrambleId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -75,7 +75,7 @@ impl Node {
 pub enum NodePhase {
     /// Its agent reports to the leader.
     Up,
-    /// It has been silent for longer than [`api::sync::SILENCE`], so its replicas run elsewhere.
+    /// It has been silent for longer than [`api::leader::sync::SILENCE`], so its replicas run elsewhere.
     Down,
 }
 

@@ -8,7 +8,7 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use api::{Message, NodeId, ToMessage, message, power::PowerAction};
+use api::{Message, NodeId, ToMessage, message, nodes::power::PowerAction};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -28,7 +28,7 @@ pub(crate) const RETURN: Duration = Duration::from_secs(60);
 pub struct PowerOrder {
     /// Whether to shut down or reboot.
     pub action: PowerAction,
-    /// The run that it applies to: [`api::sync::SyncRequest::incarnation`].
+    /// The run that it applies to: [`api::leader::sync::SyncRequest::incarnation`].
     pub incarnation: u64,
 }
 

@@ -8,10 +8,12 @@ use std::{
 
 use api::{
     NodeId, NodeVitals,
-    images::{HeldImage, Holdings},
-    node::Shortage,
-    sensors::{CARD_READ_ONLY, Sensors},
-    sync::SyncRequest,
+    functions::images::{HeldImage, Holdings},
+    leader::sync::SyncRequest,
+    nodes::{
+        facts::Shortage,
+        sensors::{CARD_READ_ONLY, Sensors},
+    },
     updates::{UpdateId, UpdateReport},
 };
 

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
-use api::{Message, NodeId, ToMessage, message, sync::Phase};
+use api::{Message, NodeId, ToMessage, leader::sync::Phase, message};
 
 use crate::{
     nodes::{NodePhase, autopilot::Membership, liveness::LOOK_EVERY},

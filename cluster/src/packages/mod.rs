@@ -18,8 +18,8 @@ use std::{
 pub use action::PackageAction;
 use api::{
     FunctionName,
+    functions::source::Source,
     packages::{Requirements, WheelsByTarget, wheel_name},
-    source::Source,
     v1,
 };
 use serde::{Deserialize, Serialize};

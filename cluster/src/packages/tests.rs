@@ -1,6 +1,9 @@
 use std::time::Duration;
 
-use api::{FunctionName, Revision, packages::PythonFacts, source::Runtime, versioned::Versioned as _};
+use api::{
+    FunctionName, Revision, encoding::versioned::Versioned as _, functions::source::Runtime,
+    packages::PythonFacts,
+};
 
 use super::{
     limits::{Allowances, Work, admit},

@@ -6,7 +6,8 @@ use std::{
 };
 
 use api::{
-    Cpu, FunctionName, Memory, Message, NodeId, ReplicaId, event_triggers::EventKind, message, sync::Phase,
+    Cpu, FunctionName, Memory, Message, NodeId, ReplicaId, leader::sync::Phase, message,
+    queue::events::EventKind,
 };
 
 use crate::{

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use api::{Cpu, FunctionSpec, Memory, NodeFacts, NodeId, node::memory_for_replicas};
+use api::{Cpu, FunctionSpec, Memory, NodeFacts, NodeId, nodes::facts::memory_for_replicas};
 
 use crate::{placement::Replica, state::State};
 

@@ -12,11 +12,13 @@ use std::sync::Arc;
 
 use api::{
     FunctionName, FunctionSpec, Message, Timestamp, ToMessage,
-    fit::{Fit, FitQuestion, NameIs, Room, RoomLimit},
+    functions::{
+        fit::{Fit, FitQuestion, NameIs, Room, RoomLimit},
+        images::{ImageFacts, ImageSource, ImageVariant, built_in},
+        openfaas::FunctionDeployment,
+        spec::MAX_REPLICAS,
+    },
     ids::DEFAULT_NAMESPACE,
-    images::{ImageFacts, ImageSource, ImageVariant, built_in},
-    openfaas::FunctionDeployment,
-    spec::MAX_REPLICAS,
 };
 
 use crate::{

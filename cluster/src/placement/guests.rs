@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use api::{FunctionSpec, Memory, NodeId, ReplicaId, sandboxes::SandboxKind};
+use api::{FunctionSpec, Memory, NodeId, ReplicaId, functions::sandboxes::SandboxKind};
 
 use crate::{
     functions::{Function, secrets::SecretName},

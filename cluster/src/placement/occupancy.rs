@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use api::{
     Memory, NodeId, ReplicaId,
-    sync::{Phase, SyncRequest},
+    leader::sync::{Phase, SyncRequest},
 };
 
 use crate::{state::State, time::Moment};

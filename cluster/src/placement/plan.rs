@@ -12,7 +12,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{FunctionName, NodeId, ReplicaId, message, sync::Phase};
+use api::{FunctionName, NodeId, ReplicaId, leader::sync::Phase, message};
 
 pub use rebalance::Rebalancer;
 

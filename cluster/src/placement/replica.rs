@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{Cpu, FunctionName, Memory, Message, MessageId, NodeId, ReplicaId, Timestamp, sync::Phase};
+use api::{Cpu, FunctionName, Memory, Message, MessageId, NodeId, ReplicaId, Timestamp, leader::sync::Phase};
 use serde::{Deserialize, Serialize};
 
 use crate::{

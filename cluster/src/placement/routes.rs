@@ -7,7 +7,7 @@ use std::{
 
 use api::{
     FunctionName, Generation, NodeId,
-    sync::{FunctionRoute, RouteChanges, Routes},
+    leader::sync::{FunctionRoute, RouteChanges, Routes},
     tasks::is_task,
 };
 
@@ -158,8 +158,8 @@ impl State {
 mod tests {
     use api::{
         ReplicaId,
+        encoding::versioned::{decode, encode},
         gateway::GatewaySettings,
-        versioned::{decode, encode},
     };
 
     use super::*;

@@ -5,7 +5,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use api::sandboxes::{Pool, SandboxKind};
+use api::functions::sandboxes::{Pool, SandboxKind};
 
 use crate::{placement::guests::is_crowded, state::State};
 
@@ -65,7 +65,7 @@ pub fn pools(state: &State) -> Vec<Pool> {
 
 #[cfg(test)]
 mod tests {
-    use api::source::Runtime::{self, JavaScript, Python};
+    use api::functions::source::Runtime::{self, JavaScript, Python};
 
     use super::*;
     use crate::testing::{World, bramble};

@@ -12,10 +12,12 @@ use std::{
 
 use api::{
     FunctionSpec, Memory, NodeId, Platform, ReplicaId,
-    images::{ImageFacts, built_in},
-    node::EngineKind,
-    source::Runtime,
-    spec::{Constraint, ConstraintKey, DEFAULT_MEMORY_REQUEST},
+    functions::{
+        images::{ImageFacts, built_in},
+        source::Runtime,
+        spec::{Constraint, ConstraintKey, DEFAULT_MEMORY_REQUEST},
+    },
+    nodes::facts::EngineKind,
 };
 
 pub use reason::Reason;

@@ -7,7 +7,7 @@ mod eviction;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use api::{FunctionName, FunctionSpec, message, spec::IDLE_LIMIT, sync::Phase};
+use api::{FunctionName, FunctionSpec, functions::spec::IDLE_LIMIT, leader::sync::Phase, message};
 
 pub(crate) use eviction::{can_make_room, free};
 

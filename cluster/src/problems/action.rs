@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use api::{NodeId, Revision, Timestamp, apps::sync::Reason, event_triggers::EventKind, message};
+use api::{NodeId, Revision, Timestamp, apps::sync::Reason, message, queue::events::EventKind};
 use serde::{Deserialize, Serialize};
 
 use super::{

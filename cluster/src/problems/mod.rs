@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::{
     FunctionName, Message, MessageId, NodeId, Revision, Timestamp,
     apps::sync::Reason,
+    nodes::sensors::Severity,
     problems::{NotificationFormat, ProblemDetails},
-    sensors::Severity,
 };
 use serde::{Deserialize, Serialize};
 

@@ -4,8 +4,10 @@
 use std::time::Duration;
 
 use api::{
-    Message, NodeId, Revision, Timestamp, message, power::PowerAction, sensors::Severity,
-    versioned::Versioned,
+    Message, NodeId, Revision, Timestamp,
+    encoding::versioned::Versioned,
+    message,
+    nodes::{power::PowerAction, sensors::Severity},
 };
 use serde::{Deserialize, Serialize};
 

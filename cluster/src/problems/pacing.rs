@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::sensors::Severity;
+use api::nodes::sensors::Severity;
 
 use super::Notice;
 use crate::time::Moment;

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
     FunctionName, FunctionSpec, NodeFacts, SessionId,
+    leader::sync::Orders,
     protection::{Identity, KnownToken, Policy},
-    sync::Orders,
 };
 
 use crate::{

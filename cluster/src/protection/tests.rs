@@ -1,4 +1,4 @@
-use api::{Egress, SessionId, Timestamp, sync::SyncRequest};
+use api::{Egress, SessionId, Timestamp, leader::sync::SyncRequest};
 use proptest::prelude::*;
 
 use crate::{

@@ -5,10 +5,12 @@ use std::{
     sync::Arc,
 };
 
-use api::{FunctionName, Message, MessageId, Timestamp, event_triggers::EventKind, message};
+use api::{FunctionName, Message, MessageId, Timestamp, message, queue::events::EventKind};
 
-use crate::queue::{CallBatch, Queue, QueuedCall};
-use crate::state::{apply::Change, message_ids::stored};
+use crate::{
+    queue::{CallBatch, Queue, QueuedCall},
+    state::{apply::Change, message_ids::stored},
+};
 
 impl Change<'_> {
     pub(crate) fn queue(&mut self) -> &mut Queue {

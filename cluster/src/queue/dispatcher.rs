@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{FunctionName, message, sync::CallError, v1::CallState};
+use api::{FunctionName, leader::sync::CallError, message, v1::CallState};
 
 use super::{Answer, Queue, QueuedCall, RetryPolicy, Settled, Verdict, slots::Slots};
 use crate::{

@@ -15,7 +15,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use api::{FunctionSpec, ids::DEFAULT_NAMESPACE, topic};
+use api::{FunctionSpec, ids::DEFAULT_NAMESPACE, queue::topic};
 
 pub use crate::functions::secrets::{BROKER, CERTIFICATE};
 use crate::{functions::secrets::SecretName, state::State};

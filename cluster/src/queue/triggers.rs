@@ -9,7 +9,7 @@ mod tests;
 
 use std::time::Duration;
 
-use api::{FunctionName, Timestamp, schedule::MISSED_RUNS};
+use api::{FunctionName, Timestamp, queue::schedule::MISSED_RUNS};
 
 use crate::{functions::Function, state::State, time::CLOCK_IS_SET_FROM};
 pub use preview::preview;

@@ -3,7 +3,7 @@
 use std::{fmt, sync::Arc};
 
 use api::{
-    gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, message, names::LocalName,
+    gateway::GatewaySettings, jobs::JobLimits, message, names::LocalName, nodes::light::LightSettings,
     runs::RunLimits,
 };
 use serde::{Deserialize, Serialize};

@@ -10,8 +10,8 @@ pub mod sticks;
 
 pub use action::SettingsAction;
 use api::{
-    gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, names::LocalName, runs::RunLimits,
-    settings::DEFAULT_NAME,
+    gateway::GatewaySettings, jobs::JobLimits, names::LocalName, nodes::light::LightSettings,
+    runs::RunLimits, settings::file::DEFAULT_NAME,
 };
 use https::Https;
 pub use saved::SavedSetting;

@@ -6,7 +6,7 @@
 use std::{fmt, mem::discriminant};
 
 use api::{
-    Message, ToMessage, gateway::GatewaySettings, jobs::JobLimits, light::LightSettings, message,
+    Message, ToMessage, gateway::GatewaySettings, jobs::JobLimits, message, nodes::light::LightSettings,
     runs::RunLimits,
 };
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use api::{Timestamp, versioned::Versioned};
+use api::{Timestamp, encoding::versioned::Versioned};
 use serde::{Deserialize, Serialize};
 
 use crate::Action;

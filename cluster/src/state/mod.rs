@@ -20,8 +20,8 @@ use std::{
 };
 
 use api::{
-    FunctionName, NodeId, Revision, SessionId, Timestamp, images::ImageFacts, join::BrambleId,
-    totals::FunctionTotals, versioned::Versioned,
+    FunctionName, NodeId, Revision, SessionId, Timestamp, encoding::versioned::Versioned,
+    functions::images::ImageFacts, leader::totals::FunctionTotals, nodes::join::BrambleId,
 };
 use serde::{Deserialize, Serialize};
 

@@ -3,8 +3,9 @@
 use std::{error::Error, fmt};
 
 use api::{
-    Egress, FunctionName, Message, NodeId, Revision, Timestamp, ToMessage, apps::sync::Reason,
-    ids::DEFAULT_NAMESPACE, join::BrambleId, message, namespaces, versioned::Versioned,
+    Egress, FunctionName, Message, NodeId, Revision, Timestamp, ToMessage, access::namespaces,
+    apps::sync::Reason, encoding::versioned::Versioned, ids::DEFAULT_NAMESPACE, message,
+    nodes::join::BrambleId,
 };
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,5 @@
 use api::{
-    source::{DataFile, Runtime, Source},
+    functions::source::{DataFile, Runtime, Source},
     v1,
 };
 

@@ -1,9 +1,8 @@
 //! State transitions for updates.
 
 use api::{
-    Message, NodeId,
-    event_triggers::EventKind,
-    message,
+    Message, NodeId, message,
+    queue::events::EventKind,
     updates::{Architecture, Version},
 };
 

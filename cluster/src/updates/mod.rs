@@ -21,7 +21,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use api::{
     FunctionName, Message, MessageId, NodeId, ToMessage as _, message,
-    power::PowerAction,
+    nodes::power::PowerAction,
     updates::{Architecture, UpdateId, UpdateOrder, UpdateReport, Version},
 };
 use serde::{Deserialize, Serialize};

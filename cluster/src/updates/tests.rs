@@ -1,6 +1,6 @@
 mod system;
 
-use api::{sync::Phase, updates::UpdateReport, v1};
+use api::{leader::sync::Phase, updates::UpdateReport, v1};
 
 use super::*;
 use crate::{

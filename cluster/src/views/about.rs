@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{
     Message, message,
-    sensors::{Card, CardKind, Link, Sensors},
+    nodes::sensors::{Card, CardKind, Link, Sensors},
     v1::{Fact, Node},
     words::{bytes, duration},
 };

@@ -2,8 +2,10 @@
 
 use api::{
     Message,
-    health_check::HealthCheckKind,
-    images::{HeldImage, built_in},
+    functions::{
+        health_check::HealthCheckKind,
+        images::{HeldImage, built_in},
+    },
     message,
 };
 

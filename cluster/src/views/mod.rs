@@ -12,10 +12,11 @@ mod why;
 use std::{collections::BTreeMap, time::Duration};
 
 use api::{
-    FunctionName, Message, MessageId, NodeId, NodeVitals, Timestamp, ToMessage, message,
-    openfaas::{FunctionNumbers, FunctionStatus, FunctionUsage},
-    sensors::Warning,
-    sync::{Phase, ReplicaReport},
+    FunctionName, Message, MessageId, NodeId, NodeVitals, Timestamp, ToMessage,
+    functions::openfaas::{FunctionNumbers, FunctionStatus, FunctionUsage},
+    leader::sync::{Phase, ReplicaReport},
+    message,
+    nodes::sensors::Warning,
     v1,
 };
 
@@ -359,7 +360,7 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
         ));
     }
     if let Some(typed) = function.spec.too_small_memory_limit() {
-        let least = api::spec::MIN_MEMORY_LIMIT;
+        let least = api::functions::spec::MIN_MEMORY_LIMIT;
         sentences.push(message!(
             "status.memory-limit-raised",
             "Its memory limit is raised from {typed} to {least}, the minimum that Docker allows.",
@@ -503,7 +504,7 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
 }
 
 /// Returns what a node's lights show, without the replicas of private functions, because every viewer gets the nodes.
-fn light(state: &State, memory: &LeaderMemory, node: NodeId) -> Option<api::light::Light> {
+fn light(state: &State, memory: &LeaderMemory, node: NodeId) -> Option<api::nodes::light::Light> {
     let mut light = memory.light(node)?.clone();
     light
         .replicas

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use api::{FunctionName, message, openfaas::FunctionStatus, v1};
+use api::{FunctionName, functions::openfaas::FunctionStatus, message, v1};
 
 use super::{event, function_summaries_where};
 use crate::{

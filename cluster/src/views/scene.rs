@@ -8,7 +8,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use api::{FunctionName, NodeId, ReplicaId, ids::DEFAULT_NAMESPACE, sync::Phase, v1};
+use api::{FunctionName, NodeId, ReplicaId, ids::DEFAULT_NAMESPACE, leader::sync::Phase, v1};
 use serde::Serialize;
 
 use crate::{

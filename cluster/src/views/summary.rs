@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use api::{
     Cpu, FunctionName, Memory, Message,
-    openfaas::{FunctionStatus, FunctionUsage},
-    sync::Phase,
+    functions::openfaas::{FunctionStatus, FunctionUsage},
+    leader::sync::Phase,
     v1,
 };
 

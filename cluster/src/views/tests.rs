@@ -1,4 +1,4 @@
-use api::{Cpu, Memory, NodeVitals, ReplicaId, sync::ReplicaUsage};
+use api::{Cpu, Memory, NodeVitals, ReplicaId, leader::sync::ReplicaUsage};
 
 use super::*;
 use crate::{

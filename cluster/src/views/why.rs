@@ -1,6 +1,6 @@
 //! Explains a function's status to users, with causes and fixes.
 
-use api::{FunctionName, Message, ToMessage, message, sync::Phase};
+use api::{FunctionName, Message, ToMessage, leader::sync::Phase, message};
 
 use super::{health_check, reason, sentences};
 use crate::{

@@ -1,6 +1,6 @@
 //! Long breaks, and clocks that are months wrong.
 
-use api::sync::Phase;
+use api::leader::sync::Phase;
 
 use super::{DAY, HOUR, MINUTE, Simulation};
 use crate::{testing::name, views};

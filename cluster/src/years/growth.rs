@@ -1,6 +1,6 @@
 //! The size of the state and the leader's memory, and counters that outgrow 32 bits.
 
-use api::{Revision, versioned::encode};
+use api::{Revision, encoding::versioned::encode};
 
 use super::{DAY, MINUTE, Simulation};
 use crate::{

@@ -8,8 +8,8 @@ use std::{mem, sync::Arc, time::Duration};
 
 use api::{
     FunctionSpec, SessionId, Timestamp,
-    source::{Runtime, Source},
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
+    functions::source::{Runtime, Source},
 };
 use serde_json::json;
 

@@ -1,7 +1,8 @@
 //! A bramble whose failures nobody deals with.
 
 use api::{
-    Message, event_triggers::EventKind, problems::NotificationFormat, sensors::Severity, versioned::encode,
+    Message, encoding::versioned::encode, nodes::sensors::Severity, problems::NotificationFormat,
+    queue::events::EventKind,
 };
 
 use super::{DAY, Simulation};

@@ -11,7 +11,7 @@ use std::{
 
 use api::{
     Memory, NodeId,
-    join::{Announcement, BrambleId, KeyTag, Role, Sighting, Standing},
+    nodes::join::{Announcement, BrambleId, KeyTag, Role, Sighting, Standing},
 };
 use cluster::{
     Moment,

@@ -13,11 +13,13 @@ use std::{
 
 use api::{
     Cpu, FunctionName, FunctionSpec, Memory, NodeFacts, NodeId, Quota, ReplicaId, Timestamp,
-    openfaas::FunctionDeployment,
-    power::PowerAction,
-    source::{Runtime, Source},
-    sync::{Phase, Routes},
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
+    functions::{
+        openfaas::FunctionDeployment,
+        source::{Runtime, Source},
+    },
+    leader::sync::{Phase, Routes},
+    nodes::power::PowerAction,
 };
 use cluster::{
     AccessAction, Action, Command, FunctionAction, LessonAction, NodeAction, Observed, Outcome,

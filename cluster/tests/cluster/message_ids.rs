@@ -3,9 +3,10 @@
 use std::{fs, path::Path};
 
 use api::{
-    FunctionName, Message, NodeId, ReplicaId, Timestamp, message,
-    sync::Phase,
-    versioned::{decode, encode},
+    FunctionName, Message, NodeId, ReplicaId, Timestamp,
+    encoding::versioned::{decode, encode},
+    leader::sync::Phase,
+    message,
 };
 use cluster::{
     Action, BackupAction, Command, NodeAction, Outcome, PlacementAction, QueueAction, State, UpdateAction,

@@ -3,7 +3,7 @@
 
 use std::{fs, path::Path};
 
-use api::versioned::DecodeError;
+use api::encoding::versioned::DecodeError;
 use cluster::{Command, Outcome, State};
 use serde_json::{Value, json};
 

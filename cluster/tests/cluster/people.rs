@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use api::{FunctionSpec, Quota, SessionId, Timestamp, openfaas::FunctionDeployment};
+use api::{FunctionSpec, Quota, SessionId, Timestamp, functions::openfaas::FunctionDeployment};
 use cluster::{
     AccessAction, Action, Command, FunctionAction, LessonAction, Outcome, State,
     access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},

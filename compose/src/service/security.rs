@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use api::{Devices, apps::Service, devices::Device, message};
+use api::{Devices, apps::Service, message, nodes::devices::Device};
 
 use crate::{paths, reader::Reader, yaml::Node};
 

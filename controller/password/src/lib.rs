@@ -4,7 +4,7 @@
 //! touch: the kernel's random numbers, for salts.
 //!
 //! Not here: remembering correct passwords, and limiting simultaneous checks (`controller`); the form of a hash on a
-//! card (`api::settings`).
+//! card (`api::settings::file`).
 
 use api::{Message, ToMessage, message};
 use argon2::{Algorithm, Argon2, Params, PasswordHasher, PasswordVerifier, Version};

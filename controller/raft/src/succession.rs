@@ -11,7 +11,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use api::{NodeId, versioned};
+use api::{NodeId, encoding::versioned};
 use openraft::{
     EntryPayload, LogId, Vote,
     alias::{EntryOf, LeaderIdOf, LogIdOf},

@@ -4,7 +4,7 @@ use std::{error::Error, fmt, marker::PhantomData};
 
 use api::{
     NodeId,
-    versioned::{Versioned, decode_body},
+    encoding::versioned::{Versioned, decode_body},
 };
 use openraft::{Entry, EntryPayload, RaftTypeConfig, impls};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::DeserializeOwned};

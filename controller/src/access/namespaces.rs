@@ -4,7 +4,7 @@
 
 pub(super) mod openfaas;
 
-use api::{ids::is_dns_label, message, topic, v1};
+use api::{ids::is_dns_label, message, queue::topic, v1};
 use axum::{
     Extension, Json,
     body::Bytes,

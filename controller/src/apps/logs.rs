@@ -2,8 +2,8 @@
 
 use api::{
     apps::sync::{LOGS_PATH, LogsRequest},
+    encoding::versioned::encode,
     message,
-    versioned::encode,
 };
 use axum::{
     Extension,

@@ -16,7 +16,7 @@ use std::time::Duration;
 use api::{
     NodeId, ToMessage,
     apps::{Definition, sync::SYNC_PATH},
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
 };
 use axum::body::{Body, to_bytes};
 use cluster::{

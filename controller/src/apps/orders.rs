@@ -5,8 +5,8 @@ use std::sync::Arc;
 use api::{
     NodeId,
     apps::sync::{Answer, MAX_WAIT, Report, Task},
-    sync::MAX_REQUEST_BYTES,
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
+    leader::sync::MAX_REQUEST_BYTES,
 };
 use cluster::{
     State,

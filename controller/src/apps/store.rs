@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use api::{
-    images::{ImageFacts, ImageSource, ImageVariant, built_in},
+    functions::images::{ImageFacts, ImageSource, ImageVariant, built_in},
     v1,
 };
 use axum::{Json, extract::State};

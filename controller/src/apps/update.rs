@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use api::{
     Message,
     apps::{Model, PullPolicy, sync::Reason},
-    images::{ImageFacts, ImageSource},
+    functions::images::{ImageFacts, ImageSource},
     message, v1,
 };
 use axum::{

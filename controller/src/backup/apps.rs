@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, pin::pin, time::Duration};
 use api::{
     Message, Timestamp,
     backup::Footer,
+    encoding::versioned::{Versioned, decode, encode},
     message,
-    versioned::{Versioned, decode, encode},
 };
 use cluster::{Action, BackupAction, Refusal};
 use futures_util::StreamExt as _;

@@ -17,9 +17,9 @@ use std::{
 use api::{
     Message, ToMessage,
     backup::{Header, MAGIC, MAX_HEAD_BYTES},
+    encoding::versioned::{decode, encode},
     message,
     text::{hex, unhex},
-    versioned::{decode, encode},
 };
 use bytes::Bytes;
 use hmac::{Hmac, KeyInit as _, Mac as _};

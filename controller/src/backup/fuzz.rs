@@ -2,7 +2,7 @@
 
 use std::io::BufReader;
 
-use api::{backup::MAX_HEAD_BYTES, versioned::encode};
+use api::{backup::MAX_HEAD_BYTES, encoding::versioned::encode};
 use axum::body::Body;
 use cluster::backup::Item;
 use futures_util::{FutureExt as _, stream};

@@ -45,7 +45,7 @@ use crate::{
 };
 
 /// The minimum passphrase length, in characters. It is the same as for the join key, which can also be guessed offline.
-const SHORTEST: usize = api::settings::SHORTEST_JOIN_KEY;
+const SHORTEST: usize = api::settings::file::SHORTEST_JOIN_KEY;
 
 pub(super) fn routes() -> Vec<Route<Backups>> {
     vec![

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, io, time::Duration};
 
-use api::{backup::Footer, secrets::SecretBytes, text::hex, versioned::encode};
+use api::{backup::Footer, encoding::versioned::encode, functions::secrets::SecretBytes, text::hex};
 use axum::body::Body;
 use bytes::Bytes;
 use cluster::{

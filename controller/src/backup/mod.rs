@@ -28,7 +28,8 @@ mod wheels;
 use std::{collections::BTreeSet, path::Path, sync::Arc};
 
 use api::{
-    Revision, Timestamp, backup::BACKUP_PATH, https::KeyedChain, secrets::SecretBytes, versioned::Versioned,
+    Revision, Timestamp, backup::BACKUP_PATH, encoding::versioned::Versioned,
+    functions::secrets::SecretBytes, settings::https::KeyedChain,
 };
 use cluster::{backup::Item, functions::secrets::SecretName, kv::Value, queue::QueuedCall};
 use serde::{Deserialize, Serialize};

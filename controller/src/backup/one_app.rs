@@ -1,6 +1,6 @@
 //! Restores a single app, possibly under another name and beside the original.
 
-use api::{Message, message, v1, versioned::decode};
+use api::{Message, encoding::versioned::decode, message, v1};
 use cluster::{BackupAction, apps::backup::release_taken_ports};
 use schemars::JsonSchema;
 use serde::Deserialize;

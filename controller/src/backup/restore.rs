@@ -10,7 +10,7 @@ use std::{
     sync::Arc,
 };
 
-use api::{FunctionName, Message, backup::MAGIC, message, v1, versioned::decode};
+use api::{FunctionName, Message, backup::MAGIC, encoding::versioned::decode, message, v1};
 use axum::{body::Body, response::IntoResponse as _};
 use bytes::Bytes;
 use cluster::{

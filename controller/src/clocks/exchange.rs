@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use api::{
     NodeId, Timestamp,
-    clock::{CLOCK_PATH, ClockAnswer, ClockOrder, ClockOutcome, ClockReading, ClockSource, SET_LIMIT},
-    versioned::{Versioned, decode, encode},
+    clocks::{CLOCK_PATH, ClockAnswer, ClockOrder, ClockOutcome, ClockReading, ClockSource, SET_LIMIT},
+    encoding::versioned::{Versioned, decode, encode},
 };
 use bytes::Bytes;
 use cluster::nodes::NodePhase;

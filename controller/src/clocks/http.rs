@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{
     Timestamp,
-    clock::{ClockSource, is_plausible},
+    clocks::{ClockSource, is_plausible},
     message, v1,
 };
 use axum::{Extension, Json, body::Bytes, extract::State};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::clock::ClockSource;
+use api::clocks::ClockSource;
 use cluster::{NodeAction, nodes::NodePhase};
 
 use super::{exchange::Exchange, sentences};

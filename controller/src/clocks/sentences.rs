@@ -2,7 +2,7 @@
 
 use api::{
     Message, Timestamp,
-    clock::{ClockOutcome, ClockSource},
+    clocks::{ClockOutcome, ClockSource},
     message,
 };
 

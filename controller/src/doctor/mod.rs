@@ -5,8 +5,8 @@ use std::time::Duration;
 use api::{
     Message, MessageId, NodeId,
     doctor::{LightAnswer, Order, Report, SELF_TEST_PATH},
+    encoding::versioned::{decode, encode},
     message,
-    versioned::{decode, encode},
 };
 use axum::{
     Json,

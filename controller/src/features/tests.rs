@@ -8,7 +8,7 @@ mod openapi;
 
 use std::{fmt::Write as _, fs, io, path::Path, sync::Arc};
 
-use api::{NodeId, SessionId, Timestamp, store::Catalogue};
+use api::{NodeId, SessionId, Timestamp, functions::store::Catalogue};
 use axum::{Router, body::Body};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! Shows functions with their status, placement, history and next runs.
 
-use api::{FunctionName, schedule::TriggerPreview, v1};
+use api::{FunctionName, queue::schedule::TriggerPreview, v1};
 use axum::{
     Extension, Json,
     extract::{Path, Query, State},

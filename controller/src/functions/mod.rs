@@ -21,7 +21,10 @@ mod templates;
 
 use std::sync::Arc;
 
-use api::{secrets::SECRETS_PATH, source::SOURCE_PATH, store::Catalogue, sync::ERROR_KEY_PREFIX};
+use api::{
+    functions::{secrets::SECRETS_PATH, source::SOURCE_PATH, store::Catalogue},
+    leader::sync::ERROR_KEY_PREFIX,
+};
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
 use transport::Client;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{FunctionSpec, protection, spec::FunctionPatch};
+use api::{FunctionSpec, functions::spec::FunctionPatch, protection};
 use axum::{
     Extension,
     body::Bytes,

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use api::{
-    secrets::{OpenSecret, SecretBytes, SecretsAnswer, SecretsRequest},
-    versioned::encode,
+    encoding::versioned::encode,
+    functions::secrets::{OpenSecret, SecretBytes, SecretsAnswer, SecretsRequest},
 };
 use axum::response::{IntoResponse, Response};
 use cluster::functions::secrets::granted;

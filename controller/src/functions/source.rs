@@ -4,8 +4,8 @@ pub(crate) mod http;
 
 use ::http::StatusCode;
 use api::{
-    source::{SourceAnswer, SourceRequest},
-    versioned::encode,
+    encoding::versioned::encode,
+    functions::source::{SourceAnswer, SourceRequest},
 };
 use axum::response::{IntoResponse, Response};
 use cluster::{functions::source::granted, state::versions::Release};

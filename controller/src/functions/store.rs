@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use api::{
+    functions::store::{Catalogue, Store},
     message,
-    store::{Catalogue, Store},
 };
 use axum::{
     Json,

@@ -8,7 +8,7 @@ mod repository;
 
 use std::{io::Read as _, sync::LazyLock};
 
-use api::templates::{TEMPLATES, Template};
+use api::functions::templates::{TEMPLATES, Template};
 use axum::{
     Json,
     body::Bytes,

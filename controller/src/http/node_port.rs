@@ -7,7 +7,7 @@ use std::fmt;
 
 use api::{
     NodeId,
-    versioned::{Versioned, decode},
+    encoding::versioned::{Versioned, decode},
 };
 use axum::{
     body::{Body, Bytes, to_bytes},

@@ -1,6 +1,6 @@
 //! Reads the JSON body and the base URL of a request.
 
-use api::{any_case, message};
+use api::{encoding::any_case, message};
 use http::HeaderMap;
 use serde::de::DeserializeOwned;
 

@@ -2,12 +2,12 @@
 
 use api::{
     FunctionName, NodeId,
+    encoding::versioned::{Versioned, decode, encode},
     jobs::{
         JobFailure,
         protocol::{REPORT_PATH, Report, START_PATH, Start, Starter, Ticket},
     },
     message,
-    versioned::{Versioned, decode, encode},
 };
 use axum::response::{IntoResponse, Response};
 use cluster::{

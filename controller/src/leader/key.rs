@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use api::{
     NodeId,
-    secrets::{KEY_PATH, KeyAnswer, KeyRequest},
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
+    functions::secrets::{KEY_PATH, KeyAnswer, KeyRequest},
 };
 use axum::{
     body::Bytes,

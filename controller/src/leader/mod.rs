@@ -22,7 +22,7 @@ pub(crate) mod sync_server;
 mod uploads;
 mod vault;
 
-use api::secrets::KEY_PATH;
+use api::functions::secrets::KEY_PATH;
 use tokio_util::sync::CancellationToken;
 use transport::Client;
 

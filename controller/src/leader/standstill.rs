@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use api::{NodeId, sync::SILENCE};
+use api::{NodeId, leader::sync::SILENCE};
 use cluster::{
     Moment,
     nodes::standstill::{Standstill, UNHEARD},

@@ -10,7 +10,7 @@ use std::{
 
 use api::{
     NodeId,
-    sync::{BRIEF_WAIT, MAX_WAIT, Orders, SyncAnswer, SyncRequest},
+    leader::sync::{BRIEF_WAIT, MAX_WAIT, Orders, SyncAnswer, SyncRequest},
 };
 use cluster::{Action, NodeAction, PlacementAction, State, leader::sync};
 use tokio::time::{Instant, timeout_at};

@@ -7,8 +7,9 @@
 use std::sync::{Arc, Mutex};
 
 use api::{
-    Message, NodeId, ToMessage, message,
-    secrets::{KeyAnswer, SecretBytes},
+    Message, NodeId, ToMessage,
+    functions::secrets::{KeyAnswer, SecretBytes},
+    message,
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
 use cluster::{Action, FunctionAction, NodeAction, State, functions::secrets::SecretName, sealed::Sealed};

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use api::source::Source;
+use api::functions::source::Source;
 use axum::{
     body::Body,
     response::{IntoResponse, Response},

@@ -163,8 +163,10 @@ mod tests {
 
     use api::{
         Timestamp,
-        openfaas::FunctionDeployment,
-        source::{Runtime, Source},
+        functions::{
+            openfaas::FunctionDeployment,
+            source::{Runtime, Source},
+        },
     };
     use cluster::{
         Action, Command, FunctionAction, LessonAction, Outcome,

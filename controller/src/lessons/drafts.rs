@@ -2,7 +2,7 @@
 
 use api::{
     ToMessage,
-    drafts::{DraftReceipt, ListedDraft, NewDraft},
+    lessons::drafts::{DraftReceipt, ListedDraft, NewDraft},
     message,
 };
 use axum::{

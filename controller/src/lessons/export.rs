@@ -10,8 +10,10 @@ use std::{fmt::Write as _, io};
 
 use api::{
     FunctionSpec, Timestamp,
-    source::{Runtime, Source},
-    templates::{HANDLER_TEMPLATE, TEMPLATES},
+    functions::{
+        source::{Runtime, Source},
+        templates::{HANDLER_TEMPLATE, TEMPLATES},
+    },
 };
 use cluster::State;
 use serde_json::{Value, json};
@@ -151,7 +153,7 @@ fn literal(text: &str) -> String {
 mod tests {
     use std::{collections::BTreeMap, io::Read, sync::Arc};
 
-    use api::openfaas::FunctionDeployment;
+    use api::functions::openfaas::FunctionDeployment;
     use cluster::{
         Action, Command, FunctionAction, LessonAction, Outcome,
         lessons::{Lesson, Pupil},

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::{FunctionName, message, progress::Progress, runs::RunOutcome};
+use api::{FunctionName, lessons::progress::Progress, message, runs::RunOutcome};
 use axum::{
     Extension, Json,
     body::Bytes,

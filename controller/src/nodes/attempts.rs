@@ -8,8 +8,9 @@ use std::{
 };
 
 use api::{
-    Message, NodeId, message,
-    sync::{RejectedPeer, Wanted},
+    Message, NodeId,
+    leader::sync::{RejectedPeer, Wanted},
+    message,
 };
 use cluster::{Action, NodeAction};
 use tokio::time::Instant;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{NodeId, light::LightSettings, message, v1};
+use api::{NodeId, message, nodes::light::LightSettings, v1};
 use axum::{
     Extension, Json,
     body::Bytes,

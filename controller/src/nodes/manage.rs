@@ -1,6 +1,9 @@
 //! Removes, renames, replaces and cordons nodes, and grants functions access to their devices.
 
-use api::{Device, Devices, NodeId, ToMessage, devices::UnknownDevice, message, settings::is_host_name, v1};
+use api::{
+    Device, Devices, NodeId, ToMessage, message, nodes::devices::UnknownDevice, settings::file::is_host_name,
+    v1,
+};
 use axum::{
     Extension,
     body::Bytes,

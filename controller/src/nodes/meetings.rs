@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use api::{join::BrambleId, message, v1};
+use api::{message, nodes::join::BrambleId, v1};
 use axum::{Extension, Json, body::Bytes, extract::State};
 use cluster::{
     NodeAction,

@@ -18,7 +18,7 @@ mod reports;
 pub(crate) mod standstill;
 mod waiting_nodes;
 
-use api::sync::SYNC_PATH;
+use api::leader::sync::SYNC_PATH;
 use gateway::Gateway;
 use tokio_util::sync::CancellationToken;
 use transport::Client;

@@ -9,10 +9,9 @@
 use std::{sync::Arc, time::Duration};
 
 use api::{
-    message,
-    sync::{KNOWN_ROUTES_PATH, LatestRoutes, ROUTES_PATH},
-    v1,
-    versioned::decode,
+    encoding::versioned::decode,
+    leader::sync::{KNOWN_ROUTES_PATH, LatestRoutes, ROUTES_PATH},
+    message, v1,
 };
 use axum::{Extension, body::Bytes, extract::State};
 use cluster::{Recovery, access::permissions::Permission::ChangeNodes, nodes::NodePhase};

@@ -1,8 +1,8 @@
 //! Receives agents' sync requests on the node-to-node port.
 
 use api::{
-    sync::{MAX_REQUEST_BYTES, SyncRequest},
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
+    leader::sync::{MAX_REQUEST_BYTES, SyncRequest},
 };
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;

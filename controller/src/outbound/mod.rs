@@ -7,7 +7,7 @@ mod proxy;
 
 use std::{net::SocketAddr, time::Duration};
 
-use api::{Message, proxy::Proxy};
+use api::{Message, settings::proxy::Proxy};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, header};

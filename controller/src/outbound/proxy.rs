@@ -7,7 +7,7 @@ use std::{env, io};
 
 use api::{
     Message, message,
-    proxy::{EXCEPTIONS_VARIABLE, Exception, PROXY_VARIABLE, Proxy, authority},
+    settings::proxy::{EXCEPTIONS_VARIABLE, Exception, PROXY_VARIABLE, Proxy, authority},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::StatusCode;

@@ -22,8 +22,8 @@ use std::{
 };
 
 use api::{
+    functions::source::{DATA_PREFIX, RUN_FILES_PATH},
     packages::WHEELS_PREFIX,
-    source::{DATA_PREFIX, RUN_FILES_PATH},
 };
 use tokio_util::sync::CancellationToken;
 use transport::Client;

@@ -1,9 +1,11 @@
 //! Read-only checks before a deployment: whether it fits, and which functions a stack file defines.
 
 use api::{
-    fit::{Fit, FitQuestion, MAX_FUNCTIONS},
+    functions::{
+        fit::{Fit, FitQuestion, MAX_FUNCTIONS},
+        stack::{MAX_STACK_BYTES, StackListing},
+    },
     message,
-    stack::{MAX_STACK_BYTES, StackListing},
 };
 use axum::{
     Extension, Json,

@@ -8,8 +8,8 @@ mod scale;
 mod sleep;
 
 use api::{
-    sync::{LatestRoutes, ROUTES_PATH},
-    versioned::encode,
+    encoding::versioned::encode,
+    leader::sync::{LatestRoutes, ROUTES_PATH},
 };
 use http::StatusCode;
 

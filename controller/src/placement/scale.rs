@@ -2,7 +2,11 @@
 
 use std::cmp::Ordering;
 
-use api::{Message, message, openfaas::ScaleServiceRequest, spec::MAX_REPLICAS};
+use api::{
+    Message,
+    functions::{openfaas::ScaleServiceRequest, spec::MAX_REPLICAS},
+    message,
+};
 use axum::{
     Extension,
     body::Bytes,
@@ -77,7 +81,7 @@ fn held(function: &Function, asked: u32) -> Option<Message> {
 mod tests {
     use std::sync::Arc;
 
-    use api::{FunctionSpec, Timestamp, openfaas::FunctionDeployment};
+    use api::{FunctionSpec, Timestamp, functions::openfaas::FunctionDeployment};
 
     use super::*;
 

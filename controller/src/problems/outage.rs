@@ -7,7 +7,7 @@ use std::{io::Write as _, time::Duration};
 
 use api::{
     NodeId,
-    versioned::{decode, encode, encode_checked},
+    encoding::versioned::{decode, encode, encode_checked},
 };
 use cluster::{
     Moment, ProblemAction,

@@ -1,6 +1,6 @@
 //! Formats notifications for webhooks and ntfy.
 
-use api::{problems::NotificationFormat, sensors::Severity};
+use api::{nodes::sensors::Severity, problems::NotificationFormat};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use cluster::problems::Notice;
 use http::{HeaderMap, HeaderName, HeaderValue};

@@ -7,10 +7,10 @@ use std::net::IpAddr;
 
 use api::{
     FunctionName, NodeId,
+    encoding::versioned::encode,
     protection::{
         CALL_KEY_HEADER, CALLBACK_HEADER, Denial, IDENTIFY_PREFIX, Identity, is_credential, token_in,
     },
-    versioned::encode,
 };
 use cluster::protection::is_enforced_by;
 use http::{HeaderMap, HeaderName, Method, StatusCode, header::AUTHORIZATION};

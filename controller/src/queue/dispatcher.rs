@@ -5,7 +5,7 @@
 
 use std::{future::pending, time::Duration};
 
-use api::{Message, message, sync::CallError};
+use api::{Message, leader::sync::CallError, message};
 use bytes::Bytes;
 use cluster::queue::{Answer, CallbackSlot, Settled, Verdict};
 use gateway::{Admitted, Gateway};

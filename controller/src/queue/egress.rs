@@ -5,7 +5,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use api::{Egress, FunctionName, Message, ToMessage, message, namespaces::Network};
+use api::{Egress, FunctionName, Message, ToMessage, access::namespaces::Network, message};
 use cluster::State;
 use http::{HeaderName, HeaderValue, Uri};
 use if_addrs::IfAddr;

@@ -1,6 +1,6 @@
 //! The file format for a batch of queued requests: a one-line JSON index, the bodies, and a checksum.
 
-use api::versioned::{DecodeError, Versioned, decode, encode};
+use api::encoding::versioned::{DecodeError, Versioned, decode, encode};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize, de::Error as _};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{FunctionName, Timestamp, ToMessage, schedule};
+use api::{FunctionName, Timestamp, ToMessage, queue::schedule};
 use bytes::Bytes;
 use cluster::queue::{QueuedCall, triggers};
 use futures_util::{StreamExt, stream};

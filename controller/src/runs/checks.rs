@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use api::{
-    FunctionName, message,
-    progress::{CheckResults, NewCheck},
+    FunctionName,
+    lessons::progress::{CheckResults, NewCheck},
+    message,
     runs::{CheckRun, MAX_REQUEST_BYTES},
     tasks::{self, Check},
 };

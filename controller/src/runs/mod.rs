@@ -14,9 +14,9 @@ use ::http::{Request, Response, StatusCode};
 use api::{
     NodeId, ToMessage as _,
     apps::sync::Reason,
+    encoding::versioned::{decode, encode},
     message,
     runs::{self, NODE_PATH, Operation, REPORT_PATH, Report, RunKey, Verdict},
-    versioned::{decode, encode},
 };
 use axum::body::{Body, Bytes, to_bytes};
 use cluster::{nodes::NodePhase, runs::ActiveRuns};

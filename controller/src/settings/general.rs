@@ -2,7 +2,7 @@
 
 use api::{
     message,
-    portal::{MAX_NAME, PortalName, TimeZone},
+    settings::general::{MAX_NAME, PortalName, TimeZone},
 };
 use axum::{Extension, Json, body::Bytes, extract::State};
 use cluster::{

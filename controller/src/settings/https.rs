@@ -4,10 +4,10 @@
 
 use api::{
     ToMessage,
-    https::{Certificates, CertificatesRequest, Https, HttpsOnly, KeyedChain, NewCertificate},
+    encoding::versioned::encode,
+    functions::secrets::SecretBytes,
     message,
-    secrets::SecretBytes,
-    versioned::encode,
+    settings::https::{Certificates, CertificatesRequest, Https, HttpsOnly, KeyedChain, NewCertificate},
 };
 use axum::{
     Extension, Json,

@@ -4,7 +4,7 @@ mod gateway;
 mod general;
 pub(crate) mod https;
 
-use api::https::CERTIFICATES_PATH;
+use api::settings::https::CERTIFICATES_PATH;
 
 use crate::{
     http::{NodeRoute, Route, bind, provides},

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use api::{
     NodeId,
+    encoding::versioned::{decode, encode},
     history::{HISTORY_PREFIX, HistoryCopy},
-    versioned::{decode, encode},
 };
 use axum::body::{Body, to_bytes};
 use http::{Request, StatusCode};

@@ -6,7 +6,7 @@ pub(crate) mod scraping;
 
 use std::time::Duration;
 
-use api::{sync::ReplicaUsage, text::metrics::Metrics, v1};
+use api::{leader::sync::ReplicaUsage, text::metrics::Metrics, v1};
 use cluster::{
     LeaderMemory,
     leader::usage::{self, Used},

@@ -8,7 +8,7 @@ pub(crate) mod metrics;
 mod rendering;
 pub(crate) mod show;
 
-use api::{history::HISTORY_PREFIX, sync::PROBLEM_PREFIX};
+use api::{history::HISTORY_PREFIX, leader::sync::PROBLEM_PREFIX};
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use tokio_util::sync::CancellationToken;

@@ -1,4 +1,4 @@
-//! The query parameters of a function, which the portal shows as controls. `api::store::StoreOption` documents the
+//! The query parameters of a function, which the portal shows as controls. `api::functions::store::StoreOption` documents the
 //! fields.
 
 use serde::Serialize;

@@ -7,8 +7,8 @@ use std::{
 use anyhow::{Context as _, Result};
 use api::{
     Generation, NodeId, ReplicaId, SessionId, Timestamp,
+    leader::sync::{FunctionRoute, Routes},
     protection::{self, KnownToken, Policy},
-    sync::{FunctionRoute, Routes},
 };
 use bytes::Bytes;
 use gateway::{Gateway, GatewayConfig, Threads};

@@ -18,8 +18,8 @@ use std::{
 
 use api::{
     FunctionName, Generation, NodeId, ReplicaId,
-    sync::{FunctionCounters, FunctionRoute, LatestRoutes, ROUTES_PATH, Routes},
-    versioned::encode,
+    encoding::versioned::encode,
+    leader::sync::{FunctionCounters, FunctionRoute, LatestRoutes, ROUTES_PATH, Routes},
 };
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;

@@ -12,7 +12,7 @@ mod verdicts;
 
 use std::{fmt, net::Ipv4Addr, path::Path, time::Duration};
 
-use api::{Memory, Timestamp, sensors::Sensors};
+use api::{Memory, Timestamp, nodes::sensors::Sensors};
 
 use crate::{Board, CardSpeed, History, Readings, System, files};
 pub use verdicts::report;

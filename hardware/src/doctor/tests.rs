@@ -8,7 +8,7 @@ use api::{
         Part::{self, *},
         Verdict::{self, *},
     },
-    sensors::Sensors,
+    nodes::sensors::Sensors,
 };
 
 use super::{CardTest, DockerTest, Facts, Foreign, LightTest, LimitTest, Machine, PeerTest, probes, report};

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use api::light::PIXELS;
+use api::nodes::light::PIXELS;
 
 use super::Frame;
 

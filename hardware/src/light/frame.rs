@@ -5,7 +5,7 @@ use std::time::Duration;
 use api::{
     FunctionName,
     ids::DEFAULT_NAMESPACE,
-    light::{Glow, Light, LightSignal, PIXELS, REPLICA_PIXELS, ReplicaLight, Strength, Strip},
+    nodes::light::{Glow, Light, LightSignal, PIXELS, REPLICA_PIXELS, ReplicaLight, Strength, Strip},
 };
 
 use super::{

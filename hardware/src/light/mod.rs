@@ -1,4 +1,4 @@
-//! Displays a node's status (`api::light`) on a lamp.
+//! Displays a node's status (`api::nodes::light`) on a lamp.
 //!
 //! ```text
 //! Light ──► frame(light, time): pure ──► Lamp: one LED, three colours, eight pixels, a terminal
@@ -10,7 +10,7 @@
 //! a second, resembles the Pi firmware's boot error codes (groups of short flashes after two seconds off), or stays
 //! unchanged for more than two seconds, so a frozen light means a dead node.
 //!
-//! Not here: the table of signals (`api::light`), choosing one (the leader does, and the agent where only it knows the
+//! Not here: the table of signals (`api::nodes::light`), choosing one (the leader does, and the agent where only it knows the
 //! state).
 
 mod colour;
@@ -21,7 +21,7 @@ mod pattern;
 mod player;
 pub mod svg;
 
-pub use api::light::LightConfig;
+pub use api::nodes::light::LightConfig;
 
 pub use self::{
     colour::Rgb,

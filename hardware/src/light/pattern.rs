@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::light::LightSignal;
+use api::nodes::light::LightSignal;
 
 /// Times in ms, lit first, then dark, and so on; an even number of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

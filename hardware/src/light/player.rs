@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use api::light::{Light, LightSignal};
+use api::nodes::light::{Light, LightSignal};
 
 use super::{
     Frame, LightConfig, LightError, changes_in,
@@ -254,7 +254,7 @@ mod tests {
     use crate::light::{Rgb, lamp::Memory};
     use api::{
         FunctionName,
-        light::{Glow, ReplicaLight},
+        nodes::light::{Glow, ReplicaLight},
     };
 
     const fn ms(ms: u64) -> Duration {

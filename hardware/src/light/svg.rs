@@ -7,7 +7,7 @@ use std::{fmt::Write, time::Duration};
 
 use api::{
     FunctionName,
-    light::{Glow, Light, LightSignal, PIXELS, ReplicaLight},
+    nodes::light::{Glow, Light, LightSignal, PIXELS, ReplicaLight},
 };
 
 use super::{Frame, Rgb, changes_in, frame};

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use api::clock::ClockSource;
+use api::clocks::ClockSource;
 
 use crate::files;
 

@@ -5,7 +5,7 @@
 
 use std::{fs::File, io, net::Ipv4Addr, path::Path, time::SystemTime};
 
-use api::sensors::{ADDRESS_IN_USE_FILE, WIFI_CLIENTS_FILE};
+use api::nodes::sensors::{ADDRESS_IN_USE_FILE, WIFI_CLIENTS_FILE};
 use rustix::io::Errno;
 
 use crate::files;

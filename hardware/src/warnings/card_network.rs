@@ -1,6 +1,6 @@
 //! The rules for the access point and the fixed address that an SD card configures.
 
-use api::{message, sensors::ACCESS_POINT_LIMIT};
+use api::{message, nodes::sensors::ACCESS_POINT_LIMIT};
 
 use super::{Code, Known, rules::Found};
 use crate::Readings;

@@ -7,8 +7,10 @@ use std::{fmt, time::Duration};
 
 use api::{
     Message,
-    light::LightSignal,
-    sensors::{CARD_READ_ONLY, Severity},
+    nodes::{
+        light::LightSignal,
+        sensors::{CARD_READ_ONLY, Severity},
+    },
 };
 
 use crate::{Board, CardSpeed, History, Readings, System};

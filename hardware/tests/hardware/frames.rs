@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::{
     FunctionName,
-    light::{Glow, Light, LightSignal, PIXELS, ReplicaLight},
+    nodes::light::{Glow, Light, LightSignal, PIXELS, ReplicaLight},
 };
 use hardware::light::{Frame, Rgb, changes_in, frame};
 

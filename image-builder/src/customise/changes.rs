@@ -3,7 +3,7 @@
 use std::{fs, io::Read, path::Path};
 
 use anyhow::{Context, Result, bail};
-use api::{settings::DEFAULT_NAME, text};
+use api::{settings::file::DEFAULT_NAME, text};
 use appliance::card::{EnterpriseFields, Wifi, ssh_keys};
 
 use super::{NetworkChanges, Settings, secret::secret};
@@ -145,7 +145,11 @@ impl Changes {
             notes.push("join key: from BRAMBLE_JOIN_KEY".to_owned());
         }
         let join_key = settings.node.join_key.as_deref();
-        notes.extend(join_key.and_then(api::settings::weak_join_key).map(str::to_owned));
+        notes.extend(
+            join_key
+                .and_then(api::settings::file::weak_join_key)
+                .map(str::to_owned),
+        );
         if let Some(name) = &self.wifi
             && self.wifi_password.is_none()
             && settings.card.wifi.iter().all(|wifi| wifi.password.is_none())

@@ -2,8 +2,8 @@
 
 use anyhow::{Result, bail};
 use api::{
-    node::EngineKind,
-    settings::{self as node, DEFAULT_NAME, Peer, SettingsProblem, Written},
+    nodes::facts::EngineKind,
+    settings::file::{self as node, DEFAULT_NAME, Peer, SettingsProblem, Written},
 };
 use appliance::{
     apply::{self, Found, SettingsFile},

@@ -18,7 +18,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use api::{NodeId, join::BrambleId};
+use api::{NodeId, nodes::join::BrambleId};
 use cluster::{Recovery, State};
 use raft::{Store, begin_alone, begin_successor, log::RealDisk, others_have_it};
 

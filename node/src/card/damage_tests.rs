@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use agent::SavedMembers;
-use api::{NodeId, https::Certificates, join::BrambleId};
+use api::{NodeId, nodes::join::BrambleId, settings::https::Certificates};
 use transport::Authority;
 
 use crate::card::home::{
@@ -121,7 +121,7 @@ fn flipped_bits_and_truncated_files_never_change_the_node_identity() {
         let whole = fs::read(&path).unwrap();
         let before = read(&home);
         assert!(before.is_some(), "{file}");
-        // Each bit and each length is tested with the checksums (`api::checksum`, `api::versioned`).
+        // Each bit and each length is tested with the checksums (`api::encoding::checksum`, `api::encoding::versioned`).
         for at in (0..whole.len()).step_by(whole.len() / 25 + 1) {
             let mut flipped = whole.clone();
             flipped[at] ^= 1 << (at % 8);

@@ -31,12 +31,17 @@ use std::{
 use agent::SavedMembers;
 use anyhow::{Context, Result};
 use api::{
-    NodeId, checksum,
-    https::Certificates,
+    NodeId,
+    encoding::{
+        checksum,
+        versioned::{decode, encode_checked},
+    },
     names::LocalName,
-    settings::{DEFAULT_NAME, is_host_name},
+    settings::{
+        file::{DEFAULT_NAME, is_host_name},
+        https::Certificates,
+    },
     text::replace,
-    versioned::{decode, encode_checked},
 };
 use serde::{Deserialize, Serialize};
 use tracing::warn;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::Result;
-use api::checksum;
+use api::encoding::checksum;
 use tracing::warn;
 use transport::{Identity, NodeKey};
 

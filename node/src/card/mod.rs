@@ -9,7 +9,7 @@ pub(crate) mod identity_copy;
 
 use std::{collections::BTreeSet, fs, path::PathBuf, sync::Arc};
 
-use api::settings::{self, Settings, SettingsProblem, editors, parts};
+use api::settings::file::{self, Settings, SettingsProblem, editors, parts};
 use tracing::{info, warn};
 use transport::join::JoinSecret;
 
@@ -55,7 +55,7 @@ pub fn read(told: Option<PathBuf>) -> (Settings, Vec<String>) {
 fn understand(bytes: &[u8]) -> (Settings, Vec<String>) {
     let decoded = editors::decode(bytes);
     let (for_node, for_card) = parts::split(&decoded.text);
-    let (settings, problems) = settings::read(&for_node);
+    let (settings, problems) = file::read(&for_node);
     let has_card_settings = for_card
         .lines()
         .any(|line| line.contains('=') && !line.trim_start().starts_with('#'));
@@ -63,7 +63,7 @@ fn understand(bytes: &[u8]) -> (Settings, Vec<String>) {
     let problems = [decoded.problem, unused]
         .into_iter()
         .flatten()
-        .map(|problem| format!("{}: {problem}", settings::FILE_NAME))
+        .map(|problem| format!("{}: {problem}", file::FILE_NAME))
         .chain(problems.iter().map(ToString::to_string));
     (settings, problems.collect())
 }
@@ -99,7 +99,7 @@ fn not_there(name: &str, there: &BTreeSet<String>) -> String {
 /// Returns the join key, ready for use. A key that is too short is reported and ignored.
 pub(crate) fn join_secret(settings: &Settings) -> Option<Arc<JoinSecret>> {
     let key = settings.join_key.as_ref()?;
-    if let Some(warning) = settings::weak_join_key(key) {
+    if let Some(warning) = file::weak_join_key(key) {
         warn!("bramble.toml, join_key: {warning}");
     }
     match JoinSecret::stretch(key) {

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use agent::{Members, OwnController};
 use anyhow::{Context, Result};
-use api::{Generation, NodeId, sensors::Warning, settings::Settings};
+use api::{Generation, NodeId, nodes::sensors::Warning, settings::file::Settings};
 use axum::{Extension, Router};
 use cluster::Recovery;
 use controller::{Controller, ControllerConfig, ControllerError, Founding, Plugs};

@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use api::{
-    Message,
-    light::LightSignal,
-    message,
-    sensors::{CONTROLLER_STOPPED, Severity, Warning},
+    Message, message,
+    nodes::{
+        light::LightSignal,
+        sensors::{CONTROLLER_STOPPED, Severity, Warning},
+    },
 };
 
 fn warning(code: &str, severity: Severity, sentence: Message, cure: Message) -> Warning {

@@ -7,7 +7,7 @@ use agent::{
     Callers,
     engine::{CallerIdentity, GATEWAY_NAMES},
 };
-use api::{FunctionName, sync::Routes};
+use api::{FunctionName, leader::sync::Routes};
 use controller::{CALLER, CALLING_FUNCTION, UNKNOWN_CALLER};
 use http::{
     HeaderValue, Request,

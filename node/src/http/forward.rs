@@ -7,7 +7,7 @@ use std::{
 };
 
 use agent::{LeaderNotice, Members};
-use api::{NodeId, message, sensors::Warning};
+use api::{NodeId, message, nodes::sensors::Warning};
 use cluster::nodes::standstill::UNHEARD;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use gateway::{Body, DrainedBody, RequestBody, RequestSource, message_response};

@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-use api::{FunctionName, Message, jobs::TIME_LEFT_HEADER, message, sync::Routes};
+use api::{FunctionName, Message, jobs::TIME_LEFT_HEADER, leader::sync::Routes, message};
 use bytes::Bytes;
 use cluster::helpers::{DEPTH, callee, deadline::DEADLINE, next_depth, publish::MAX_BYTES};
 use controller::HELPERS_PREFIX;

@@ -14,7 +14,7 @@ use std::{
     },
 };
 
-use api::https::PORT;
+use api::settings::https::PORT;
 use tokio::{
     net::TcpStream,
     sync::{Notify, watch},

@@ -8,12 +8,12 @@ use std::{
 use agent::engine::{CallerIdentity, GATEWAY_NAMES};
 use api::{
     FunctionName,
+    encoding::versioned::{Versioned, decode, encode},
     jobs::{
         JOB_HEADER, JSON_LINES, TASK_HEADER,
         protocol::{REPORT_PATH, START_PATH, Start, Ticket},
     },
     message,
-    versioned::{Versioned, decode, encode},
 };
 use cluster::helpers::{DEPTH, next_depth};
 use gateway::{Body, Caller, DrainedBody, Gateway, JobCalls, OverHttps, sandbox_data};

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
-use api::{Message, NodeId, ToMessage, ids::DEFAULT_NAMESPACE, message, sensors::Warning, sync::Routes};
+use api::{
+    Message, NodeId, ToMessage, ids::DEFAULT_NAMESPACE, leader::sync::Routes, message,
+    nodes::sensors::Warning,
+};
 use cluster::nodes::standstill::{Standstill, UNHEARD};
 use web::meanwhile::{self, KnownPi};
 
@@ -79,7 +82,7 @@ impl NoController<'_> {
 
 #[cfg(test)]
 mod tests {
-    use api::{ReplicaId, sync::FunctionRoute};
+    use api::{ReplicaId, leader::sync::FunctionRoute};
 
     use super::*;
 

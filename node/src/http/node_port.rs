@@ -9,14 +9,14 @@ use agent::{
 use anyhow::Result;
 use api::{
     NodeId,
-    clock::CLOCK_PATH,
+    clocks::CLOCK_PATH,
     doctor::SELF_TEST_PATH,
+    encoding::versioned::{decode, encode},
+    functions::logs::{LOGS_PATH, LogsRequest},
     jobs::protocol::{REPORT_PATH, START_PATH},
-    logs::{LOGS_PATH, LogsRequest},
+    leader::sync::{KNOWN_ROUTES_PATH, LatestRoutes, METRICS_PATH},
     names::{CLAIM_PATH, NameClaim},
-    sync::{KNOWN_ROUTES_PATH, LatestRoutes, METRICS_PATH},
     updates::{STICK_UPDATE_PATH, UPDATE_PATH},
-    versioned::{decode, encode},
 };
 use axum::body::Body as AxumBody;
 use bytes::Bytes;

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use api::{FunctionName, Message, sync::Routes};
+use api::{FunctionName, Message, leader::sync::Routes};
 use cluster::helpers::deadline::{DEADLINE, Stamp};
 use http::HeaderMap;
 

@@ -13,7 +13,10 @@ use std::{sync::Arc, time::Duration};
 
 use ::agent::{AgentConfig, BeforeStart, Members, Stage};
 use anyhow::{Context, Result};
-use api::{NodeId, join::BrambleId, power::PowerAction};
+use api::{
+    NodeId,
+    nodes::{join::BrambleId, power::PowerAction},
+};
 use gateway::{Gateway, GatewayConfig};
 use tokio::{
     net::TcpListener,

@@ -15,9 +15,8 @@ use agent::{
 use anyhow::{Context, Result};
 use api::{
     Cpu, Memory,
-    join::BrambleId,
-    power::PowerAction,
-    settings::{DEFAULT_NAME, NODE_PORT},
+    nodes::{join::BrambleId, power::PowerAction},
+    settings::file::{DEFAULT_NAME, NODE_PORT},
 };
 use futures_util::future::BoxFuture;
 use tokio::{net::TcpListener, task::JoinSet};

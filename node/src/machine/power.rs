@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use agent::{LeaderNotice, NodeLight, Stage};
-use api::power::PowerAction;
+use api::nodes::power::PowerAction;
 use tokio::{sync::watch, time::sleep};
 use tracing::info;
 

@@ -8,8 +8,8 @@ use agent::{AgentConfig, Heartbeat, NodeLight, RejectedPeers, Stage, discovery::
 use anyhow::{Context, Result};
 use api::{
     NodeId, ToMessage,
-    join::{Announcement, BrambleId, Sighting, Standing},
-    sync::{RejectedPeer, Wanted},
+    leader::sync::{RejectedPeer, Wanted},
+    nodes::join::{Announcement, BrambleId, Sighting, Standing},
 };
 use cluster::{
     Moment,

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use agent::discovery::{Discovery as _, Event, Interfaces, Mdns, Peers};
-use api::{join::Announcement, settings::Peer};
+use api::{nodes::join::Announcement, settings::file::Peer};
 use tracing::warn;
 use transport::{NodeKey, join::JoinSecret};
 

@@ -14,7 +14,7 @@ use std::{
 
 use api::{
     NodeId,
-    join::{BrambleId, Sighting, Standing},
+    nodes::join::{BrambleId, Sighting, Standing},
     v1,
 };
 use cluster::nodes::bootstrap::{
@@ -229,7 +229,7 @@ fn entry(bramble: BrambleId, sightings: &[Sighting], http_port: u16) -> v1::Meet
 
 #[cfg(test)]
 mod tests {
-    use api::join::Role;
+    use api::nodes::join::Role;
 
     use super::*;
 

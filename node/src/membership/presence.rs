@@ -9,7 +9,7 @@ use std::{
 use agent::{LeaderNotice, LeaveHandle, Members, discovery::Event};
 use api::{
     NodeId,
-    join::{Announcement, BrambleId, KeyTag, Role, Standing},
+    nodes::join::{Announcement, BrambleId, KeyTag, Role, Standing},
 };
 use cluster::nodes::bootstrap::{BootstrapTimings, SeenBramble, search_interval};
 use futures_util::future::BoxFuture;

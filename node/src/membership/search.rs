@@ -6,7 +6,7 @@ use std::{
 };
 
 use agent::ScreenMessage;
-use api::{Message, NodeId, ToMessage, join::Announcement, message};
+use api::{Message, NodeId, ToMessage, message, nodes::join::Announcement};
 use cluster::nodes::bootstrap::{BootstrapTimings, MAX_IN_SIGHT};
 use tokio::time::Instant;
 use tracing::info;
@@ -169,7 +169,7 @@ impl Search {
 
 #[cfg(test)]
 mod tests {
-    use api::{Memory, join::Standing};
+    use api::{Memory, nodes::join::Standing};
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeSet, net::IpAddr, time::Duration};
 
-use api::join::{Sighting, Standing};
+use api::nodes::join::{Sighting, Standing};
 use cluster::nodes::bootstrap::{Meeting, SeenBramble, meet};
 
 /// The number of consecutive lookups that must find a rival before it counts. One is not enough, because a responder may be a
@@ -161,7 +161,7 @@ mod tests {
 
     use api::{
         Memory, NodeId,
-        join::{Announcement, BrambleId, KeyTag, Role},
+        nodes::join::{Announcement, BrambleId, KeyTag, Role},
     };
 
     use super::*;

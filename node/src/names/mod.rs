@@ -26,11 +26,12 @@ use agent::{
     discovery::{Event, Interfaces},
 };
 use api::{
-    NodeId,
-    join::{Announcement, BrambleId, Sighting, Standing},
-    message,
+    NodeId, message,
     names::{LocalName, NameClaim, NameReport},
-    sensors::{Severity, Warning},
+    nodes::{
+        join::{Announcement, BrambleId, Sighting, Standing},
+        sensors::{Severity, Warning},
+    },
 };
 use tokio::{sync::watch, task::JoinSet, time::Instant};
 use tracing::{info, warn};

@@ -16,9 +16,9 @@ use agent::{
     },
 };
 use api::{
-    join::{Sighting, Standing},
+    encoding::versioned::decode,
     names::{CLAIM_PATH, NameClaim, NetworkClaim},
-    versioned::decode,
+    nodes::join::{Sighting, Standing},
 };
 use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use http::{Request, StatusCode};

@@ -8,8 +8,8 @@ use std::{cmp::Reverse, net::IpAddr};
 use agent::discovery::{Network, Reach};
 use api::{
     NodeId,
-    join::{Role, Sighting, Standing},
     names::NameClaim,
+    nodes::join::{Role, Sighting, Standing},
 };
 use transport::Peer;
 
@@ -127,8 +127,8 @@ mod tests {
 
     use api::{
         Memory,
-        join::{Announcement, BrambleId},
         names::NetworkClaim,
+        nodes::join::{Announcement, BrambleId},
     };
 
     use super::*;

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use api::{Memory, node::memory_for_replicas, settings::NODE_PORT};
+use api::{Memory, nodes::facts::memory_for_replicas, settings::file::NODE_PORT};
 use fastrand::Rng;
 use serde_json::Value;
 

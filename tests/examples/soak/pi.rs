@@ -8,7 +8,7 @@ use std::{
 };
 
 use agent::engine::fake::{FakeEngine, SharedFakeEngine};
-use api::{Memory, settings::NODE_PORT};
+use api::{Memory, settings::file::NODE_PORT};
 use fastrand::Rng;
 use node::{End, NodeConfig};
 use serde_json::json;

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use api::settings::NODE_PORT;
+use api::settings::file::NODE_PORT;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{

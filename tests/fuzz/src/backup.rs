@@ -4,7 +4,7 @@
 use api::{
     Revision, Timestamp,
     backup::{Header, MAGIC},
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
 };
 use cluster::{
     BackupAction, Command, State,

@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use api::join::{BrambleId, Role, Standing};
+use api::nodes::join::{BrambleId, Role, Standing};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use transport::{
     Authority, Identity, NodeKey,

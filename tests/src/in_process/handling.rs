@@ -3,7 +3,7 @@
 use std::{fs, path::PathBuf};
 
 use agent::engine::State;
-use api::{images::HeldImage, updates::Version};
+use api::{functions::images::HeldImage, updates::Version};
 use serde_json::json;
 
 use super::{Node, Nodes};

@@ -12,7 +12,7 @@ use agent::{
     engine::fake::SharedFakeEngine,
     updates::{KeptVersions, Program, UpdateKey},
 };
-use api::{power::PowerAction, settings, store::Catalogue, updates::Version};
+use api::{functions::store::Catalogue, nodes::power::PowerAction, settings::file, updates::Version};
 use hardware::light::LightConfig;
 use node::{End, Network, NodeConfig, VirtualBoard};
 use tokio::{
@@ -77,7 +77,7 @@ fn first_program(folder: &Path) -> Program {
 
 /// A Pi 4 with 1 GB and this `bramble.toml`, which has no addresses yet.
 pub fn node_config(folder: &Path, card: &str, serial: &str, engine: &SharedFakeEngine) -> NodeConfig {
-    let (settings, problems) = settings::read(card);
+    let (settings, problems) = file::read(card);
     assert!(problems.is_empty(), "{problems:?}");
     NodeConfig {
         invocations: None,

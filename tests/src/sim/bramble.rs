@@ -5,7 +5,10 @@ mod load;
 use std::{collections::BTreeMap, sync::Arc};
 
 use agent::replicas::plan::Step;
-use api::{FunctionSpec, Memory, NodeId, openfaas::FunctionDeployment, sync::SyncAnswer, versioned::encode};
+use api::{
+    FunctionSpec, Memory, NodeId, encoding::versioned::encode, functions::openfaas::FunctionDeployment,
+    leader::sync::SyncAnswer,
+};
 use cluster::{Action, FunctionAction, NodeAction, PlacementAction, QueueAction, state::command::Expect};
 
 use super::{

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{NodeId, sandboxes::SANDBOX_MEMORY, sync::Phase};
+use api::{NodeId, functions::sandboxes::SANDBOX_MEMORY, leader::sync::Phase};
 use cluster::{
     Action, Command, Observed, PlacementAction, QueueAction, State,
     leader::sync::desired,

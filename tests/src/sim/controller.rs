@@ -14,7 +14,7 @@ use std::{
 
 use api::{
     Cpu, Memory, NodeId, Timestamp,
-    sync::{MAX_WAIT, SyncAnswer, SyncRequest},
+    leader::sync::{MAX_WAIT, SyncAnswer, SyncRequest},
 };
 use cluster::{
     Action, Command, LeaderMemory, Moment, NodeAction, Outcome, PlacementAction, Refusal, State,

@@ -13,9 +13,11 @@ use agent::{
 };
 use api::{
     FunctionName, Generation, Memory, NodeFacts, NodeId, NodeVitals, ReplicaId, Timestamp,
-    node::EngineKind,
-    sync::{FunctionCounters, Orders, Routes, SyncRequest},
-    totals::Totals,
+    leader::{
+        sync::{FunctionCounters, Orders, Routes, SyncRequest},
+        totals::Totals,
+    },
+    nodes::facts::EngineKind,
 };
 
 /// The Pis of a classroom: short name, memory that the system sees, platforms.
@@ -201,7 +203,7 @@ impl Node {
             routes: agent.routed.then_some(agent.routes.revision),
             replicas: agent.replicas.report(Duration::from_millis(now)),
             counters: agent.counters(),
-            holdings: api::images::Holdings::default(),
+            holdings: api::functions::images::Holdings::default(),
             rejected_peers: Vec::new(),
             update: None,
             update_on_stick: None,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use agent::replicas::plan::Step;
-use api::sync::{SyncAnswer, SyncRequest};
+use api::leader::sync::{SyncAnswer, SyncRequest};
 
 /// No message is under way, and no step of an engine takes, longer than this, in milliseconds.
 pub(super) const AFTERMATH_MS: u64 = 8_000;

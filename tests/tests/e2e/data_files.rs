@@ -4,8 +4,8 @@ use std::{sync::Arc, thread};
 
 use api::{
     FunctionName,
-    source::{DATA_PREFIX, DataFile, RUN_FILES_PATH, RunFiles},
-    versioned::encode,
+    encoding::versioned::encode,
+    functions::source::{DATA_PREFIX, DataFile, RUN_FILES_PATH, RunFiles},
 };
 use http::{Method, Request};
 use serde_json::json;

@@ -7,9 +7,9 @@ use std::{
 
 use api::{
     FunctionName,
-    secrets::{SECRETS_PATH, SecretsAnswer, SecretsRequest},
+    encoding::versioned::{decode, encode},
+    functions::secrets::{SECRETS_PATH, SecretsAnswer, SecretsRequest},
     text::hex,
-    versioned::{decode, encode},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::{Request, StatusCode};

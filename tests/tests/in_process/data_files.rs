@@ -2,7 +2,7 @@
 
 use std::{fs, io::Read as _, time::Duration};
 
-use api::{NodeId, source::MAX_DATA_BYTES};
+use api::{NodeId, functions::source::MAX_DATA_BYTES};
 use serde_json::{Value, json};
 use tests::{
     demo::Answer,

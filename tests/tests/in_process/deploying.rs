@@ -1,6 +1,6 @@
 //! Deployments of images that were built a moment ago.
 
-use api::images::HeldImage;
+use api::functions::images::HeldImage;
 use serde_json::json;
 use tests::{in_process::Nodes, table::KEY};
 

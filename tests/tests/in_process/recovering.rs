@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::settings::DEFAULT_NAME;
+use api::settings::file::DEFAULT_NAME;
 use serde_json::{Value, json};
 use tests::{http_client::Answer, in_process::Nodes, table::KEY};
 

@@ -179,7 +179,7 @@ fn pupils_and_late_arrivals_get_a_task_without_its_answer() {
 fn a_task_and_a_closed_class_are_exported_as_zip_archives() {
     let mut nodes = fresh();
     write_task(&mut nodes, CHECKS);
-    let devices = json!({"annotations": {api::devices::ANNOTATION: "gpio"}});
+    let devices = json!({"annotations": {api::nodes::devices::ANNOTATION: "gpio"}});
     nodes.change(0, "PATCH", GREET, &devices);
     let exported = nodes.ask(0, "GET", "/api/v1/tasks/openfaas-fn/greet/export", NONE);
     assert_eq!(

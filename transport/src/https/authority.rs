@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-use api::{https::KeyedChain, namespaces::Network, secrets::SecretBytes};
+use api::{access::namespaces::Network, functions::secrets::SecretBytes, settings::https::KeyedChain};
 use rcgen::{
     BasicConstraints, CertificateParams, CidrSubnet, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
     GeneralSubtree, IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints, date_time_ymd,

@@ -2,9 +2,9 @@
 
 use api::{
     Message, Timestamp, ToMessage,
-    https::{GivenCertificate, KeyedChain, NewCertificate},
+    functions::secrets::SecretBytes,
     message,
-    secrets::SecretBytes,
+    settings::https::{GivenCertificate, KeyedChain, NewCertificate},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use rustls::{Error, InconsistentKeys};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::https::KeyedChain;
+use api::settings::https::KeyedChain;
 use rustls::{
     Error, ServerConfig,
     client::verify_server_name,

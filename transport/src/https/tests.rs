@@ -2,7 +2,7 @@ use std::{sync::Arc, time::Duration};
 
 use api::{
     Timestamp,
-    https::{KeyedChain, NewCertificate},
+    settings::https::{KeyedChain, NewCertificate},
 };
 use rcgen::{CertificateParams, Issuer, KeyPair, date_time_ymd};
 use rustls::{

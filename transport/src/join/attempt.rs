@@ -4,9 +4,9 @@ use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use api::{
     Message, NodeId, ToMessage,
-    join::{Announcement, BrambleId, Sighting},
+    encoding::versioned::DecodeError,
     message,
-    versioned::DecodeError,
+    nodes::join::{Announcement, BrambleId, Sighting},
 };
 use rustls_pki_types::CertificateDer;
 use tokio::{net::TcpStream, time::timeout};

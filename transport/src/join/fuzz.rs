@@ -4,8 +4,8 @@ use std::{fmt::Debug, net::Ipv4Addr};
 
 use api::{
     NodeId,
-    join::Announcement,
-    versioned::{Versioned, decode, encode},
+    encoding::versioned::{Versioned, decode, encode},
+    nodes::join::Announcement,
 };
 use futures_util::FutureExt as _;
 use rustls_pki_types::CertificateDer;

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use api::{Message, NodeId, ToMessage, join::Announcement, message};
+use api::{Message, NodeId, ToMessage, message, nodes::join::Announcement};
 use futures_util::future::BoxFuture;
 use rustls::ServerConfig;
 use rustls_pki_types::CertificateDer;

@@ -2,7 +2,7 @@
 
 use std::{iter, sync::Arc};
 
-use api::join::{KeyTag, Standing};
+use api::nodes::join::{KeyTag, Standing};
 use argon2::{Algorithm, Argon2, Params, Version};
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use icu_normalizer::ComposingNormalizerBorrowed;
@@ -11,10 +11,10 @@ use zeroize::Zeroizing;
 
 /// Shorter keys are refused. Length alone does not make a key safe: anyone who hears the tag or connects to a controller can
 /// test guesses offline, at the cost of one stretching each. A random key withstands that; a phrase that a person chose may not.
-const SHORTEST: usize = api::settings::SHORTEST_JOIN_KEY;
+const SHORTEST: usize = api::settings::file::SHORTEST_JOIN_KEY;
 
 /// A longer key is probably a file that was pasted by mistake.
-const LONGEST: usize = api::settings::LONGEST_JOIN_KEY;
+const LONGEST: usize = api::settings::file::LONGEST_JOIN_KEY;
 
 /// Memory, in KiB, and passes for stretching: OWASP's minimum for argon2id. About a quarter of a second on a Pi 3,
 /// once at start.

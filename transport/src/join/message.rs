@@ -7,9 +7,9 @@ use std::{fmt, net::SocketAddr};
 
 use api::{
     Message, NodeFacts, NodeId, ToMessage,
-    join::{Announcement, BrambleId},
+    encoding::versioned::Versioned,
     message,
-    versioned::Versioned,
+    nodes::join::{Announcement, BrambleId},
 };
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
@@ -224,8 +224,8 @@ mod tests {
 
     use api::{
         Memory,
-        join::{KeyTag, Role, Standing},
-        versioned::{decode, encode},
+        encoding::versioned::{decode, encode},
+        nodes::join::{KeyTag, Role, Standing},
     };
     use serde_json::{Value, json};
 

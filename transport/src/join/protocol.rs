@@ -4,8 +4,8 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use api::{
     NodeFacts, NodeId,
-    join::{Announcement, BrambleId, Sighting, Standing},
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
+    nodes::join::{Announcement, BrambleId, Sighting, Standing},
 };
 use rustls_pki_types::CertificateDer;
 

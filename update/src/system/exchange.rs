@@ -9,9 +9,9 @@ use std::{
 
 use api::{
     Message, MessageId,
+    encoding::versioned::{Versioned, decode, encode_checked},
     text::replace,
     updates::{Architecture, Version},
-    versioned::{Versioned, decode, encode_checked},
 };
 use serde::{Deserialize, Serialize};
 
@@ -216,7 +216,7 @@ pub(super) fn save<T: Versioned>(path: &Path, value: &T) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use api::versioned::encode;
+    use api::encoding::versioned::encode;
 
     use super::*;
 

@@ -5,9 +5,9 @@ use std::{collections::VecDeque, io, pin::pin, time::Duration};
 use api::{
     ToMessage,
     apps::exec::{Exec, MAX_EXEC_BYTES},
+    encoding::versioned::decode,
     message,
     streams::{Exit, Kind},
-    versioned::decode,
 };
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{NodeId, power::PowerAction, updates::Architecture};
+use api::{NodeId, nodes::power::PowerAction, updates::Architecture};
 use cluster::{
     Action, AppAction, NodeAction, UpdateAction,
     apps::{App, AppChange, Fate, Place, plan},

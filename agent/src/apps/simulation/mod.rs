@@ -20,7 +20,7 @@ use std::{
 
 use api::{
     NodeId,
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
 };
 use cluster::{
     Action, LeaderMemory, Outcome, UpdateAction, apps::plan::plan, nodes::autopilot::Membership,

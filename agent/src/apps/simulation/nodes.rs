@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use api::{
     NodeFacts, NodeId,
     apps::sync::{Answer, Disk, Orders, Report, Task},
-    sync::SyncRequest,
+    leader::sync::SyncRequest,
     updates::{SystemFacts, UpdateReport},
 };
 use cluster::{

@@ -116,7 +116,7 @@ impl Callers {
 mod tests {
     use std::{fs, time::Duration};
 
-    use api::{Generation, namespaces::Egress};
+    use api::{Generation, access::namespaces::Egress};
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, net::SocketAddr, time::Duration};
 
-use api::{ReplicaId, message, namespaces::Egress};
+use api::{ReplicaId, access::namespaces::Egress, message};
 use bollard::{
     Docker,
     models::{ContainerSummary, ContainerSummaryStateEnum as Shown},

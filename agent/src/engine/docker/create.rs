@@ -4,10 +4,9 @@ use std::{collections::HashMap, net::IpAddr, path::Path};
 
 use api::{
     Cpu, Memory, NodeId, ReplicaId,
+    access::{namespaces::Egress, shares::LOG_SHARE_LABEL},
     apps::HOSTS_LABEL,
-    namespaces::Egress,
-    shares::LOG_SHARE_LABEL,
-    spec::{DEFAULT_MEMORY_REQUEST, FunctionSpec},
+    functions::spec::{DEFAULT_MEMORY_REQUEST, FunctionSpec},
 };
 use bollard::models::{
     ContainerCreateBody, HealthConfig, HostConfig, HostConfigLogConfig, ResourcesUlimits, RestartPolicy,
@@ -275,7 +274,7 @@ fn log_config(can: &Capabilities) -> HostConfigLogConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use api::{Generation, openfaas::FunctionDeployment, sync::DesiredReplica};
+    use api::{Generation, functions::openfaas::FunctionDeployment, leader::sync::DesiredReplica};
 
     const NODE: NodeId = NodeId::from_number(0x7f2a);
 

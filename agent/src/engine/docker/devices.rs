@@ -11,7 +11,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use api::{Devices, devices::ANNOTATION, message};
+use api::{Devices, message, nodes::devices::ANNOTATION};
 use bollard::models::{ContainerCreateBody, DeviceMapping};
 
 use crate::engine::EngineError;

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use api::{Message, apps::exec::Exec, health_check::HealthCheckKind, message};
+use api::{Message, apps::exec::Exec, functions::health_check::HealthCheckKind, message};
 use bollard::models::ImageConfig;
 use futures_util::StreamExt as _;
 

@@ -38,7 +38,7 @@ use crate::{
         builtin::{self, Archive, Builtins, Kit, Need, Programs},
     },
 };
-use api::{Platform, ToMessage, message, source::Runtime, sync::DesiredReplica};
+use api::{Platform, ToMessage, functions::source::Runtime, leader::sync::DesiredReplica, message};
 use image_store::DockerImageStore;
 use pinned::RequestedImage;
 

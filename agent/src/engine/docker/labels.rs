@@ -4,8 +4,8 @@
 use std::{collections::HashMap, str::FromStr, time::Duration};
 
 use api::{
-    FunctionName, Generation, Memory, NodeId, ReplicaId, namespaces::Egress, spec::DEFAULT_MEMORY_REQUEST,
-    sync::DesiredReplica,
+    FunctionName, Generation, Memory, NodeId, ReplicaId, access::namespaces::Egress,
+    functions::spec::DEFAULT_MEMORY_REQUEST, leader::sync::DesiredReplica,
 };
 
 use crate::engine::egress;

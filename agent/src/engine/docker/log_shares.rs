@@ -12,8 +12,8 @@ use std::{
 
 use api::{
     FunctionName,
+    access::shares::{LOG_POOL, LOG_SHARE_LABEL, Resource},
     ids::DEFAULT_NAMESPACE,
-    shares::{LOG_POOL, LOG_SHARE_LABEL, Resource},
 };
 use bollard::{
     Docker,

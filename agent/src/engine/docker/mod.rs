@@ -55,8 +55,8 @@ use std::{
 };
 
 use api::{
-    FunctionName, Memory, Message, NodeId, Platform, ReplicaId, images::HeldImage, message,
-    namespaces::Egress, node::memory_for_replicas, sync::DesiredReplica,
+    FunctionName, Memory, Message, NodeId, Platform, ReplicaId, access::namespaces::Egress,
+    functions::images::HeldImage, leader::sync::DesiredReplica, message, nodes::facts::memory_for_replicas,
 };
 use bollard::{
     Docker, errors::Error, models::SystemInfoCgroupDriverEnum,

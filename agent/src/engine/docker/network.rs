@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use api::{Message, NodeId, ReplicaId, message, namespaces::Egress};
+use api::{Message, NodeId, ReplicaId, access::namespaces::Egress, message};
 use bollard::{
     Docker,
     errors::Error,

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, net::IpAddr};
 
 use api::{
+    access::namespaces::{Egress, LOCAL_NETWORKS, Network},
     apps::LINK_PORT,
-    namespaces::{Egress, LOCAL_NETWORKS, Network},
 };
 
 /// The port on which functions reach the gateway.

@@ -1,6 +1,6 @@
 //! Freezes, stops and resumes the containers of idle replicas.
 
-use api::{ReplicaId, message, namespaces::Egress};
+use api::{ReplicaId, access::namespaces::Egress, message};
 use bollard::{
     models::{ContainerSummary, ContainerSummaryStateEnum as Shown},
     query_parameters::{RenameContainerOptionsBuilder, StartContainerOptions},

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use api::{Generation, Message, ReplicaId, message, sync::DesiredReplica};
+use api::{Generation, Message, ReplicaId, leader::sync::DesiredReplica, message};
 use bollard::{
     errors::Error,
     models::{ContainerCreateBody, ContainerSummary},

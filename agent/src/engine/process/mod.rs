@@ -25,8 +25,8 @@ use std::{
 };
 
 use api::{
-    FunctionName, FunctionSpec, Generation, Memory, Message, ReplicaId, ToMessage, images::HeldImage,
-    message, sync::DesiredReplica, text::hex,
+    FunctionName, FunctionSpec, Generation, Memory, Message, ReplicaId, ToMessage,
+    functions::images::HeldImage, leader::sync::DesiredReplica, message, text::hex,
 };
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use rustix::{

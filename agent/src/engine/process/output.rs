@@ -6,7 +6,7 @@ use std::{
     time::SystemTime,
 };
 
-use api::{Timestamp, logs::MAX_LINE_BYTES};
+use api::{Timestamp, functions::logs::MAX_LINE_BYTES};
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use tokio::sync::watch;
 

@@ -25,7 +25,7 @@ use std::{
 
 use api::{
     Message, Platform, ToMessage,
-    images::{HeldImage, built_in},
+    functions::images::{HeldImage, built_in},
     message,
     text::hex,
 };

@@ -1,6 +1,9 @@
 use std::{collections::BTreeSet, path::PathBuf};
 
-use api::{Cpu, NodeId, light::LightSignal, sensors::Severity};
+use api::{
+    Cpu, NodeId,
+    nodes::{light::LightSignal, sensors::Severity},
+};
 use tempfile::TempDir;
 
 use super::*;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use api::{
-    light::{Light, LightSignal},
-    sync::SILENCE,
+    leader::sync::SILENCE,
+    nodes::light::{Light, LightSignal},
 };
 
 /// How long a node without a leader is shown as starting, because the other nodes may be starting too. After that, it
@@ -70,7 +70,7 @@ pub fn merge(own: &LocalStatus, now: Duration) -> Light {
 mod tests {
     use api::{
         FunctionName,
-        light::{Glow, ReplicaLight},
+        nodes::light::{Glow, ReplicaLight},
     };
 
     use super::*;

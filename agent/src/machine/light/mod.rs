@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
-use api::light::Light;
+use api::nodes::light::Light;
 use hardware::{
     doctor::Foreign,
     light::{LightConfig, Player},
@@ -204,7 +204,7 @@ mod tests {
         let player = Player::on(Box::new(lamp.clone()), |_| ()).unwrap();
         let (light, dark) = (NodeLight::default(), CancellationToken::new());
         let driving = tokio::spawn(light.clone().play(player, dark.clone()));
-        light.told(Light::of(api::light::LightSignal::WarningHeat));
+        light.told(Light::of(api::nodes::light::LightSignal::WarningHeat));
         let wanted = hardware::light::frame(&merge(&light.own.borrow(), Duration::ZERO), Duration::ZERO);
         shows(&lamp, |frame| *frame == wanted).await;
         dark.cancel();

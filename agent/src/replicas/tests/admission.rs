@@ -1,6 +1,6 @@
 //! Tests that new replicas wait for the memory of stopping ones, and that sandboxes give way to both.
 
-use api::sandboxes::{Pool, SandboxKind};
+use api::functions::sandboxes::{Pool, SandboxKind};
 
 use super::*;
 use crate::replicas::admission::reason;

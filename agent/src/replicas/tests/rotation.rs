@@ -56,7 +56,7 @@ impl Node {
                 r#","requests":{{"memory":"{mib}Mi"}},"limits":{{"memory":"800Mi"}}"#
             ));
             desired.spec.name = format!("f{number}.{namespace}").parse().unwrap();
-            desired.spec.image = api::source::Runtime::Python.image().into();
+            desired.spec.image = api::functions::source::Runtime::Python.image().into();
             desired.spec.let_sleep();
             desired.source = Some(1);
             (ReplicaId(number), desired)

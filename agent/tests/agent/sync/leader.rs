@@ -10,10 +10,10 @@ use std::{
 
 use api::{
     FunctionSpec, Generation, NodeId, ReplicaId,
-    light::Light,
-    openfaas::FunctionDeployment,
-    sync::{DesiredReplica, MAX_WAIT, Orders, Phase, Routes, SYNC_PATH, SyncAnswer, SyncRequest},
-    versioned,
+    encoding::versioned,
+    functions::openfaas::FunctionDeployment,
+    leader::sync::{DesiredReplica, MAX_WAIT, Orders, Phase, Routes, SYNC_PATH, SyncAnswer, SyncRequest},
+    nodes::light::Light,
 };
 use bytes::Bytes;
 use http::{Request, Response};

@@ -13,7 +13,7 @@ use agent::{
     Agent, AgentConfig, Counts, EngineConfig, Heartbeat, LeaveHandle, Members,
     engine::fake::{FakeEngine, SharedFakeEngine},
 };
-use api::{NodeId, sync::Phase};
+use api::{NodeId, leader::sync::Phase};
 use futures_util::future::BoxFuture;
 use gateway::{Gateway, GatewayConfig};
 use tempfile::TempDir;

@@ -11,8 +11,8 @@ use agent::{
 };
 use api::{
     NodeId, Timestamp,
-    images::{EXPORT_PATH, HeldImage, ImageFacts, ImageOrigin, ImageSource, ImageVariant},
-    sync::{DesiredReplica, Routes},
+    functions::images::{EXPORT_PATH, HeldImage, ImageFacts, ImageOrigin, ImageSource, ImageVariant},
+    leader::sync::{DesiredReplica, Routes},
     text::hex,
 };
 use bollard::{

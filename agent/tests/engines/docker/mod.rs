@@ -59,7 +59,7 @@ pub(crate) async fn begin_call(address: std::net::SocketAddr) -> tokio::task::Jo
     })
 }
 
-fn sh(fprocess: &str, extra: &str) -> api::sync::DesiredReplica {
+fn sh(fprocess: &str, extra: &str) -> api::leader::sync::DesiredReplica {
     desired(
         "sh",
         "bramble/sh:latest",

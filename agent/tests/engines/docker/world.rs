@@ -17,8 +17,8 @@ use agent::{
     replicas::{plan::Step, probe},
 };
 use api::{
-    FunctionSpec, Generation, NodeId, ReplicaId, ToMessage, openfaas::FunctionDeployment,
-    sync::DesiredReplica,
+    FunctionSpec, Generation, NodeId, ReplicaId, ToMessage, functions::openfaas::FunctionDeployment,
+    leader::sync::DesiredReplica,
 };
 use bollard::{
     Docker,
@@ -178,7 +178,7 @@ impl World {
             let State::Running { address } = state else {
                 panic!("{state:?}")
             };
-            let probe = api::spec::Probe::default();
+            let probe = api::functions::spec::Probe::default();
             let answer = probe::ask(address, &probe).await;
             probe::judge(answer, &probe, async { false })
                 .await

@@ -18,8 +18,9 @@ use agent::{
     replicas::{plan::Step, probe},
 };
 use api::{
-    FunctionSpec, Generation, Memory, Message, ReplicaId, ToMessage, openfaas::FunctionDeployment,
-    spec::Probe, sync::DesiredReplica,
+    FunctionSpec, Generation, Memory, Message, ReplicaId, ToMessage,
+    functions::{openfaas::FunctionDeployment, spec::Probe},
+    leader::sync::DesiredReplica,
 };
 use fixtures::programs::builtin_dir;
 use futures_util::StreamExt;

@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 
-use api::{Platform, images::Reference};
+use api::{Platform, functions::images::Reference};
 use serde::Deserialize;
 use serde_json::json;
 use tar::{Builder, Header};

@@ -1,13 +1,13 @@
 //! Selects functions from a stack file. Pure, except for [`source`].
 //!
-//! [`api::stack`] parses the file, and [`super::deployment`] combines a function with the flags.
+//! [`api::functions::stack`] parses the file, and [`super::deployment`] combines a function with the flags.
 
 pub(crate) mod source;
 
 use std::collections::BTreeMap;
 
-pub(crate) use api::stack::{BuildOption, Stack, StackFunction, StackResources, Texts};
-use api::{stack::NO_FUNCTIONS, text::glob};
+pub(crate) use api::functions::stack::{BuildOption, Stack, StackFunction, StackResources, Texts};
+use api::{functions::stack::NO_FUNCTIONS, text::glob};
 
 use super::failure::Failure;
 

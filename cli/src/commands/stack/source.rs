@@ -6,8 +6,9 @@ use std::{
 };
 
 use api::{
-    stack::{EnvironmentFile, Stack, Template, Texts, unused_keys},
-    text, yaml,
+    encoding::yaml,
+    functions::stack::{EnvironmentFile, Stack, Template, Texts, unused_keys},
+    text,
 };
 
 use crate::commands::{connect::download, failure::Failure, out::Out};

@@ -5,7 +5,7 @@ use std::{
     collections::BTreeMap, fs, io, os::unix::fs::MetadataExt, path::PathBuf, pin::pin, time::Duration,
 };
 
-use api::templates::{self, TEMPLATES, Template};
+use api::functions::templates::{self, TEMPLATES, Template};
 use futures_util::TryStreamExt;
 use http::{HeaderMap, HeaderValue, Method, header};
 use http_body_util::BodyExt;

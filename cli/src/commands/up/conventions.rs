@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use api::{
+use api::functions::{
     openfaas::{FunctionDeployment, FunctionStatus},
     source::Runtime,
     templates::{self, HANDLER_TEMPLATE},

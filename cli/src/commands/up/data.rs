@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::{FunctionName, source::DataFile, v1};
+use api::{FunctionName, functions::source::DataFile, v1};
 use http::{HeaderMap, Method};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 

@@ -7,8 +7,8 @@ use std::{
 };
 
 use api::{
+    functions::source::{Runtime, Source, check_data_name, check_data_size},
     packages::{REQUIREMENTS_FILE, Requirements},
-    source::{Runtime, Source, check_data_name, check_data_size},
     text,
 };
 use serde_json::Value;
@@ -124,7 +124,7 @@ pub(super) fn packages(files: &Files) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use api::source::{MAX_DATA_BYTES, MAX_SOURCE_BYTES};
+    use api::functions::source::{MAX_DATA_BYTES, MAX_SOURCE_BYTES};
 
     use super::*;
 

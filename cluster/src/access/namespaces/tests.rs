@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use api::{NodeId, sync::Phase};
+use api::{NodeId, leader::sync::Phase};
 
 use super::*;
 use crate::{

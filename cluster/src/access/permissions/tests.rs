@@ -1,6 +1,6 @@
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{SessionId, Timestamp, images::ImageFacts};
+use api::{SessionId, Timestamp, functions::images::ImageFacts};
 
 use super::*;
 use crate::{

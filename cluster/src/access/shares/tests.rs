@@ -1,6 +1,6 @@
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::source::{Runtime, Source};
+use api::functions::source::{Runtime, Source};
 use proptest::prelude::*;
 
 use super::*;

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use api::source::{Runtime, Source};
+use api::functions::source::{Runtime, Source};
 
 use super::*;
 use crate::{

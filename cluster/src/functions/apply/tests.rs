@@ -1,4 +1,4 @@
-use api::{sync::Phase, totals::FunctionTotals};
+use api::leader::{sync::Phase, totals::FunctionTotals};
 
 use crate::{
     AccessAction, Action, FunctionAction, LeaderAction, Outcome, PlacementAction,

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use api::{
-    Message, message,
-    source::{DataFiles, MAX_SOURCE_BYTES, RunFiles, Source, is_text},
+    Message,
+    functions::source::{DataFiles, MAX_SOURCE_BYTES, RunFiles, Source, is_text},
+    message,
 };
 
 use super::{FileChanges, check_path};

@@ -1,4 +1,4 @@
-use api::source::{DataFiles, MAX_DATA_FILES, RunFiles, Runtime};
+use api::functions::source::{DataFiles, MAX_DATA_FILES, RunFiles, Runtime};
 
 use super::*;
 use crate::{

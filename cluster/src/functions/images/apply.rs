@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use api::{
     FunctionName, NodeId,
-    images::{Cleaned, ImageFacts},
+    functions::images::{Cleaned, ImageFacts},
     message,
 };
 
 use super::problem;
-use crate::state::apply::Change;
-use crate::state::outcome::{Refusal, Stale};
+use crate::state::{
+    apply::Change,
+    outcome::{Refusal, Stale},
+};
 
 impl Change<'_> {
     /// Applies only to the version that was looked up. The result stays until the next deployment; facts may only be

@@ -7,7 +7,7 @@ use std::{
 
 use api::{
     Memory, Message, NodeId, Platform, Timestamp,
-    images::{HeldImage, ImageFacts, ImageSource, space_to_load},
+    functions::images::{HeldImage, ImageFacts, ImageSource, space_to_load},
     message,
 };
 

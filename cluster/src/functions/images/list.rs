@@ -7,8 +7,8 @@ use std::{
 
 use api::{
     FunctionName, NodeId, Platform,
+    functions::images::{ImageFacts, Reference, built_in},
     ids::DEFAULT_NAMESPACE,
-    images::{ImageFacts, Reference, built_in},
     v1,
 };
 

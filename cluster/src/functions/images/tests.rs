@@ -1,4 +1,4 @@
-use api::{images::ImageOrigin, sync::SyncRequest};
+use api::{functions::images::ImageOrigin, leader::sync::SyncRequest};
 
 use super::*;
 use crate::{
@@ -160,7 +160,7 @@ fn a_build_after_a_push_takes_over_the_name() {
 fn a_refreshed_image_list_replaces_the_previous_one() {
     let world = bramble().nodes(1);
     let mut memory = heard(&world, &[(1, vec![held(1, 0, &["hello:1"])])]);
-    let news = api::images::Holdings {
+    let news = api::functions::images::Holdings {
         version: 8,
         images: Some(vec![held(2, 1, &["hello:1"])]),
     };

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use api::{
-    FunctionName, FunctionSpec, Message, NodeId, ToMessage, event_triggers::EventKind, message,
-    source::Source,
+    FunctionName, FunctionSpec, Message, NodeId, ToMessage, functions::source::Source, message,
+    queue::events::EventKind,
 };
 
 use crate::{

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use api::{FunctionName, Message, Timestamp, event_triggers::EventKind, message};
+use api::{FunctionName, Message, Timestamp, message, queue::events::EventKind};
 
 use crate::{
     functions::Function,

@@ -11,8 +11,9 @@ mod tests;
 use std::collections::BTreeMap;
 
 use api::{
-    FunctionName, Message, NodeId, Timestamp, ToMessage, message,
-    sync::{CallError, FunctionCounters, SyncRequest},
+    FunctionName, Message, NodeId, Timestamp, ToMessage,
+    leader::sync::{CallError, FunctionCounters, SyncRequest},
+    message,
 };
 
 use crate::{Action, NodeAction, access::shares::Tier, functions::Function, state::State, time::Moment};

@@ -1,7 +1,9 @@
 use api::{
     NodeVitals,
-    light::LightSettings,
-    sensors::{Severity, Warning},
+    nodes::{
+        light::LightSettings,
+        sensors::{Severity, Warning},
+    },
 };
 
 use super::*;

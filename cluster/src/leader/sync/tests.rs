@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use api::{
+use api::leader::{
     sync::{FunctionCounters, Routes},
     totals::FunctionTotals,
 };

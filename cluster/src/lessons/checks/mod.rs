@@ -7,8 +7,8 @@
 mod tests;
 
 use api::{
+    lessons::progress::CheckResult,
     message,
-    progress::CheckResult,
     runs::{Assertions, CheckRun, FailureEvent, RunError},
     tasks::Check,
 };

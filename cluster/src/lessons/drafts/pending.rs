@@ -4,9 +4,9 @@ use std::{collections::BTreeMap, mem, sync::Arc};
 
 use api::{
     Message, Timestamp, ToMessage,
-    drafts::{DraftReceipt, NewDraft},
+    functions::source::SourceError,
+    lessons::drafts::{DraftReceipt, NewDraft},
     message,
-    source::SourceError,
 };
 
 use super::{Draft, DraftAction, DraftChanges, overlay, stored};

@@ -1,7 +1,7 @@
 use api::{
     FunctionSpec,
-    drafts::{DraftReceipt, NewDraft},
-    source::Runtime,
+    functions::source::Runtime,
+    lessons::drafts::{DraftReceipt, NewDraft},
 };
 
 use super::{

@@ -9,9 +9,10 @@ mod tests;
 use std::collections::BTreeMap;
 
 use api::{
-    FunctionName, Timestamp, progress as view,
+    FunctionName, Timestamp,
+    functions::source::Source,
+    lessons::progress as view,
     runs::{RunError, RunOutcome},
-    source::Source,
     tasks::CHECKS_FILE,
 };
 use serde::{Deserialize, Serialize};

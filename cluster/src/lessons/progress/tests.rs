@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use api::source::Runtime;
+use api::functions::source::Runtime;
 
 use super::*;
 use crate::{

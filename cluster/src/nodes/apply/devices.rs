@@ -2,8 +2,7 @@
 
 use api::{Devices, NodeId, message};
 
-use crate::state::apply::Change;
-use crate::state::outcome::Refusal;
+use crate::state::{apply::Change, outcome::Refusal};
 
 impl Change<'_> {
     /// The node's desired set gets a new generation, since it determines which devices its replicas are given.
@@ -37,7 +36,7 @@ impl Change<'_> {
 
 #[cfg(test)]
 mod tests {
-    use api::sync::Phase;
+    use api::leader::sync::Phase;
 
     use crate::{
         Action, Command, NodeAction, Outcome, Refusal,

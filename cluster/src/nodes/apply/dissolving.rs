@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use api::{join::BrambleId, message};
+use api::{message, nodes::join::BrambleId};
 
-use crate::state::apply::Change;
-use crate::state::outcome::Refusal;
+use crate::state::{apply::Change, outcome::Refusal};
 
 impl Change<'_> {
     /// Nodes leave as soon as they are notified, so their desired sets are emptied first to stop all replicas.

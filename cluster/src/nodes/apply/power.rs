@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use api::{NodeId, message, power::PowerAction};
+use api::{NodeId, message, nodes::power::PowerAction};
 
-use crate::state::apply::Change;
-use crate::{nodes::power::PowerOrder, state::outcome::Refusal};
+use crate::{
+    nodes::power::PowerOrder,
+    state::{apply::Change, outcome::Refusal},
+};
 
 impl Change<'_> {
     pub(crate) fn drain_node(&mut self, id: NodeId) -> Result<(), Refusal> {

@@ -1,4 +1,4 @@
-use api::sync::Phase;
+use api::leader::sync::Phase;
 
 use crate::{
     Action, NodeAction, Outcome,

@@ -109,7 +109,7 @@ impl Table {
             let silent = self.off.get(&node.id).map(|off| self.now - led.max(*off));
             node.silent_for = Duration::from_millis(silent.unwrap_or(0));
             // Marking a node as down is committed, so the next leader knows it too.
-            node.up = silent.is_none() || node.up && node.silent_for <= api::sync::SILENCE;
+            node.up = silent.is_none() || node.up && node.silent_for <= api::leader::sync::SILENCE;
             let learned = self.learners.get(&node.id);
             if learned.is_some_and(|since| self.now - since >= self.learning) {
                 self.membership.caught_up.insert(node.id);

@@ -7,7 +7,7 @@ use std::{
 
 use api::{
     NodeId, message,
-    sensors::{Severity, Warning},
+    nodes::sensors::{Severity, Warning},
 };
 
 use crate::time::Moment;

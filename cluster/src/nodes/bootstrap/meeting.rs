@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use api::join::{BrambleId, KeyTag, Role, Standing};
+use api::nodes::join::{BrambleId, KeyTag, Role, Standing};
 
 use super::BootstrapTimings;
 

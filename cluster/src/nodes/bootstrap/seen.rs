@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use api::join::Standing;
+use api::nodes::join::Standing;
 
 use super::SeenBramble;
 use crate::Moment;

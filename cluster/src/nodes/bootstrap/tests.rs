@@ -4,7 +4,7 @@ use std::{net::SocketAddr, time::Duration};
 
 use api::{
     Memory, NodeId,
-    join::{Announcement, BrambleId, KeyTag, Role, Sighting, Standing},
+    nodes::join::{Announcement, BrambleId, KeyTag, Role, Sighting, Standing},
 };
 
 use super::*;

@@ -1,4 +1,4 @@
-use api::{Memory, Quota, ReplicaId, sync::Phase};
+use api::{Memory, Quota, ReplicaId, leader::sync::Phase};
 use proptest::prelude::*;
 
 use super::*;

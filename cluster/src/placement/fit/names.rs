@@ -1,6 +1,6 @@
 //! Validates a function name, and suggests a similar one that is available.
 
-use api::{FunctionName, fit::NameIs};
+use api::{FunctionName, functions::fit::NameIs};
 
 use crate::State;
 

@@ -2,7 +2,10 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use api::{Cpu, FunctionName, Memory, Message, NodeId, ToMessage, fit::NodeRoom, spec::MAX_REPLICAS};
+use api::{
+    Cpu, FunctionName, Memory, Message, NodeId, ToMessage,
+    functions::{fit::NodeRoom, spec::MAX_REPLICAS},
+};
 
 use crate::placement::{
     capacity::{self, Amounts},

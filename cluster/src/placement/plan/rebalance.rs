@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use api::{FunctionName, Generation, Memory, NodeId, ReplicaId, sync::Phase};
+use api::{FunctionName, Generation, Memory, NodeId, ReplicaId, leader::sync::Phase};
 
 use super::rollout::{Replicas, assign, choose, placement};
 use crate::{

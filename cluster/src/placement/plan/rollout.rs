@@ -9,7 +9,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use api::{Egress, FunctionName, Memory, NodeId, ReplicaId, sync::Phase};
+use api::{Egress, FunctionName, Memory, NodeId, ReplicaId, leader::sync::Phase};
 
 use crate::{
     PlacementAction,

@@ -3,7 +3,8 @@
 use std::fmt;
 
 use api::{
-    Cpu, Devices, Memory, Message, Platform, ToMessage, message, node::EngineKind, packages::PythonFacts,
+    Cpu, Devices, Memory, Message, Platform, ToMessage, message, nodes::facts::EngineKind,
+    packages::PythonFacts,
 };
 
 /// Why a node cannot take a replica. Its message follows the node's name and a colon.

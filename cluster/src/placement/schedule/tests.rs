@@ -1,4 +1,4 @@
-use api::node::EngineKind;
+use api::nodes::facts::EngineKind;
 
 use super::*;
 use crate::testing::{World, bramble, name, pi, spec};

@@ -2,7 +2,9 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
-use api::{Cpu, FunctionName, FunctionSpec, Memory, NodeId, images::built_in, sync::Phase};
+use api::{
+    Cpu, FunctionName, FunctionSpec, Memory, NodeId, functions::images::built_in, leader::sync::Phase,
+};
 
 use super::{Idle, evict};
 use crate::{

@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use api::{FunctionName, event_triggers::EventKind};
+use api::{FunctionName, queue::events::EventKind};
 
 use super::{Batch, Event, Subject};
 use crate::{state::State, time::Moment};

@@ -20,16 +20,18 @@ use std::{
 
 use api::{
     FunctionName, NodeId, Timestamp,
-    event_triggers::{EventKind, TriggerEvent},
+    queue::events::{EventKind, TriggerEvent},
 };
 use serde::{Deserialize, Serialize};
 
-use crate::access::visibility::is_private_function;
-use crate::state::{
-    State,
-    apply::Change,
-    command::Actor,
-    outcome::{Refusal, Stale},
+use crate::{
+    access::visibility::is_private_function,
+    state::{
+        State,
+        apply::Change,
+        command::Actor,
+        outcome::{Refusal, Stale},
+    },
 };
 pub use loops::LoopGuard;
 pub use plan::{Batch, Call, plan};

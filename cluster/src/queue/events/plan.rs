@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
-use api::{FunctionName, Message, Timestamp, ToMessage, event_triggers::EventKind, message};
+use api::{FunctionName, Message, Timestamp, ToMessage, message, queue::events::EventKind};
 
 use super::{Event, LoopGuard, MAX_PENDING};
 use crate::{

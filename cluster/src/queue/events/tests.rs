@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 
 use api::{
     Message,
-    versioned::{Versioned as _, decode, encode},
+    encoding::versioned::{Versioned as _, decode, encode},
 };
 
 use super::*;
@@ -103,7 +103,7 @@ fn a_restored_subscriber_gets_only_new_events() {
 
 #[test]
 fn saved_code_counts_as_a_deployment_unless_a_run_wrote_it() {
-    let source = |code: &str| -> Arc<api::source::Source> {
+    let source = |code: &str| -> Arc<api::functions::source::Source> {
         serde_json::from_value(serde_json::json!({"runtime": "shell", "files": {"handler.sh": code}}))
             .unwrap()
     };

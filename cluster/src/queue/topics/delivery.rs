@@ -8,7 +8,7 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
 };
 
-use api::{FunctionName, topic};
+use api::{FunctionName, queue::topic};
 
 use super::record::{Record, Subscription};
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{FunctionName, topic};
+use api::{FunctionName, queue::topic};
 
 use super::{delivery::Message, record::Subscriber};
 

@@ -8,7 +8,7 @@ use std::{
     mem::take,
 };
 
-use api::{FunctionName, message, topic};
+use api::{FunctionName, message, queue::topic};
 
 use super::{
     delivery::{Delivery, Message},

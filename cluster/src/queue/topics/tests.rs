@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use api::{FunctionName, Timestamp, topic};
+use api::{FunctionName, Timestamp, queue::topic};
 use proptest::{
     collection::vec,
     prelude::*,

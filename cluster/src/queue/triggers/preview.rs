@@ -4,7 +4,7 @@ use std::{iter, sync::Arc};
 
 use api::{
     FunctionName, Message, Timestamp, ToMessage,
-    schedule::{self, TriggerPreview, local_time},
+    queue::schedule::{self, TriggerPreview, local_time},
 };
 
 use super::{Clock, Memory, since, status::clock_problem};

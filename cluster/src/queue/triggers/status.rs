@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use api::{
     FunctionName, FunctionSpec, Message, MessageId, Timestamp, ToMessage, message,
-    schedule::Schedule,
-    topic,
+    queue::{schedule::Schedule, topic},
     v1::{DroppedRuns, Trigger},
 };
 

@@ -1,4 +1,4 @@
-use api::{updates::SystemFacts, versioned::Versioned as _};
+use api::{encoding::versioned::Versioned as _, updates::SystemFacts};
 
 use super::*;
 

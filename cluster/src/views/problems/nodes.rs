@@ -4,8 +4,10 @@ use std::{net::IpAddr, time::Duration};
 
 use api::{
     Message, NodeId, message,
-    power::PowerAction,
-    sensors::{CONTROLLER_STOPPED, MEMORY_SHORT, Severity, Warning},
+    nodes::{
+        power::PowerAction,
+        sensors::{CONTROLLER_STOPPED, MEMORY_SHORT, Severity, Warning},
+    },
 };
 
 use super::Evidence;

@@ -1,9 +1,11 @@
 use std::time::Duration;
 
 use api::{
-    power::PowerAction,
-    sensors::{Severity, Warning},
-    sync::SyncRequest,
+    leader::sync::SyncRequest,
+    nodes::{
+        power::PowerAction,
+        sensors::{Severity, Warning},
+    },
 };
 
 use super::*;

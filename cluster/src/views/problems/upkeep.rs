@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{NodeId, Timestamp, ToMessage, message, sensors::Severity};
+use api::{NodeId, Timestamp, ToMessage, message, nodes::sensors::Severity};
 
 use super::Evidence;
 use crate::{

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use api::{
     FunctionName, Message, ToMessage, message,
-    sensors::Severity,
+    nodes::sensors::Severity,
     v1::{AppPhase, FunctionPhase},
 };
 

@@ -8,10 +8,9 @@ use api::{
         HOSTS_LABEL, Port, Protocol,
         sync::{CopyReport, Report, Task, VolumeUsage},
     },
+    functions::images::{ImageFacts, ImageSource, ImageVariant},
     gateway::GatewaySettings,
-    images::{ImageFacts, ImageSource, ImageVariant},
-    node::EngineKind,
-    power::PowerAction,
+    nodes::{facts::EngineKind, power::PowerAction},
     updates::Architecture,
 };
 use cluster::{

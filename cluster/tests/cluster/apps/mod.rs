@@ -7,7 +7,7 @@ mod updates;
 
 use std::time::Duration;
 
-use api::{Memory, NodeFacts, NodeId, Timestamp, sync::SyncRequest};
+use api::{Memory, NodeFacts, NodeId, Timestamp, leader::sync::SyncRequest};
 use cluster::{
     Action, AppAction, Command, LeaderMemory, Moment, NodeAction, Outcome, State,
     apps::{Outline, Place, ServiceOutline, place::Nodes},

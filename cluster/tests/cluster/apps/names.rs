@@ -3,8 +3,8 @@
 use api::{
     NodeFacts,
     apps::{Port, Protocol},
+    leader::sync::SyncRequest,
     names::{LocalName, NameReport},
-    sync::SyncRequest,
 };
 use cluster::{
     SettingsAction,

@@ -3,7 +3,7 @@
 use api::{
     Message, NodeFacts, NodeVitals,
     apps::sync::{CopyPhase, CopyReport, Report, ServiceReport, Task},
-    sync::SyncRequest,
+    leader::sync::SyncRequest,
 };
 use cluster::{
     Action, AppAction, NodeAction,

@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, sync::Arc};
 use api::{
     Generation, NodeFacts, Timestamp,
     apps::sync::{CopyPhase, CopyReport, Order, Report, ServicePhase, ServiceReport, Task, VolumeUsage},
-    images::{ImageFacts, ImageSource, ImageVariant},
+    encoding::versioned::Versioned as _,
+    functions::images::{ImageFacts, ImageSource, ImageVariant},
     message,
-    versioned::Versioned as _,
 };
 use cluster::{
     Action, AppAction, LeaderMemory,

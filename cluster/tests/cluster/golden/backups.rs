@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{Revision, Timestamp, light::LightSettings};
+use api::{Revision, Timestamp, nodes::light::LightSettings};
 use cluster::{
     Action, BackupAction, Command, FunctionAction, Outcome, SettingsAction, State,
     access::{namespaces::Namespace, permissions::Role, users::User},

@@ -1,6 +1,6 @@
 //! Private and closed classes, in the state and in backups.
 
-use api::{FunctionName, Revision, SessionId, Timestamp, versioned::Versioned as _};
+use api::{FunctionName, Revision, SessionId, Timestamp, encoding::versioned::Versioned as _};
 use cluster::{
     BackupAction, Command, LessonAction, State,
     backup::items,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::{
     Timestamp,
-    versioned::{Versioned as _, decode, encode},
+    encoding::versioned::{Versioned as _, decode, encode},
 };
 use cluster::{Command, FunctionAction, State, state::command::Expect};
 

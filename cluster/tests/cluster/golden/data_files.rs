@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{Revision, Timestamp, source::DataFile, versioned::Versioned as _};
+use api::{Revision, Timestamp, encoding::versioned::Versioned as _, functions::source::DataFile};
 use cluster::{
     BackupAction, Command, FunctionAction, State, backup::items, functions::data::FileChanges,
     state::command::Expect,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{Timestamp, versioned::Versioned as _};
+use api::{Timestamp, encoding::versioned::Versioned as _};
 use cluster::{
     Action, Command, DraftAction, LessonAction, State,
     lessons::{Lesson, Pupil, drafts::Draft},

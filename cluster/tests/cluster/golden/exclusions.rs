@@ -1,6 +1,6 @@
 //! Volumes that backups exclude.
 
-use api::{Generation, NodeId, Timestamp, apps::sync::Task, versioned::Versioned as _};
+use api::{Generation, NodeId, Timestamp, apps::sync::Task, encoding::versioned::Versioned as _};
 use cluster::{
     Action, AppAction, BackupAction, Command, NodeAction, State,
     apps::{AppChange, orders::orders},

@@ -33,16 +33,15 @@ use std::{
 use api::{
     Cpu, Device, FunctionName, FunctionSpec, Memory, NodeFacts, NodeId, ReplicaId, Revision, SessionId,
     Timestamp,
+    encoding::versioned::Versioned,
+    functions::{
+        images::{Cleaned, ImageFacts, ImageSource, ImageVariant},
+        openfaas::FunctionDeployment,
+        source::{Runtime, Source},
+    },
     gateway::GatewaySettings,
-    images::{Cleaned, ImageFacts, ImageSource, ImageVariant},
-    join::BrambleId,
-    light::LightSettings,
-    openfaas::FunctionDeployment,
-    power::PowerAction,
-    source::{Runtime, Source},
-    sync::Phase,
-    totals::FunctionTotals,
-    versioned::Versioned,
+    leader::{sync::Phase, totals::FunctionTotals},
+    nodes::{join::BrambleId, light::LightSettings, power::PowerAction},
 };
 use cluster::{
     AccessAction, Action, Command, FunctionAction, KvAction, LeaderAction, NodeAction, Outcome,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{Cpu, Memory, Quota, SessionId, Timestamp, versioned::Versioned as _};
+use api::{Cpu, Memory, Quota, SessionId, Timestamp, encoding::versioned::Versioned as _};
 use cluster::{
     AccessAction, Action, Command, LessonAction, Outcome, State,
     access::{namespaces::Namespace, permissions::Role, tokens::Token, users::User},

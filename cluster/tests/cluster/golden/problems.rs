@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use api::{
-    Message, NodeId, Revision, Timestamp, problems::NotificationFormat, sensors::Severity,
-    versioned::Versioned as _,
+    Message, NodeId, Revision, Timestamp, encoding::versioned::Versioned as _, nodes::sensors::Severity,
+    problems::NotificationFormat,
 };
 use cluster::{
     BackupAction, Command, ProblemAction, State,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{Timestamp, runs::RunError, source::Runtime, versioned::Versioned as _};
+use api::{Timestamp, encoding::versioned::Versioned as _, functions::source::Runtime, runs::RunError};
 use cluster::{
     Action, Command, FunctionAction, LessonAction, State,
     lessons::{

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{FunctionSpec, SessionId, Timestamp, versioned::Versioned as _};
+use api::{FunctionSpec, SessionId, Timestamp, encoding::versioned::Versioned as _};
 use cluster::{
     AccessAction, Action, BackupAction, Command, FunctionAction, LeaderAction, NodeAction, State,
     access::{namespaces::Namespace, permissions::Role, tokens::Token},

@@ -1,6 +1,6 @@
 //! The portal's name, the time zone, the projector's link, and HTTPS.
 
-use api::{Revision, Timestamp, versioned::Versioned as _};
+use api::{Revision, Timestamp, encoding::versioned::Versioned as _};
 use cluster::{
     Action, BackupAction, Command, NodeAction, SettingsAction, State,
     backup::items,

@@ -1,6 +1,6 @@
 //! The state after each feature has been used.
 
-use api::{NodeId, Revision, Timestamp, versioned::decode};
+use api::{NodeId, Revision, Timestamp, encoding::versioned::decode};
 use cluster::{Action, Command, NodeAction, Outcome, State};
 
 use super::{

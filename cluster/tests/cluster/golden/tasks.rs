@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{Timestamp, tasks::ANNOTATION, versioned::Versioned as _};
+use api::{Timestamp, encoding::versioned::Versioned as _, tasks::ANNOTATION};
 use cluster::{
     Action, Command, FunctionAction, LessonAction, State, TaskAction,
     lessons::{Lesson, Pupil},

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{FunctionSpec, Timestamp, versioned::Versioned as _};
+use api::{FunctionSpec, Timestamp, encoding::versioned::Versioned as _};
 use cluster::{
     Action, Command, FunctionAction, NodeAction, QueueAction, State,
     queue::topics::Session,

@@ -7,7 +7,7 @@ use std::sync::{Arc, atomic::Ordering};
 
 use api::{
     NodeId,
-    versioned::{self, DecodeError, Versioned},
+    encoding::versioned::{self, DecodeError, Versioned},
 };
 use bytes::Bytes;
 use openraft::{

@@ -1,6 +1,6 @@
 //! Errors of the replicated state, with messages for users.
 
-use api::{Message, NodeId, ToMessage, message, versioned::DecodeError};
+use api::{Message, NodeId, ToMessage, encoding::versioned::DecodeError, message};
 
 use crate::{log::StoreError, network::AskError};
 

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use api::{Message, ToMessage, message, versioned::DecodeError};
+use api::{Message, ToMessage, encoding::versioned::DecodeError, message};
 
 /// Why a store cannot be opened or written.
 #[derive(Debug, thiserror::Error)]

@@ -11,7 +11,7 @@ use std::{
     iter,
 };
 
-use api::versioned::{self, Versioned};
+use api::encoding::versioned::{self, Versioned};
 
 use super::disk::DiskFile;
 use crate::types::Envelope;
@@ -19,7 +19,7 @@ use crate::types::Envelope;
 /// Length and checksum.
 pub(crate) const HEADER_BYTES: usize = 8;
 
-/// The first bytes of every payload (the envelope of `api::versioned`); avoids checking for a frame at every byte.
+/// The first bytes of every payload (the envelope of `api::encoding::versioned`); avoids checking for a frame at every byte.
 const PAYLOAD_BEGINS: &[u8] = b"{\"v\":";
 
 /// Size of the buffer for a frame that is written straight to a file.

@@ -1,6 +1,6 @@
 //! The stored form of the log's records.
 
-use api::versioned::Versioned;
+use api::encoding::versioned::Versioned;
 use openraft::{
     RaftTypeConfig,
     alias::{EntryOf, LogIdOf, VoteOf},

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use api::versioned;
+use api::encoding::versioned;
 use openraft::{RaftTypeConfig, entry::RaftEntry};
 
 use super::{

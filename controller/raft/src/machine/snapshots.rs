@@ -16,7 +16,7 @@ use std::{
     time::Duration,
 };
 
-use api::versioned::{self, Versioned};
+use api::encoding::versioned::{self, Versioned};
 use openraft::{RaftTypeConfig, alias::SnapshotMetaOf};
 use serde::{Deserialize, Serialize};
 use tokio::{sync::Notify, time::Instant};

@@ -6,7 +6,7 @@
 
 use std::{fmt, io, sync::Arc};
 
-use api::versioned::encode;
+use api::encoding::versioned::encode;
 use futures_util::{Stream, StreamExt};
 use openraft::{
     EntryPayload, LogIdOptionExt as _, OptionalSend, RaftSnapshotBuilder, StoredMembership,

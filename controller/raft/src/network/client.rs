@@ -7,7 +7,7 @@ use std::{future::Future, io, pin::Pin, sync::Arc, time::Duration};
 
 use api::{
     NodeId,
-    versioned::{self, Versioned},
+    encoding::versioned::{self, Versioned},
 };
 use bytes::Bytes;
 use openraft::{

@@ -3,7 +3,7 @@
 //! All messages except the response to a proposal are read strictly, because a member that ignored an unknown part would end up
 //! with a different log.
 
-use api::{NodeId, versioned::Versioned};
+use api::{NodeId, encoding::versioned::Versioned};
 use openraft::{
     alias::{SnapshotMetaOf, VoteOf},
     raft,

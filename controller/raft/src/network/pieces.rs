@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use api::{NodeId, versioned};
+use api::{NodeId, encoding::versioned};
 use bytes::Bytes;
 use tokio::time::Instant;
 

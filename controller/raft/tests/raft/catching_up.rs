@@ -3,7 +3,7 @@
 
 use std::{sync::atomic::Ordering::SeqCst, time::Duration};
 
-use api::{NodeId, versioned};
+use api::{NodeId, encoding::versioned};
 use openraft::{Vote, impls::leader_id_adv::LeaderId, vote::RaftLeaderId as _};
 use raft::{
     CallError, Timings, call,

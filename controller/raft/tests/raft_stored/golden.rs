@@ -14,7 +14,7 @@ use ::raft::{
         SnapshotAnswer, SnapshotRequest, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
     },
 };
-use api::{NodeId, versioned::Versioned};
+use api::{NodeId, encoding::versioned::Versioned};
 use fixtures::golden;
 use openraft::{
     Entry, EntryPayload, LogId, Membership, SnapshotMeta, StoredMembership, Vote,

@@ -15,7 +15,7 @@ use std::{
     },
 };
 
-use api::{NodeId, versioned::Versioned};
+use api::{NodeId, encoding::versioned::Versioned};
 use bytes::Bytes;
 use raft::{
     BoxFuture, Machine, Peers, RaftConfig, RaftHandle, Timings, Types,

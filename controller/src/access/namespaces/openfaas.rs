@@ -1,6 +1,6 @@
 //! The OpenFaaS API for namespaces. Clients use both `/system/namespace/` and `/system/namespaces/`.
 
-use api::{ids::DEFAULT_NAMESPACE, message, openfaas::FunctionNamespace};
+use api::{functions::openfaas::FunctionNamespace, ids::DEFAULT_NAMESPACE, message};
 use axum::{
     Extension, Json,
     body::Bytes,

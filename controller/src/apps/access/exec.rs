@@ -2,9 +2,9 @@
 
 use api::{
     apps::exec::{EXEC_PREFIX, Exec, MAX_EXEC_BYTES},
+    encoding::versioned::encode,
     message,
     streams::CONTENT_TYPE,
-    versioned::encode,
 };
 use axum::{
     Extension,

@@ -1,4 +1,4 @@
-use api::{light::LightSettings, versioned::encode};
+use api::{encoding::versioned::encode, nodes::light::LightSettings};
 use serde_json::Value;
 
 use super::*;

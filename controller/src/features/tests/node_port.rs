@@ -1,6 +1,6 @@
 //! Tests the route table of the node-to-node port.
 
-use api::{NodeId, sync::MAX_REQUEST_BYTES};
+use api::{NodeId, leader::sync::MAX_REQUEST_BYTES};
 use axum::body::Body;
 use http::{Method, Request, StatusCode};
 

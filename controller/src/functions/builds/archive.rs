@@ -12,8 +12,9 @@ use std::{
 };
 
 use api::{
-    Message, Platform, ToMessage, any_case,
-    images::{Reference, built_in},
+    Message, Platform, ToMessage,
+    encoding::any_case,
+    functions::images::{Reference, built_in},
     message,
     text::{self, ignored::Ignored},
 };

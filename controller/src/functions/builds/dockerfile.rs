@@ -12,7 +12,7 @@
 
 use std::collections::BTreeSet;
 
-use api::{Message, Platform, images::Reference, message};
+use api::{Message, Platform, functions::images::Reference, message};
 
 use super::{
     directories::{Directories, EMPTY_STAGE, User, is_numeric},

@@ -28,10 +28,12 @@ use std::{
 use ::http::{Request, StatusCode};
 use api::{
     Message, NodeId, Platform, ToMessage,
-    builds::{BUILD_PATH, BuildNews, BuildOrder, MAX_LINE_BYTES},
-    images::built_in,
+    encoding::versioned::encode,
+    functions::{
+        builds::{BUILD_PATH, BuildNews, BuildOrder, MAX_LINE_BYTES},
+        images::built_in,
+    },
     message,
-    versioned::encode,
 };
 use bytes::Bytes;
 use cluster::{

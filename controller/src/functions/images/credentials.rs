@@ -5,8 +5,8 @@
 
 use api::{
     FunctionName,
+    functions::images::{Reference, RegistryCredentials},
     ids::DEFAULT_NAMESPACE,
-    images::{Reference, RegistryCredentials},
     text,
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use api::{
     NodeId,
-    images::{HELD_PATH, Holdings, built_in},
-    node::EngineKind,
-    sync::MAX_REQUEST_BYTES,
-    versioned::decode,
+    encoding::versioned::decode,
+    functions::images::{HELD_PATH, Holdings, built_in},
+    leader::sync::MAX_REQUEST_BYTES,
+    nodes::facts::EngineKind,
 };
 use cluster::nodes::NodePhase;
 use futures_util::{StreamExt, stream::FuturesUnordered};

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use api::{
     NodeId, ToMessage,
-    images::{LOAD_PATH, Loaded, REMOVE_PATH, Reference},
+    encoding::versioned::decode,
+    functions::images::{LOAD_PATH, Loaded, REMOVE_PATH, Reference},
     message, v1,
-    versioned::decode,
 };
 use axum::{
     Extension, Json,

@@ -2,8 +2,8 @@
 
 use api::{
     FunctionName,
-    images::{CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsAnswer, Reference, USED_PATH},
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
+    functions::images::{CLEANED_PATH, CREDENTIALS_PATH, Cleaned, CredentialsAnswer, Reference, USED_PATH},
 };
 use axum::response::{IntoResponse, Response};
 use cluster::{Action, FunctionAction, apps::orders::orders, functions::images};

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use api::{
     FunctionName, Message,
-    images::{ImageFacts, Reference},
+    functions::images::{ImageFacts, Reference},
     message,
 };
 use cluster::{

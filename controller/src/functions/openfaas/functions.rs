@@ -3,9 +3,12 @@
 use std::sync::Arc;
 
 use api::{
-    FunctionSpec, Message, ToMessage, message,
-    openfaas::{DeleteFunctionRequest, FunctionDeployment, FunctionStatus},
-    spec::SpecError,
+    FunctionSpec, Message, ToMessage,
+    functions::{
+        openfaas::{DeleteFunctionRequest, FunctionDeployment, FunctionStatus},
+        spec::SpecError,
+    },
+    message,
 };
 use axum::{
     Extension, Json,

@@ -1,6 +1,6 @@
 //! Reports the version and provider, which some OpenFaaS clients request first.
 
-use api::openfaas::{GatewayInfo, ProviderInfo, VersionInfo};
+use api::functions::openfaas::{GatewayInfo, ProviderInfo, VersionInfo};
 use axum::{Json, extract::State};
 use cluster::access::permissions::Permission::ViewInfo;
 

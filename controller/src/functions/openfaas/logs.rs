@@ -8,9 +8,9 @@ use std::{
 
 use api::{
     FunctionName, NodeId, ReplicaId, Timestamp, ToMessage,
-    logs::{LOGS_PATH, LogsRequest, MAX_LINE_BYTES},
+    encoding::versioned::encode,
+    functions::logs::{LOGS_PATH, LogsRequest, MAX_LINE_BYTES},
     message,
-    versioned::encode,
 };
 use axum::{
     Extension,

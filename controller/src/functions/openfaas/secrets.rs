@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
     FunctionName, Message, ToMessage,
+    functions::{
+        openfaas::Secret,
+        secrets::{MAX_SECRET_BYTES, SecretError, SecretInUse, SecretListing, check_name, kept},
+    },
     ids::DEFAULT_NAMESPACE,
     message,
-    openfaas::Secret,
-    secrets::{MAX_SECRET_BYTES, SecretError, SecretInUse, SecretListing, check_name, kept},
 };
 use axum::{
     Extension, Json,

@@ -21,7 +21,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use api::{
     Message, Timestamp, ToMessage,
-    images::{ImageFacts, ImageSource, ImageVariant, Reference, RegistryCredentials},
+    functions::images::{ImageFacts, ImageSource, ImageVariant, Reference, RegistryCredentials},
     message,
     text::hex,
 };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{FunctionName, ToMessage, message, source::Source, v1};
+use api::{FunctionName, ToMessage, functions::source::Source, message, v1};
 use axum::{
     Extension, Json,
     body::Bytes,

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, io::Write as _};
 
-use api::{templates::TEMPLATES, text::hex};
+use api::{functions::templates::TEMPLATES, text::hex};
 use flate2::{Compression, write::ZlibEncoder};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 

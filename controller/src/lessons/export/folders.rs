@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, io};
 
-use api::{progress::Progress, tasks};
+use api::{lessons::progress::Progress, tasks};
 use cluster::State;
 
 use super::{

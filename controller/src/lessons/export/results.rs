@@ -4,7 +4,7 @@ use std::io;
 
 use api::{
     FunctionName,
-    progress::{LastRun, Progress},
+    lessons::progress::{LastRun, Progress},
 };
 
 const COLUMNS: [&str; 9] = [
@@ -104,7 +104,7 @@ fn as_sentence(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api::{Message, Timestamp, progress::Score, runs::RunError};
+    use api::{Message, Timestamp, lessons::progress::Score, runs::RunError};
 
     use super::*;
 

@@ -10,16 +10,19 @@ use std::{
 };
 
 use api::{
-    Message, ToMessage, message,
-    openfaas::FunctionDeployment,
-    packages::REQUIREMENTS_FILE,
-    source::{
-        MAX_DATA_BYTES, MAX_SOURCE_BYTES, Runtime, Source, check_data_name, check_data_size, is_file_name,
+    Message, ToMessage,
+    encoding::yaml,
+    functions::{
+        openfaas::FunctionDeployment,
+        source::{
+            MAX_DATA_BYTES, MAX_SOURCE_BYTES, Runtime, Source, check_data_name, check_data_size, is_file_name,
+        },
+        stack::{MAX_STACK_BYTES, Stack},
+        templates::{EXACT_MAP_MODE, HANDLER_TEMPLATE, OWN_CONVENTIONS, conventions_of},
     },
-    stack::{MAX_STACK_BYTES, Stack},
-    tasks,
-    templates::{EXACT_MAP_MODE, HANDLER_TEMPLATE, OWN_CONVENTIONS, conventions_of},
-    text, yaml,
+    message,
+    packages::REQUIREMENTS_FILE,
+    tasks, text,
 };
 use cluster::tasks::Task;
 use zip::ZipArchive;

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{FunctionName, FunctionSpec, Message, ToMessage, message, source::DataFile, tasks, v1};
+use api::{FunctionName, FunctionSpec, Message, ToMessage, functions::source::DataFile, message, tasks, v1};
 use axum::{
     Extension, Json,
     body::Bytes,

@@ -3,10 +3,9 @@
 
 use api::{
     FunctionName, ToMessage,
+    functions::source::{DataFile, MAX_DATA_BYTES, too_much_data},
     ids::DEFAULT_NAMESPACE,
-    message,
-    source::{DataFile, MAX_DATA_BYTES, too_much_data},
-    v1,
+    message, v1,
 };
 use axum::{
     Extension, Json,

@@ -1,9 +1,12 @@
 //! Sends data files to the nodes that run their function, and keeps the files of console runs.
 
 use api::{
-    FunctionName, NodeId, message,
-    source::{DataFile, DataFiles, KeptFiles, MAX_DATA_BYTES, MAX_DATA_FILES, RunFiles, too_much_data},
-    versioned::{decode, encode},
+    FunctionName, NodeId,
+    encoding::versioned::{decode, encode},
+    functions::source::{
+        DataFile, DataFiles, KeptFiles, MAX_DATA_BYTES, MAX_DATA_FILES, RunFiles, too_much_data,
+    },
+    message,
 };
 use axum::body::Body;
 use cluster::{

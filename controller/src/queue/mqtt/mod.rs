@@ -19,7 +19,7 @@ use std::{
     time::Duration,
 };
 
-use api::{Message, ToMessage, ids::DEFAULT_NAMESPACE, portal::Mqtt, text::hex, v1::UpdatePhase};
+use api::{Message, ToMessage, ids::DEFAULT_NAMESPACE, settings::general::Mqtt, text::hex, v1::UpdatePhase};
 use axum::{Json, extract::State};
 use cluster::{
     Action, QueueAction,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api::{message, sync::METRICS_PATH, text::metrics::CONTENT_TYPE};
+use api::{leader::sync::METRICS_PATH, message, text::metrics::CONTENT_TYPE};
 use axum::{
     Json,
     body::Body,

@@ -84,7 +84,7 @@ pub(super) fn power(facts: &Facts, findings: &mut Findings) {
 
 pub(super) fn card(facts: &Facts, findings: &mut Findings) {
     for problem in &facts.settings_problems {
-        let (sentence, fix) = api::settings::explain(problem.to_string());
+        let (sentence, fix) = api::settings::file::explain(problem.to_string());
         findings.warn(sentence, fix);
     }
     if is_virtual(facts, findings) {

@@ -9,7 +9,7 @@ use api::{
     Message,
     doctor::{Check, Part, Report, Verdict},
     message,
-    sensors::Severity,
+    nodes::sensors::Severity,
 };
 
 use super::{CardTest, DockerTest, Facts};

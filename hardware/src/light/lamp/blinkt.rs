@@ -1,14 +1,14 @@
 //! Blinkt!: eight APA102 pixels on two pins, clocked by hand, since they are not those of the SPI bus.
 
-use api::light::PIXELS;
+use api::nodes::light::PIXELS;
 
 use super::{Lamp, LightError, Pins};
 use crate::light::{Frame, Rgb};
 
 /// GPIO number of the data line.
-pub const DATA: u8 = api::light::BLINKT_PINS[0];
+pub const DATA: u8 = api::nodes::light::BLINKT_PINS[0];
 /// GPIO number of the clock line.
-pub const CLOCK: u8 = api::light::BLINKT_PINS[1];
+pub const CLOCK: u8 = api::nodes::light::BLINKT_PINS[1];
 
 /// The pixels' own dimmer, of 31, on top of their colours: all of them at full white would blind, and draw 0.4 A.
 const DIMMER: u8 = 7;

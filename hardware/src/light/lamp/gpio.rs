@@ -74,7 +74,7 @@ debug!(Gpio ThreeColours);
 
 #[cfg(test)]
 mod tests {
-    use api::light::LightSignal;
+    use api::nodes::light::LightSignal;
 
     use super::{super::pins::tests::Recorder, *};
 

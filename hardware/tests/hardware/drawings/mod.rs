@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, env, fmt::Write, fs, path::PathBuf};
 
-use api::light::LightSignal;
+use api::nodes::light::LightSignal;
 use hardware::light::svg;
 
 mod wiring;

@@ -15,8 +15,8 @@ use std::{
 use agent::{Members, OwnAddress};
 use anyhow::Result;
 use api::{
-    https::{CERTIFICATES_PATH, Certificates, CertificatesRequest, KeyedChain},
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
+    settings::https::{CERTIFICATES_PATH, Certificates, CertificatesRequest, KeyedChain},
 };
 use bytes::Bytes;
 use http::{Request, StatusCode};

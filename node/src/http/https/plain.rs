@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use agent::engine::GATEWAY_NAMES;
-use api::{gateway::GatewaySettings, https::PORT, message};
+use api::{gateway::GatewaySettings, message, settings::https::PORT};
 use gateway::{Body, line_response};
 use http::{
     Method, Request, Response, StatusCode,

@@ -1,7 +1,7 @@
 //! Assembles a member's agent.
 
 use agent::{Agent, AgentConfig, AgentError};
-use api::sensors::Warning;
+use api::nodes::sensors::Warning;
 use tokio::sync::watch;
 
 use super::Member;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use agent::Agent;
 use anyhow::Result;
-use api::sensors::Warning;
+use api::nodes::sensors::Warning;
 use gateway::Threads;
 use tokio::{net::TcpListener, sync::watch};
 use transport::{Hosts, join::JoinHost};

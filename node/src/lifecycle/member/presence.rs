@@ -4,7 +4,7 @@ use std::sync::{Arc, RwLock};
 
 use agent::{Agent, AgentConfig};
 use anyhow::Result;
-use api::join::{Announcement, Role, Standing};
+use api::nodes::join::{Announcement, Role, Standing};
 use transport::join::JoinHost;
 
 use super::Member;

@@ -5,7 +5,7 @@ mod forger;
 
 use std::{fs, net::SocketAddr, sync::Arc, thread::sleep, time::Duration};
 
-use api::{Memory, NodeFacts, join::Standing};
+use api::{Memory, NodeFacts, nodes::join::Standing};
 use fixtures::announcement;
 use http::{Request, StatusCode};
 use tests::{

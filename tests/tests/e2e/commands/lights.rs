@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use api::light::LightSignal;
+use api::nodes::light::LightSignal;
 use serde_json::{Value, json};
 
 use super::operator::{Operator, two_nodes};

@@ -122,7 +122,7 @@ fn data_files_are_deployed_together_with_packages() {
         "provider: {name: openfaas}\nfunctions: {old: {lang: python, handler: ./quiz}}\n",
     );
     let done = operator.does("up old.yaml");
-    let notice = api::templates::outdated_notice("python").unwrap();
+    let notice = api::functions::templates::outdated_notice("python").unwrap();
     assert!(done.code == 0 && done.err.contains(&notice), "{done:?}");
 }
 

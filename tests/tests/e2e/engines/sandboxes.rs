@@ -187,7 +187,7 @@ mod long {
         time::{Duration, Instant},
     };
 
-    use api::{Memory, node::memory_for_replicas};
+    use api::{Memory, nodes::facts::memory_for_replicas};
     use tests::classroom::all_at_once;
 
     use super::*;

@@ -17,7 +17,10 @@ use agent::{
     images::Sources,
     replicas::plan::Step,
 };
-use api::{FunctionSpec, Generation, NodeId, ReplicaId, openfaas::FunctionDeployment, sync::DesiredReplica};
+use api::{
+    FunctionSpec, Generation, NodeId, ReplicaId, functions::openfaas::FunctionDeployment,
+    leader::sync::DesiredReplica,
+};
 use tests::{docker::builtin_dir, hosts::Lan};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},

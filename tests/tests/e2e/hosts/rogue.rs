@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, net::Ipv6Addr};
 
 use agent::discovery::{Discovery, Interfaces, Mdns};
-use api::join::BrambleId;
+use api::nodes::join::BrambleId;
 use rustls_pki_types::{CertificateDer, pem::PemObject};
 use tests::rogue::Rogue;
 use tokio_util::sync::CancellationToken;

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use api::join::Role;
+use api::nodes::join::Role;
 use fixtures::announcement;
 
 use super::*;

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use api::{NodeId, join::BrambleId};
+use api::{NodeId, nodes::join::BrambleId};
 use forger::{Forger, hear, say};
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;

@@ -11,7 +11,7 @@ use std::{
 
 use api::{
     NodeFacts, NodeId,
-    join::{BrambleId, Role, Standing},
+    nodes::join::{BrambleId, Role, Standing},
 };
 use bytes::Bytes;
 use fixtures::announcement;

@@ -9,7 +9,7 @@ use std::{
 use api::{
     Generation,
     apps::{DEFAULT_OPEN_FILES, DEFAULT_PIDS, MOSQUITTO_IMAGE, Service, sync::Order},
-    images::built_in,
+    functions::images::built_in,
     message,
     text::hex,
 };

@@ -18,7 +18,7 @@ use std::{
 use api::{
     Generation, Message,
     apps::{MOSQUITTO_IMAGE, sync::Order},
-    images::built_in,
+    functions::images::built_in,
     message,
 };
 use bollard::{

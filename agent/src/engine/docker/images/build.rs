@@ -13,11 +13,13 @@ use std::{
 
 use api::{
     Memory, Message, ToMessage,
-    builds::{BuildNews, BuildOrder, MAX_LINE_BYTES},
-    images::{HeldImage, ImageOrigin, built_in},
+    encoding::versioned::decode,
+    functions::{
+        builds::{BuildNews, BuildOrder, MAX_LINE_BYTES},
+        images::{HeldImage, ImageOrigin, built_in},
+    },
     message,
-    node::memory_for_replicas,
-    versioned::decode,
+    nodes::facts::memory_for_replicas,
 };
 use bollard::{
     Docker, body_try_stream,
@@ -376,7 +378,7 @@ mod tests {
             name: "hello:latest".to_owned(),
             ..BuildOrder::default()
         };
-        let whole = [api::versioned::encode(&order), b"\ncontext\n".to_vec()].concat();
+        let whole = [api::encoding::versioned::encode(&order), b"\ncontext\n".to_vec()].concat();
         for size in [1, 7, 1000] {
             let pieces: Vec<_> = whole
                 .chunks(size)

@@ -7,8 +7,10 @@ use std::{
 
 use api::{
     Platform,
-    health_check::HealthCheckKind,
-    images::{HeldImage, Reference},
+    functions::{
+        health_check::HealthCheckKind,
+        images::{HeldImage, Reference},
+    },
     text::hex,
 };
 use bollard::{

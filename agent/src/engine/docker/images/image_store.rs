@@ -9,7 +9,7 @@ use std::{
 
 use api::{
     Message, ToMessage,
-    images::{HeldImage, ImageOrigin, Loaded, Reference, built_in, space_to_load},
+    functions::images::{HeldImage, ImageOrigin, Loaded, Reference, built_in, space_to_load},
     message,
 };
 use bollard::{

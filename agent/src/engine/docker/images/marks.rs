@@ -3,7 +3,7 @@
 //!
 //! The time is part of the tag because containerd's image store does not update a tag's time when it is set again.
 
-use api::images::ImageOrigin;
+use api::functions::images::ImageOrigin;
 use bollard::{
     Docker,
     errors::Error,

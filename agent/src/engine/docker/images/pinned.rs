@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Instant};
 
 use api::{
     FunctionName, Message, Platform, ToMessage,
-    images::{HeldImage, ImageFacts, ImageOrigin, ImageSource, Reference},
+    functions::images::{HeldImage, ImageFacts, ImageOrigin, ImageSource, Reference},
     message,
 };
 use bollard::{Docker, auth::DockerCredentials, errors::Error, query_parameters::CreateImageOptionsBuilder};
@@ -231,7 +231,7 @@ impl Images {
         let (image, facts) = (wanted.image, wanted.facts);
         let reference: Reference = image
             .parse()
-            .map_err(|error: api::images::ReferenceError| EngineError::Refused(error.message()))?;
+            .map_err(|error: api::functions::images::ReferenceError| EngineError::Refused(error.message()))?;
         let place = format!("{}@{}", reference.familiar_name(), facts.digest);
         progress(message!(
             "images.pulling-from",

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, fs::File, io};
 
-use api::{FunctionName, sandboxes::SandboxKind, sync::DesiredReplica};
+use api::{FunctionName, functions::sandboxes::SandboxKind, leader::sync::DesiredReplica};
 use tokio::{task::spawn_blocking, time::Instant};
 use tracing::{debug, warn};
 

@@ -19,8 +19,8 @@ use std::{
 
 use api::{
     Egress, ReplicaId,
-    sandboxes::{Pool, SandboxKind},
-    sync::DesiredReplica,
+    functions::sandboxes::{Pool, SandboxKind},
+    leader::sync::DesiredReplica,
 };
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum as Shown};
 use tokio::{sync::Notify, time::Instant};

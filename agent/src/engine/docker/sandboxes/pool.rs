@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use api::{ToMessage, sandboxes::SandboxKind};
+use api::{ToMessage, functions::sandboxes::SandboxKind};
 use bollard::{
     models::{ContainerCreateBody, ContainerSummary, ContainerSummaryStateEnum as Shown},
     query_parameters::RenameContainerOptionsBuilder,
@@ -387,7 +387,7 @@ mod tests {
         let (mut backoff, now) = (Backoff::default(), Instant::now());
         let python = SandboxKind::for_lessons();
         let shell = SandboxKind {
-            runtime: api::source::Runtime::Shell,
+            runtime: api::functions::source::Runtime::Shell,
             ..python.clone()
         };
         assert_eq!(

@@ -1,6 +1,6 @@
 use api::{
-    source::{Runtime, Source},
-    versioned::{decode, encode},
+    encoding::versioned::{decode, encode},
+    functions::source::{Runtime, Source},
 };
 
 use super::*;
@@ -82,7 +82,7 @@ fn closed_classes_leave_the_pool_to_the_open_class_and_can_be_restored() {
     for pupil in ["ada", "ben", "cleo", "dora", "emil"] {
         world = world.lesson(&[pupil]);
         let namespace = Arc::make_mut(world.state.namespaces.get_mut(pupil).unwrap());
-        namespace.shares = [(api::shares::Resource::Source, 16 << 20)].into();
+        namespace.shares = [(api::access::shares::Resource::Source, 16 << 20)].into();
         for function in (0..15).map(|number| format!("f{number}.{pupil}")) {
             world.save_version(&function, 0, 240 << 10);
             let saved = Arc::make_mut(world.state.functions.get_mut(&name(&function)).unwrap());

@@ -1,4 +1,4 @@
-use api::join::BrambleId;
+use api::nodes::join::BrambleId;
 
 use crate::{
     Action, Command, NodeAction, Outcome,

@@ -2,7 +2,7 @@
 
 use api::{
     NodeId,
-    join::{BrambleId, Sighting},
+    nodes::join::{BrambleId, Sighting},
 };
 use cluster::nodes::bootstrap::{
     Answer, Bootstrap, BootstrapStep, BootstrapTimings, Meeting, SeenBramble, meet, search_interval,

@@ -1,0 +1,4 @@
+//! Namespaces, their shares of common resources, and API tokens.
+
+pub mod namespaces;
+pub mod shares;

@@ -1,0 +1,53 @@
+//! Checksums for the text files on a node's SD card, where single bits can flip.
+//!
+//! The checksum is on the first line. TOML parsers treat that line as a comment and PEM parsers skip it, so older
+//! versions can still read the file.
+//!
+//! Not here: JSON values, whose checksum is in the envelope ([`crate::encoding::versioned::encode_checked`]).
+
+/// The prefix of the checksum line.
+const BEGIN: &str = "# crc32 ";
+
+/// Prepends a checksum line to `text`.
+pub fn add(text: &str) -> String {
+    format!("{BEGIN}{:08x}\n{text}", crc32fast::hash(text.as_bytes()))
+}
+
+/// Returns the text of a file written by [`add`], or `None` if the checksum does not match. Files from older versions
+/// have no checksum and are returned unchanged.
+pub fn check(file: &str) -> Option<&str> {
+    let Some(rest) = file.strip_prefix(BEGIN) else {
+        return Some(file);
+    };
+    let (sum, text) = rest.split_once('\n')?;
+    (u32::from_str_radix(sum, 16) == Ok(crc32fast::hash(text.as_bytes()))).then_some(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEXT: &str = "name = \"garden\"\nwork = true\n";
+
+    #[test]
+    fn a_text_comes_back_also_from_a_file_without_a_checksum() {
+        assert_eq!(check(&add(TEXT)), Some(TEXT));
+        assert_eq!(check(TEXT), Some(TEXT));
+    }
+
+    #[test]
+    fn whichever_bit_flips_and_wherever_the_end_is_missing_no_other_text_comes_back() {
+        let file = add(TEXT);
+        for bit in 0..file.len() * 8 {
+            let mut damaged = file.clone().into_bytes();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            let text = str::from_utf8(&damaged).ok().and_then(check);
+            // If the prefix itself is damaged, the rest is intact.
+            assert!(text.is_none_or(|text| text.ends_with(TEXT)), "bit {bit}");
+        }
+        for length in 0..file.len() {
+            let text = check(&file[..length]);
+            assert!(text.is_none_or(|text| BEGIN.starts_with(text)), "cut at {length}");
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! Encodings of stored and sent values.
+
+#[macro_use]
+pub mod written;
+
+pub mod any_case;
+pub mod checksum;
+pub(crate) mod tolerant;
+pub mod versioned;
+pub mod yaml;

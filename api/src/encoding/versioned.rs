@@ -1,0 +1,288 @@
+//! The versioned envelope around every stored or sent value: `{"v":1,"body":…}`. In files, it also has a checksum.
+//!
+//! Brambles are upgraded node by node, and a card may hold data of an older version of this program. A field that is
+//! added with `#[serde(default)]` keeps the version, and so does another variant of an enum; any other change raises
+//! it, and a reader reports an unknown version instead of guessing.
+//!
+//! Messages between nodes are read leniently: an unknown value becomes its field's default, and unreadable items of
+//! lists and maps are skipped (module `tolerant`). Replicated data must be identical on every controller, so it is read
+//! strictly, and an unknown value is an error that asks for an update. Both modes ignore unknown fields.
+//! docs/internals/decisions/0023-versions-side-by-side.md explains when controllers may write something new.
+//!
+//! One codec, JSON, for everything: it is human-readable, needs no schema to skip a field, and the values are small
+//! (docs/internals/decisions/0004-one-codec.md).
+
+use serde::{
+    Deserialize, Serialize,
+    de::{DeserializeOwned, Error as _},
+};
+use serde_json::value::{RawValue, to_raw_value};
+
+use crate::encoding::tolerant;
+
+/// A value whose stored or sent form has a version.
+pub trait Versioned: Serialize + DeserializeOwned {
+    /// Name of the value, for errors: "sync request".
+    const NAME: &'static str;
+    /// The version that this program writes.
+    const VERSION: u32;
+    /// The newest version that it reads.
+    const NEWEST: u32 = Self::VERSION;
+    /// Whether an unknown value is an error. Set this for replicated data.
+    const EXACT: bool = false;
+
+    /// The version to write this value in: a later one than [`Self::VERSION`] if it has a part that older programs must not
+    /// overlook.
+    fn version(&self) -> u32 {
+        Self::VERSION
+    }
+}
+
+/// Why a stored or received value cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum DecodeError {
+    /// The JSON does not match the version.
+    #[error("the {name} is damaged or invalid")]
+    Malformed {
+        /// Name of the value.
+        name: &'static str,
+        /// The position of the error.
+        #[source]
+        source: serde_json::Error,
+    },
+    /// Written by a newer version of this program, which knows more.
+    #[error("the {name} contains data from a newer version of Bramble: update this node")]
+    Unknown {
+        /// Name of the value.
+        name: &'static str,
+        /// The unknown part.
+        #[source]
+        source: serde_json::Error,
+    },
+    /// Written in a format version that this program cannot read.
+    #[error(
+        "the {name} has format version {found}, but this node supports version {known}: update this node"
+    )]
+    Version {
+        /// Name of the value.
+        name: &'static str,
+        /// The version found.
+        found: u32,
+        /// The version that this program reads.
+        known: u32,
+    },
+}
+
+impl DecodeError {
+    /// Whether the value is intact, and an update of this program would read it.
+    pub fn is_newer(&self) -> bool {
+        match self {
+            Self::Malformed { .. } => false,
+            Self::Unknown { .. } => true,
+            Self::Version { found, known, .. } => found > known,
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct EnvelopeOut<'a, T> {
+    v: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    crc32: Option<u32>,
+    body: &'a T,
+}
+
+#[derive(Deserialize)]
+struct EnvelopeIn<'a> {
+    v: u32,
+    #[serde(default)]
+    crc32: Option<u32>,
+    #[serde(borrow)]
+    body: &'a RawValue,
+}
+
+/// Why encoding has no error.
+const NEVER_FAILS: &str = "our own types have string keys and no failing serializers";
+
+/// Encodes `value` in its stored or sent form.
+pub fn encode<T: Versioned>(value: &T) -> Vec<u8> {
+    let envelope = EnvelopeOut {
+        v: value.version(),
+        crc32: None,
+        body: value,
+    };
+    serde_json::to_vec(&envelope).expect(NEVER_FAILS)
+}
+
+/// Like [`encode`], but adds a checksum so that [`decode`] detects bit flips on the card. Older versions ignore it.
+pub fn encode_checked<T: Versioned>(value: &T) -> Vec<u8> {
+    let body = to_raw_value(value).expect(NEVER_FAILS);
+    let envelope = EnvelopeOut {
+        v: value.version(),
+        crc32: Some(crc32fast::hash(body.get().as_bytes())),
+        body: &body,
+    };
+    serde_json::to_vec(&envelope).expect(NEVER_FAILS)
+}
+
+/// Decodes the output of [`encode`] or [`encode_checked`], of this or another version of the program.
+///
+/// # Errors
+/// [`DecodeError`] if the bytes are corrupt or of an unknown version.
+pub fn decode<T: Versioned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    let envelope: EnvelopeIn<'_> = serde_json::from_slice(bytes).map_err(malformed::<T>)?;
+    let is_other = |sum: u32| sum != crc32fast::hash(envelope.body.get().as_bytes());
+    if envelope.crc32.is_some_and(is_other) {
+        return Err(malformed::<T>(serde_json::Error::custom(
+            "the checksum does not match",
+        )));
+    }
+    decode_body(envelope.v, envelope.body)
+}
+
+/// Decodes the content of an envelope of version `v`.
+///
+/// # Errors
+/// As [`decode`].
+pub fn decode_body<T: Versioned>(v: u32, body: &RawValue) -> Result<T, DecodeError> {
+    if !(T::VERSION..=T::NEWEST).contains(&v) {
+        return Err(DecodeError::Version {
+            name: T::NAME,
+            found: v,
+            known: T::NEWEST,
+        });
+    }
+    if !T::EXACT {
+        return tolerant::from_str(body.get()).map_err(malformed::<T>);
+    }
+    serde_json::from_str(body.get()).map_err(|source| match source.is_data() {
+        // The JSON is well-formed, and checksums and TLS rule out corruption, so it must come from a newer version.
+        true => DecodeError::Unknown {
+            name: T::NAME,
+            source,
+        },
+        false => malformed::<T>(source),
+    })
+}
+
+fn malformed<T: Versioned>(source: serde_json::Error) -> DecodeError {
+    DecodeError::Malformed {
+        name: T::NAME,
+        source,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Note {
+        text: String,
+    }
+
+    impl Versioned for Note {
+        const NAME: &'static str = "note";
+        const VERSION: u32 = 3;
+    }
+
+    #[test]
+    fn a_value_comes_back_from_its_envelope() {
+        let note = Note {
+            text: "snow".to_owned(),
+        };
+        let bytes = encode(&note);
+        assert_eq!(bytes, br#"{"v":3,"body":{"text":"snow"}}"#);
+        assert_eq!(decode::<Note>(&bytes).unwrap(), note);
+    }
+
+    #[test]
+    fn a_field_from_the_future_is_passed_over() {
+        let bytes = br#"{"v":3,"body":{"text":"snow","flakes":12}}"#;
+        assert_eq!(decode::<Note>(bytes).unwrap().text, "snow");
+    }
+
+    /// A replicated value.
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    enum Law {
+        Snow,
+    }
+
+    impl Versioned for Law {
+        const NAME: &'static str = "law";
+        const VERSION: u32 = 1;
+        const EXACT: bool = true;
+    }
+
+    #[test]
+    fn what_has_to_be_the_same_everywhere_is_read_exactly_or_not_at_all() {
+        assert_eq!(decode::<Law>(br#"{"v":1,"body":"Snow"}"#).unwrap(), Law::Snow);
+        let error = decode::<Law>(br#"{"v":1,"body":"Hail"}"#).unwrap_err();
+        assert!(error.is_newer());
+        assert_eq!(
+            error.to_string(),
+            "the law contains data from a newer version of Bramble: update this node"
+        );
+        assert!(!decode::<Law>(br#"{"v":1,"body":"Sno"#).unwrap_err().is_newer());
+    }
+
+    #[test]
+    fn an_unknown_version_is_named_and_not_guessed() {
+        let error = decode::<Note>(br#"{"v":4,"body":{"text":"snow"}}"#).unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "the note has format version 4, but this node supports version 3: update this node"
+        );
+    }
+
+    /// A value with a newer part that older versions must not ignore.
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Promise {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        until: Option<u32>,
+    }
+
+    impl Versioned for Promise {
+        const NAME: &'static str = "promise";
+        const VERSION: u32 = 1;
+        const NEWEST: u32 = 2;
+
+        fn version(&self) -> u32 {
+            1 + u32::from(self.until.is_some())
+        }
+    }
+
+    #[test]
+    fn a_value_has_a_later_version_only_with_what_others_must_not_overlook() {
+        for (until, bytes) in [
+            (None, r#"{"v":1,"body":{}}"#),
+            (Some(7), r#"{"v":2,"body":{"until":7}}"#),
+        ] {
+            let promise = Promise { until };
+            assert_eq!(encode(&promise), bytes.as_bytes());
+            assert_eq!(decode::<Promise>(bytes.as_bytes()).unwrap(), promise);
+        }
+        assert!(decode::<Promise>(br#"{"v":3,"body":{}}"#).unwrap_err().is_newer());
+    }
+
+    #[test]
+    fn damage_is_an_error_and_never_a_panic() {
+        let note = Note {
+            text: "snow".to_owned(),
+        };
+        for whole in [encode(&note), encode_checked(&note)] {
+            for cut in 0..whole.len() {
+                assert!(decode::<Note>(&whole[..cut]).is_err());
+            }
+        }
+        let whole = encode_checked(&note);
+        assert_eq!(decode::<Note>(&whole).unwrap(), note);
+        for bit in 0..whole.len() * 8 {
+            let mut damaged = whole.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            let read = decode::<Note>(&damaged).ok();
+            // If it still decodes, the damage hit the name of the checksum field and the value is intact.
+            assert!(read.is_none_or(|read| read == note), "bit {bit}");
+        }
+    }
+}

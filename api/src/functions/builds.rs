@@ -1,0 +1,110 @@
+//! The protocol between a controller and the node that builds an image.
+//!
+//! The request is one line with the [`BuildOrder`], followed by the build context as a tar archive. The response has
+//! one [`BuildNews`] per line, and ends with [`BuildNews::Built`] or [`BuildNews::Failed`].
+//!
+//! Not here: build requests from users (the `controller` crate) and the builder (the `agent` crate).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Message, MessageId,
+    encoding::versioned::{DecodeError, Versioned, decode, encode},
+    functions::images::HeldImage,
+};
+
+/// Path on the node-to-node port where a node builds an image for a controller.
+pub const BUILD_PATH: &str = "/v1/images/build";
+
+/// The maximum length of a line of build output, in bytes. Longer lines are split, because `faas-cli` reads JSON lines
+/// of up to 64 KiB and an escaped byte can take six.
+pub const MAX_LINE_BYTES: usize = 8 << 10;
+
+/// The image to build.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BuildOrder {
+    /// The name for the new image.
+    pub name: String,
+    /// Values for the `ARG`s of its Dockerfile.
+    #[serde(default)]
+    pub args: BTreeMap<String, String>,
+    /// The built-in images that the Dockerfile uses. The node creates them first.
+    #[serde(default)]
+    pub built_in: BTreeSet<String>,
+}
+
+impl Versioned for BuildOrder {
+    const NAME: &'static str = "build order";
+    const VERSION: u32 = 1;
+}
+
+/// A progress report from the node that is building.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BuildNews {
+    /// A line of the builder's output, at most [`MAX_LINE_BYTES`] long.
+    Log(String),
+    /// The build produced this image.
+    Built(HeldImage),
+    /// The build failed for this reason.
+    Failed(Message),
+}
+
+impl Versioned for BuildNews {
+    const NAME: &'static str = "build status";
+    const VERSION: u32 = 1;
+}
+
+/// The id of a failure. It is sent in the envelope, because older versions accept only a string in the body.
+#[derive(Deserialize)]
+struct FailureId {
+    failed_i18n: MessageId,
+}
+
+impl BuildNews {
+    /// Encodes one line of the response, without the line break. Unlike [`encode`], this keeps a failure's message id.
+    pub fn to_line(&self) -> Vec<u8> {
+        let line = encode(self);
+        let Self::Failed(reason) = self else { return line };
+        let with_id = reason.id().and_then(|id| {
+            let mut envelope: serde_json::Map<_, _> = serde_json::from_slice(&line).ok()?;
+            envelope.insert("failed_i18n".to_owned(), serde_json::to_value(id).ok()?);
+            serde_json::to_vec(&envelope).ok()
+        });
+        with_id.unwrap_or(line)
+    }
+
+    /// Decodes one line of the response.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`decode`].
+    pub fn from_line(line: &[u8]) -> Result<Self, DecodeError> {
+        Ok(match decode(line)? {
+            Self::Failed(reason) => {
+                let id = serde_json::from_slice::<FailureId>(line).ok();
+                Self::Failed(Message::from_parts(reason, id.map(|id| id.failed_i18n)))
+            }
+            news => news,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_keeps_its_id_and_older_versions_can_read_it() {
+        let reason = crate::message!("example.full", "the card is full");
+        let failed = BuildNews::Failed(reason.clone());
+        let line = failed.to_line();
+
+        assert_eq!(decode::<BuildNews>(&line).unwrap(), failed);
+        assert!(
+            matches!(BuildNews::from_line(&line), Ok(BuildNews::Failed(read)) if read.id() == reason.id())
+        );
+        assert_eq!(BuildNews::from_line(&encode(&failed)).unwrap(), failed);
+    }
+}

@@ -1,0 +1,102 @@
+//! `/api/v1/fit`: checks whether deployments would fit, without deploying them.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{MessageId, functions::openfaas::FunctionDeployment};
+
+/// The maximum number of functions in one request.
+pub const MAX_FUNCTIONS: usize = 100;
+
+/// Body of POST `/api/v1/fit`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FitQuestion {
+    /// Up to 100 deployments. Each uses up capacity before the next is checked. An entry with only `service` and
+    /// `namespace` refers to the function as currently deployed.
+    pub functions: Vec<FunctionDeployment>,
+    /// The number of replicas of each function. Defaults to the number that deploying it would start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replicas: Option<u64>,
+    /// Whether these are new functions, as opposed to updates of existing ones.
+    #[serde(default)]
+    pub new: bool,
+}
+
+/// The result of checking one deployment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Fit {
+    /// Whether the name is available.
+    pub name: NameIs,
+    /// The requested name if it is available, otherwise a similar name that is.
+    pub free_name: String,
+    /// The reason why the deployment would be rejected, apart from its name and secrets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+    /// The message id of `problem`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_i18n: Option<MessageId>,
+    /// The secrets that the function uses but that do not exist in its namespace.
+    pub missing_secrets: Vec<String>,
+    /// The capacity for its replicas. Omitted if the deployment cannot be parsed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub room: Option<Room>,
+}
+
+/// Whether a function name is available.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum NameIs {
+    /// The name is available.
+    Free,
+    /// Another function in the namespace has this name.
+    Taken,
+    /// The name is not valid.
+    Invalid,
+}
+
+/// The capacity for a function's replicas.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Room {
+    /// The number of replicas that the function would have.
+    pub replicas: u64,
+    /// The maximum number of replicas, including existing ones.
+    pub most: u32,
+    /// The limiting factor.
+    pub limit: RoomLimit,
+    /// The memory request of each replica, in bytes.
+    pub memory_bytes: u64,
+    /// Whether the bramble knows the image. An unknown image is assumed to run on every node; no registry is contacted.
+    pub image_known: bool,
+    /// The capacity of each node, sorted by name.
+    pub nodes: Vec<NodeRoom>,
+}
+
+/// The factor that limits the number of replicas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum RoomLimit {
+    /// The capacity of the nodes.
+    Nodes,
+    /// The namespace's quota.
+    Quota,
+    /// The function's `com.openfaas.scale.max` label.
+    Maximum,
+}
+
+/// The capacity for a function on one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct NodeRoom {
+    /// The node's name.
+    pub name: String,
+    /// The maximum number of replicas on this node, including existing ones.
+    pub most: u32,
+    /// The reason why no replica fits on this node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
+    /// Free memory in bytes. Present only if the node has too little.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub free_bytes: Option<u64>,
+}

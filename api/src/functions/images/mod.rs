@@ -1,0 +1,369 @@
+//! Container images: their names, the images that a node holds, and the results of looking them up.
+//!
+//! One image has several ids: an engine identifies it by the digest of its configuration or of its manifest,
+//! depending on how it stores images, and a registry by the digest of its manifest or of a list of manifests.
+//! [`HeldImage::content`] is the same everywhere, so copies are compared by it.
+//!
+//! Not here: parsing manifests and asking registries (the `controller` crate), engines (the `agent` crate).
+
+mod reference;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Message, MessageId, encoding::versioned::Versioned, functions::health_check::HealthCheckKind,
+    nodes::facts::Platform, units::Timestamp,
+};
+
+pub use reference::{Reference, ReferenceError};
+
+/// Path on the node-to-node port where a node exports one of its images: `?image=ID&offset=N&prefix=SHA256`.
+pub const EXPORT_PATH: &str = "/v1/images/export";
+
+/// Path on the node-to-node port where a node loads an archive of images into its engine.
+pub const LOAD_PATH: &str = "/v1/images/load";
+
+/// Path on the node-to-node port where a node removes an image: `?id=ID`, the id used by its engine.
+pub const REMOVE_PATH: &str = "/v1/images/remove";
+
+/// Path on the node-to-node port where a node refreshes its list of images and returns complete [`Holdings`].
+pub const HELD_PATH: &str = "/v1/images/held";
+
+/// Path on the node-to-node port where a controller lists the images that functions use.
+pub const USED_PATH: &str = "/v1/images/used";
+
+/// Path on the node-to-node port where a node reports the images that it removed to free space.
+pub const CLEANED_PATH: &str = "/v1/images/cleaned";
+
+/// Path on the node-to-node port where a node that has to fetch an image gets the credentials for its registry:
+/// `?name=FUNCTION&namespace=NAMESPACE`, or `?app-image=IMAGE`.
+pub const CREDENTIALS_PATH: &str = "/v1/images/credentials";
+
+/// Returns the free disk space needed to load an archive of `bytes`. The engine holds the unpacked archive and the
+/// resulting image at the same time.
+pub fn space_to_load(bytes: u64) -> u64 {
+    const SPARE: u64 = 256 << 20;
+    bytes.saturating_mul(2).saturating_add(SPARE)
+}
+
+/// The name of the built-in function with this image: `env` for `bramble/env` and `bramble/env:latest`. Every node
+/// builds these images itself.
+pub fn built_in(image: &str) -> Option<&str> {
+    let name = image
+        .strip_prefix("docker.io/")
+        .unwrap_or(image)
+        .strip_prefix("bramble/")?;
+    let name = name.strip_suffix(":latest").unwrap_or(name);
+    (!name.is_empty() && !name.contains([':', '@', '/'])).then_some(name)
+}
+
+/// The result of looking up an image's name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImageFacts {
+    /// `sha256:…` of the manifest or list of manifests if it comes from a registry, else of the image itself; empty
+    /// if it was not found.
+    pub digest: String,
+    /// Where it was found.
+    #[serde(default)]
+    pub source: ImageSource,
+    /// Its platforms, with the known facts of each variant.
+    pub variants: BTreeMap<Platform, ImageVariant>,
+    /// When it was looked up.
+    pub resolved_at: Timestamp,
+    /// The reason why the image was not found, and how to fix it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+    /// The message id of `problem`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_i18n: Option<MessageId>,
+}
+
+/// Where an image was found. A source from a newer version is treated like a registry, so the node copies the image
+/// from another node if it can.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ImageSource {
+    /// On a node's engine; contains the node's name.
+    Engine(String),
+    /// Pushed to this bramble by a user (`bramble image push`); contains the name of the node that received it.
+    Pushed(String),
+    /// In its registry.
+    #[default]
+    Registry,
+    /// Nowhere.
+    Nowhere,
+}
+
+/// An image for one platform.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImageVariant {
+    /// Digests by which an engine may identify it: of its configuration, of its manifest.
+    pub ids: BTreeSet<String>,
+    /// [`HeldImage::content`], once a node has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub content: Option<String>,
+    /// The total size of its layers in bytes, if known. Sizes from a registry are compressed.
+    pub size_bytes: u64,
+    /// Largest memory pages that its program supports, in bytes, once a node has checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub page_bytes: Option<u32>,
+}
+
+impl ImageFacts {
+    /// The result for an image that was not found, and the reason.
+    pub fn nowhere(problem: impl Into<Message>, at: Timestamp) -> Self {
+        let (problem, problem_i18n) = problem.into().into_parts();
+        Self {
+            digest: String::new(),
+            source: ImageSource::Nowhere,
+            variants: BTreeMap::new(),
+            resolved_at: at,
+            problem: Some(problem),
+            problem_i18n,
+        }
+    }
+
+    /// The variant for a node with these `platforms`, the best first.
+    pub fn variant_for(&self, platforms: &[Platform]) -> Option<(&Platform, &ImageVariant)> {
+        platforms
+            .iter()
+            .find_map(|platform| self.variants.get_key_value(platform))
+    }
+
+    /// Whether `held` is this image, for any platform.
+    pub fn is(&self, held: &HeldImage) -> bool {
+        self.variants
+            .get(&held.platform)
+            .is_some_and(|variant| variant.is(held, &self.digest))
+    }
+}
+
+impl ImageVariant {
+    /// Whether `held` is this variant of the image with this manifest `digest`.
+    pub fn is(&self, held: &HeldImage, digest: &str) -> bool {
+        let by_digest = || {
+            let known = |known: &str| known == digest || self.ids.contains(known);
+            held.digests
+                .iter()
+                .filter_map(|text| text.split_once('@'))
+                .any(|(_, it)| known(it))
+        };
+        let by_content = || self.content.as_ref() == Some(&held.content);
+        held.id == digest || self.ids.contains(&held.id) || by_content() || by_digest()
+    }
+}
+
+/// One image on a node's engine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldImage {
+    /// The engine's id for it: `sha256:…`.
+    pub id: String,
+    /// `sha256:…` over its layers and configuration: the same in every engine.
+    pub content: String,
+    /// Its platform.
+    pub platform: Platform,
+    /// Its size in bytes, unpacked.
+    pub size_bytes: u64,
+    /// When it was built, in seconds since 1970, according to its builder.
+    pub created: i64,
+    /// Its names on this node.
+    #[serde(default)]
+    pub names: BTreeSet<String>,
+    /// The references that it was fetched by: `ghcr.io/x/y@sha256:…`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub digests: BTreeSet<String>,
+    /// How Bramble brought it here, if it did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub brought: Option<ImageOrigin>,
+    /// Largest memory pages that its program supports, in bytes, if that was checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub page_bytes: Option<u32>,
+    /// The kind of its `HEALTHCHECK`, if it has one. Nodes before 0.8 never report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health_check: Option<HealthCheckKind>,
+}
+
+/// How Bramble brought an image to a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ImageOrigin {
+    /// From its registry.
+    Fetched,
+    /// From another node.
+    Copied,
+    /// Pushed to this bramble by a user.
+    Pushed,
+}
+
+/// All images on a node's engine, with a version number.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holdings {
+    /// Changes whenever the images do.
+    pub version: u64,
+    /// The images; `None` if the leader has this version already.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub images: Option<Vec<HeldImage>>,
+}
+
+impl Versioned for Holdings {
+    const NAME: &'static str = "list of images";
+    const VERSION: u32 = 1;
+}
+
+/// A node's answer after loading an archive of images.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loaded {
+    /// The images, by their names in the archive.
+    pub images: BTreeMap<String, HeldImage>,
+}
+
+impl Versioned for Loaded {
+    const NAME: &'static str = "list of loaded images";
+    const VERSION: u32 = 1;
+}
+
+/// The images that functions use, by all their known ids and contents.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UsedImages {
+    /// Digests.
+    pub ids: BTreeSet<String>,
+}
+
+impl Versioned for UsedImages {
+    const NAME: &'static str = "list of used images";
+    const VERSION: u32 = 1;
+}
+
+/// Images that a node removed to free space.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cleaned {
+    /// Names of the images.
+    pub images: Vec<String>,
+    /// The freed space, in bytes.
+    pub freed_bytes: u64,
+}
+
+impl Versioned for Cleaned {
+    const NAME: &'static str = "list of removed images";
+    const VERSION: u32 = 1;
+}
+
+/// Credentials for a registry.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RegistryCredentials {
+    /// The user name.
+    pub username: String,
+    /// The password or access token.
+    pub password: String,
+}
+
+impl std::fmt::Debug for RegistryCredentials {
+    /// Omits the password.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("RegistryCredentials")
+            .field("username", &self.username)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Response to [`CREDENTIALS_PATH`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CredentialsAnswer {
+    /// `None` if there are none for this registry.
+    pub credentials: Option<RegistryCredentials>,
+}
+
+impl Versioned for CredentialsAnswer {
+    const NAME: &'static str = "registry credentials";
+    const VERSION: u32 = 1;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn held(id: &str, content: &str, digests: &[&str]) -> HeldImage {
+        HeldImage {
+            id: id.to_owned(),
+            content: content.to_owned(),
+            platform: Platform::new("linux", "arm64", ""),
+            size_bytes: 1,
+            created: 0,
+            names: BTreeSet::new(),
+            digests: digests.iter().map(|text| (*text).to_owned()).collect(),
+            brought: None,
+            page_bytes: None,
+            health_check: None,
+        }
+    }
+
+    #[test]
+    fn an_image_is_known_by_each_of_its_ids_for_its_own_platform_only() {
+        let variant = ImageVariant {
+            ids: ["sha256:config".to_owned(), "sha256:manifest".to_owned()].into(),
+            content: Some("sha256:content".to_owned()),
+            ..ImageVariant::default()
+        };
+        let facts = ImageFacts {
+            digest: "sha256:list".to_owned(),
+            source: ImageSource::Registry,
+            variants: [(Platform::new("linux", "arm64", ""), variant)].into(),
+            resolved_at: Timestamp::default(),
+            problem: None,
+            problem_i18n: None,
+        };
+        for same in [
+            held("sha256:config", "", &[]),
+            held("sha256:manifest", "", &[]),
+            held("sha256:list", "", &[]),
+            held("sha256:other", "sha256:content", &[]),
+            held("sha256:other", "", &["ghcr.io/x/y@sha256:list"]),
+        ] {
+            assert!(facts.is(&same), "{same:?}");
+            let elsewhere = HeldImage {
+                platform: Platform::new("linux", "arm", "v7"),
+                ..same
+            };
+            assert!(!facts.is(&elsewhere), "{elsewhere:?}");
+        }
+        assert!(!facts.is(&held("sha256:other", "sha256:else", &["a@sha256:b"])));
+    }
+
+    #[test]
+    fn a_node_runs_the_best_of_its_platforms_that_there_is() {
+        let arm_v7 = Platform::new("linux", "arm", "v7");
+        let facts = ImageFacts {
+            variants: [(arm_v7.clone(), ImageVariant::default())].into(),
+            ..ImageFacts::nowhere(String::new(), Timestamp::default())
+        };
+        let pi_4 = [Platform::new("linux", "arm64", ""), arm_v7.clone()];
+        assert_eq!(facts.variant_for(&pi_4).unwrap().0, &arm_v7);
+        assert_eq!(facts.variant_for(&pi_4[..1]), None);
+    }
+
+    #[test]
+    fn only_the_latest_of_our_own_images_are_built_in() {
+        assert_eq!(built_in("bramble/env"), Some("env"));
+        assert_eq!(built_in("docker.io/bramble/env:latest"), Some("env"));
+        for other in [
+            "bramble/env:1.0",
+            "bramble/env@sha256:00",
+            "bramble/a/b",
+            "brambles/env",
+            "bramble/",
+        ] {
+            assert_eq!(built_in(other), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn a_password_is_never_printed() {
+        let credentials = RegistryCredentials {
+            username: "ada".to_owned(),
+            password: "s3cret".to_owned(),
+        };
+        assert!(!format!("{credentials:?}").contains("s3cret"));
+    }
+}

@@ -1,0 +1,285 @@
+//! Secrets: their names, the data that clients exchange (docs/reference/openfaas.md), and the delivery of values to nodes that
+//! run a function.
+
+use std::{collections::BTreeMap, fmt};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::{Message, ToMessage, encoding::versioned::Versioned, ids::FunctionName, message};
+
+/// Path on the node-to-node port where the leader takes a [`SecretsRequest`].
+pub const SECRETS_PATH: &str = "/v1/secrets";
+
+/// Longest value, in bytes.
+pub const MAX_SECRET_BYTES: usize = 1 << 20;
+
+/// Longest name, in characters.
+const MAX_NAME: usize = 253;
+
+/// An invalid secret.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
+pub enum SecretError {
+    /// The name is invalid.
+    Name(String),
+    /// The value is empty.
+    Empty,
+    /// The value is text that functions would read with a zero byte beside each letter.
+    Utf16,
+    /// The value is too long.
+    TooLong,
+}
+
+impl ToMessage for SecretError {
+    fn message(&self) -> Message {
+        match self {
+            Self::Name(name) => message!(
+                "secrets.name-invalid",
+                "secret name `{name}` is invalid: use lowercase letters, digits, `-` and `.`, starting and \
+                 ending with a letter or digit",
+                name
+            ),
+            Self::Empty => message!("secrets.value-empty", "the secret's value is empty"),
+            Self::Utf16 => message!(
+                "secrets.value-utf16",
+                "the secret's value is UTF-16 text without a byte order mark, which functions cannot read: \
+                 save it as UTF-8"
+            ),
+            Self::TooLong => message!(
+                "secrets.value-too-large",
+                "the secret's value is larger than 1 MiB; functions read the whole secret at once, so keep it small"
+            ),
+        }
+    }
+}
+
+/// Checks the name of a secret: it is used as a file name.
+///
+/// # Errors
+/// [`SecretError::Name`].
+pub fn check_name(name: &str) -> Result<(), SecretError> {
+    let inside = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.';
+    let edge = |b: Option<&u8>| b.is_some_and(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
+    let bytes = name.as_bytes();
+    let good = bytes.len() <= MAX_NAME
+        && edge(bytes.first())
+        && edge(bytes.last())
+        && bytes.iter().copied().all(inside)
+        && !name.contains("..");
+    good.then_some(())
+        .ok_or_else(|| SecretError::Name(name.to_owned()))
+}
+
+/// Returns the value to store. Bytes are normally stored unchanged, because they may be a key or a picture. Text with a
+/// byte order mark is converted to UTF-8 without the mark, and if it is a single line, such as a password, the line
+/// ending is removed. Apparent UTF-16 without a mark is rejected, because converting it would be a guess.
+///
+/// # Errors
+/// Any [`SecretError`] except [`SecretError::Name`].
+pub fn kept(sent: Vec<u8>) -> Result<Vec<u8>, SecretError> {
+    let value = match text::marked(&sent) {
+        Some(text) => {
+            let line = text.trim_end_matches(['\r', '\n']);
+            let is_line = !line.contains('\n');
+            if is_line { line.to_owned() } else { text }.into_bytes()
+        }
+        None if text::is_unmarked_utf16(&sent) => return Err(SecretError::Utf16),
+        None => sent,
+    };
+    match value.len() {
+        _ if value.iter().all(u8::is_ascii_whitespace) => Err(SecretError::Empty),
+        length if length > MAX_SECRET_BYTES => Err(SecretError::TooLong),
+        _ => Ok(value),
+    }
+}
+
+/// A secret, without its value.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SecretListing {
+    /// The secret's name.
+    pub name: String,
+    /// The namespace.
+    pub namespace: String,
+}
+
+/// One secret in GET `/api/v1/secrets`, with the functions that use it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SecretInUse {
+    /// The secret's name.
+    pub name: String,
+    /// The namespace.
+    pub namespace: String,
+    /// Whether the secret was deleted although functions still use it.
+    pub missing: bool,
+    /// The functions that use it, each as `name.namespace`.
+    pub used_by: Vec<String>,
+    /// Whether the current user may change it.
+    pub may_change: bool,
+}
+
+/// A node's request for the secrets that a function names. Answered only if the node has to run the function.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecretsRequest {
+    /// The function.
+    pub function: FunctionName,
+}
+
+impl Versioned for SecretsRequest {
+    const NAME: &'static str = "secrets request";
+    const VERSION: u32 = 1;
+}
+
+/// The secrets of one function, by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecretsAnswer {
+    /// The secrets with their values. Deleted ones are missing.
+    pub secrets: BTreeMap<String, OpenSecret>,
+}
+
+impl Versioned for SecretsAnswer {
+    const NAME: &'static str = "secrets answer";
+    const VERSION: u32 = 1;
+}
+
+/// Path on the node-to-node port where the leader takes a [`KeyRequest`].
+pub const KEY_PATH: &str = "/v1/key";
+
+/// A controller's request for the key that encrypts secrets. Only controllers receive it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyRequest {}
+
+impl Versioned for KeyRequest {
+    const NAME: &'static str = "key request";
+    const VERSION: u32 = 1;
+}
+
+/// The key that encrypts secrets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyAnswer {
+    /// Id of the key.
+    pub id: String,
+    /// The key.
+    pub key: SecretBytes,
+}
+
+impl Versioned for KeyAnswer {
+    const NAME: &'static str = "key answer";
+    const VERSION: u32 = 1;
+}
+
+/// A secret's value, for a node that runs the function.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenSecret {
+    /// Version of the value; grows when it is changed.
+    pub version: u64,
+    /// The value.
+    pub value: SecretBytes,
+}
+
+/// Confidential bytes: hexadecimal in JSON, omitted in `Debug`.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct SecretBytes(pub Vec<u8>);
+
+impl fmt::Debug for SecretBytes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "({} bytes)", self.0.len())
+    }
+}
+
+impl Serialize for SecretBytes {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        const DIGITS: &[u8; 16] = b"0123456789abcdef";
+        let digit = |value: u8| char::from(DIGITS[usize::from(value)]);
+        let hex: String = self
+            .0
+            .iter()
+            .flat_map(|b| [digit(b >> 4), digit(b & 15)])
+            .collect();
+        serializer.serialize_str(&hex)
+    }
+}
+
+impl<'de> Deserialize<'de> for SecretBytes {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let damaged = || serde::de::Error::custom("a secret's value is damaged");
+        let digit = |b: u8| {
+            char::from(b)
+                .to_digit(16)
+                .and_then(|digit| u8::try_from(digit).ok())
+        };
+        let (pairs, rest) = text.as_bytes().as_chunks::<2>();
+        let byte = |[high, low]: &[u8; 2]| Some(digit(*high)? << 4 | digit(*low)?);
+        let bytes: Option<Vec<u8>> = pairs.iter().map(byte).collect();
+        bytes.filter(|_| rest.is_empty()).map(Self).ok_or_else(damaged)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_become_files_so_they_lead_nowhere_else() {
+        for good in ["a", "api-key", "db.password", "0"] {
+            assert_eq!(check_name(good), Ok(()), "{good}");
+        }
+        for bad in [
+            "",
+            "-a",
+            "a-",
+            ".a",
+            "a/b",
+            "..",
+            "a..b",
+            "A",
+            "ä",
+            "a b",
+            &"a".repeat(254),
+        ] {
+            assert!(check_name(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn every_byte_is_kept_but_the_mark_of_a_password_that_notepad_saved() {
+        let notepad = |text: &str| -> Vec<u8> {
+            let units = "\u{feff}".encode_utf16().chain(text.encode_utf16());
+            units.flat_map(u16::to_le_bytes).collect()
+        };
+        for password in [
+            "\u{feff}s3cret-k3y".as_bytes().to_vec(),
+            notepad("s3cret-k3y\r\n"),
+        ] {
+            assert_eq!(kept(password).unwrap(), b"s3cret-k3y");
+        }
+        let key = [0x30, 0x82, 0x04, 0xa4, 0xff, 0xfe, 0x0a];
+        let random = b"\xff\xfe\x8c\x11\x93\x70\x0d\x62\x27\x48\xf1\x05\x3a\x9e\x61\x33";
+        for bytes in [&key[..], random, b" s3cret\n", b"\0"] {
+            assert_eq!(kept(bytes.to_vec()).unwrap(), bytes);
+        }
+        for nothing in ["", "\n", "\u{feff}\n"] {
+            assert_eq!(kept(nothing.into()), Err(SecretError::Empty));
+        }
+        let unmarked = notepad("s3cret-k3y")[2..].to_vec();
+        assert_eq!(kept(unmarked), Err(SecretError::Utf16));
+        let lines = "-----BEGIN KEY-----\nabc\n-----END KEY-----\n";
+        for saved in [notepad(lines), format!("\u{feff}{lines}").into_bytes()] {
+            assert_eq!(kept(saved).unwrap(), lines.as_bytes());
+        }
+        assert_eq!(kept(vec![b'x'; MAX_SECRET_BYTES + 1]), Err(SecretError::TooLong));
+    }
+
+    #[test]
+    fn values_travel_whole_and_are_never_shown() {
+        let secret = OpenSecret {
+            version: 3,
+            value: SecretBytes((0..=255).collect()),
+        };
+        let json = serde_json::to_string(&secret).unwrap();
+        assert_eq!(serde_json::from_str::<OpenSecret>(&json).unwrap(), secret);
+        assert_eq!(format!("{:?}", SecretBytes(b"hunter2".to_vec())), "(7 bytes)");
+        assert!(serde_json::from_str::<SecretBytes>("\"abc\"").is_err());
+    }
+}

@@ -1,0 +1,472 @@
+//! The validated form of a deployment, parsed from the JSON in [`crate::functions::openfaas`].
+//!
+//! Strings that clients expect back exactly as they wrote them are kept beside their meaning.
+
+mod constraint;
+mod error;
+mod patch;
+mod probe;
+mod settings;
+mod triggers;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use serde::{Deserialize, Serialize};
+use text::duration;
+
+use crate::{
+    Message,
+    access::namespaces::{self, Egress},
+    functions::{
+        openfaas::FunctionDeployment,
+        secrets::check_name,
+        source::Runtime,
+        templates::{HANDLER_TEMPLATE, check_conventions},
+    },
+    gateway::{LONGEST, PUBLIC},
+    ids::FunctionName,
+    nodes::devices::{self, Devices},
+    queue::events::EventKind,
+    units::{Cpu, Memory, Written},
+};
+
+pub use constraint::{Constraint, ConstraintKey};
+pub use error::SpecError;
+pub use patch::FunctionPatch;
+pub use probe::Probe;
+
+/// The label that allows a function to sleep.
+const ZERO: &str = "com.openfaas.scale.zero";
+
+/// The label that sets how long a function must be idle before it sleeps.
+const ZERO_DURATION: &str = "com.openfaas.scale.zero-duration";
+
+/// The default idle time after which a function that may sleep is scaled to zero.
+pub const IDLE_LIMIT: Duration = Duration::from_secs(15 * 60);
+
+/// The annotation that names the user of the program, by number.
+const USER: &str = "com.openfaas.uid";
+
+/// The label that limits concurrent calls per replica.
+const MAX_INFLIGHT: &str = "bramble.max-inflight";
+
+/// Memory request of a replica whose function sets no `requests` (and no `limits`).
+///
+/// A small compiled function with its watchdog and its share of the engine takes 15 to 25 MiB, an interpreted one 40
+/// to 60 MiB: with 64 MiB, eleven of them fit onto a Pi with 1 GB without any calculation by the user.
+pub const DEFAULT_MEMORY_REQUEST: Memory = Memory::from_mib(64);
+
+/// The smallest memory limit that is enforced: Docker refuses lower ones.
+pub const MIN_MEMORY_LIMIT: Memory = Memory::from_mib(6);
+
+/// CPU request of a replica whose function sets none: a twentieth of a core, since functions mostly wait.
+pub const DEFAULT_CPU_REQUEST: Cpu = Cpu::from_millis(50);
+
+/// Memory limit of a replica whose function has source code and sets none: a mistake in it must not take a Pi's memory.
+pub(crate) const SOURCE_MEMORY_LIMIT: &str = "128Mi";
+
+/// More replicas than any bramble can run: certainly a typing error.
+pub const MAX_REPLICAS: u32 = 10_000;
+
+/// The default for each of the watchdog's timeouts.
+const USUAL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// When `exec_timeout` is raised, the read and write timeouts are at least this long, and exceed it by `TO_SPARE`.
+const LEAST_TIMEOUT: Duration = Duration::from_secs(600);
+const TO_SPARE: Duration = Duration::from_secs(5);
+
+/// The variables that set durations in watchdogs.
+const WATCHDOG_DURATIONS: [&str; 4] = [
+    "exec_timeout",
+    "healthcheck_interval",
+    "read_timeout",
+    "write_timeout",
+];
+
+/// Amounts of memory and CPU; `None` if the user set none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Resources {
+    /// Memory, as written (`128Mi`) and as parsed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory: Option<Written<Memory>>,
+    /// CPU, as written (`100m`) and as parsed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu: Option<Written<Cpu>>,
+}
+
+/// The checked specification of a function.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FunctionSpec {
+    /// Name and namespace.
+    pub name: FunctionName,
+    /// The container image, as the user wrote it.
+    pub image: String,
+    /// The command that the watchdog runs; replaces the image's own `fprocess`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub process: Option<String>,
+    /// Environment of the replicas.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub env: BTreeMap<String, String>,
+    /// Labels; some control scaling.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// Annotations; some control probes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub annotations: BTreeMap<String, String>,
+    /// Constraints on the nodes that may run it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub constraints: Vec<Constraint>,
+    /// Limits of a replica.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<Resources>,
+    /// Requests, by which a replica is placed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requests: Option<Resources>,
+    /// Names of the secrets that it reads.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub secrets: BTreeSet<String>,
+    /// Whether the replica may write only to `/tmp`.
+    #[serde(default)]
+    pub read_only_root: bool,
+    /// Whether its schedule runs without the topic `cron-function`. Specs from before version 0.7 lack this, so that an update does
+    /// not start schedules that never ran.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standalone_schedule: bool,
+    /// The protection annotations that a deployment keeps unless it sets them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub pinned: BTreeSet<String>,
+    /// The events that trigger it. Specs from before version 0.8 have none, whatever their annotations say.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub events: BTreeSet<EventKind>,
+}
+
+impl FunctionSpec {
+    /// Checks a client's deployment. The namespace is taken from `namespace`, since clients send it in two places.
+    ///
+    /// # Errors
+    /// [`SpecError`] names the first invalid field.
+    pub fn check(written: &FunctionDeployment, namespace: &str) -> Result<Self, SpecError> {
+        if written.service.is_empty() {
+            return Err(SpecError::NoName);
+        }
+        let image = match &written.source {
+            Some(source) => {
+                source.check()?;
+                let image = source.runtime.image();
+                if !written.image.is_empty() && written.image != image {
+                    return Err(SpecError::ImageAndSource);
+                }
+                image
+            }
+            None if written.image.is_empty() => return Err(SpecError::NoImage),
+            None => &written.image,
+        };
+        let name = FunctionName::new(&written.service, namespace).map_err(SpecError::Name)?;
+        if !is_image_reference(image) {
+            return Err(SpecError::Image(image.to_owned()));
+        }
+        let mut env = written.env_vars.clone().unwrap_or_default();
+        for (name, value) in &env {
+            if name.is_empty() || name.contains(['=', '\0']) {
+                return Err(SpecError::EnvName(name.clone()));
+            }
+            if value.contains('\0') {
+                return Err(SpecError::EnvValue(name.clone()));
+            }
+        }
+        let has_zero = |process: &String| process.contains('\0');
+        if written.env_process.as_ref().is_some_and(has_zero) {
+            return Err(SpecError::EnvValue("fprocess".to_owned()));
+        }
+        // Watchdogs silently ignore an invalid duration.
+        for name in WATCHDOG_DURATIONS {
+            if let Some(text) = env.get_mut(name).filter(|text| !text.is_empty()) {
+                *text = duration::for_go(text).ok_or_else(|| SpecError::Duration(name, text.clone()))?;
+            }
+        }
+        // Watchdogs treat a non-numeric value as no limit.
+        let max_inflight = env.get("max_inflight").map(|text| text.trim());
+        if let Some(text) = max_inflight.filter(|text| !text.is_empty() && text.parse::<u32>().is_err()) {
+            return Err(SpecError::MaxInflight(text.to_owned()));
+        }
+        let constraints = written
+            .constraints
+            .iter()
+            .flatten()
+            .map(|text| Constraint::parse(text))
+            .collect::<Result<_, _>>()?;
+        let mut limits = written
+            .limits
+            .as_ref()
+            .map(|r| r.check("limits"))
+            .transpose()?
+            .flatten();
+        let mut requests = written
+            .requests
+            .as_ref()
+            .map(|r| r.check("requests"))
+            .transpose()?
+            .flatten();
+        // An update need not send the source code again.
+        if let Some(runtime) = Runtime::of_image(image) {
+            set_memory(runtime, &mut limits, &mut requests);
+            if let Some(value) = env.get(HANDLER_TEMPLATE) {
+                check_conventions(runtime, value).map_err(SpecError::Conventions)?;
+            }
+        }
+        let mut spec = Self {
+            name,
+            image: image.to_owned(),
+            process: written.env_process.clone().filter(|p| !p.trim().is_empty()),
+            env,
+            labels: written.labels.clone().unwrap_or_default(),
+            annotations: written.annotations.clone().unwrap_or_default(),
+            constraints,
+            limits,
+            requests,
+            secrets: secrets(written)?,
+            read_only_root: written.read_only_root_filesystem,
+            standalone_schedule: false,
+            pinned: BTreeSet::new(),
+            events: BTreeSet::new(),
+        };
+        spec.check_amounts()?;
+        Probe::check(&spec.annotations)?;
+        spec.asked_devices()
+            .map_or(Ok(Devices::default()), str::parse)
+            .map_err(SpecError::Device)?;
+        spec.asked_egress()
+            .map_or(Ok(Egress::default()), str::parse)
+            .map_err(SpecError::Egress)?;
+        spec.accept_triggers()?;
+        settings::check(&spec.labels, &spec.annotations)?;
+        Ok(spec)
+    }
+
+    fn check_amounts(&self) -> Result<(), SpecError> {
+        if let (Some(limits), Some(requests)) = (&self.limits, &self.requests) {
+            let above = |request: Option<u64>, limit: Option<u64>| matches!((request, limit), (Some(r), Some(l)) if r > l);
+            let memory = |r: &Resources| r.memory.as_ref().map(|m| m.value.bytes());
+            let cpu = |r: &Resources| r.cpu.as_ref().map(|c| u64::from(c.value.millis()));
+            if above(memory(requests), memory(limits)) {
+                return Err(SpecError::RequestAboveLimit("memory"));
+            }
+            if above(cpu(requests), cpu(limits)) {
+                return Err(SpecError::RequestAboveLimit("cpu"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Memory request of one replica: the one set, else its limit, else [`DEFAULT_MEMORY_REQUEST`].
+    pub fn memory_request(&self) -> Memory {
+        let of = |r: &Option<Resources>| r.as_ref().and_then(|r| r.memory.as_ref()).map(|m| m.value);
+        of(&self.requests)
+            .or_else(|| of(&self.limits))
+            .unwrap_or(DEFAULT_MEMORY_REQUEST)
+    }
+
+    /// CPU request of one replica: the one set, else its limit, else [`DEFAULT_CPU_REQUEST`].
+    pub fn cpu_request(&self) -> Cpu {
+        let of = |r: &Option<Resources>| r.as_ref().and_then(|r| r.cpu.as_ref()).map(|c| c.value);
+        of(&self.requests)
+            .or_else(|| of(&self.limits))
+            .unwrap_or(DEFAULT_CPU_REQUEST)
+    }
+
+    /// Memory limit of one replica, if the user set one; 0 is none. Never below [`MIN_MEMORY_LIMIT`].
+    pub fn memory_limit(&self) -> Option<Memory> {
+        let limit = self.limits.as_ref()?.memory.as_ref()?.value;
+        (limit > Memory::ZERO).then_some(limit.max(MIN_MEMORY_LIMIT))
+    }
+
+    /// The memory limit as the user set it, if that is too small to be enforced.
+    pub fn too_small_memory_limit(&self) -> Option<Memory> {
+        let limit = self.limits.as_ref()?.memory.as_ref()?.value;
+        (self.memory_limit()? > limit).then_some(limit)
+    }
+
+    /// Replaces a memory limit that is too small with the enforced one. Agents before 0.7 pass it to Docker unchanged.
+    pub fn raise_memory_limit(&mut self) {
+        if self.too_small_memory_limit().is_some() {
+            self.limits.get_or_insert_default().memory = Some(MIN_MEMORY_LIMIT.into());
+        }
+    }
+
+    /// CPU limit of one replica, if the user set one.
+    pub fn cpu_limit(&self) -> Option<Cpu> {
+        self.limits.as_ref()?.cpu.as_ref().map(|c| c.value)
+    }
+
+    fn asked_devices(&self) -> Option<&str> {
+        self.annotations.get(devices::ANNOTATION).map(String::as_str)
+    }
+
+    /// The devices that it requests.
+    pub fn devices(&self) -> Devices {
+        self.asked_devices().map(Devices::named_in).unwrap_or_default()
+    }
+
+    fn asked_egress(&self) -> Option<&str> {
+        self.annotations.get(namespaces::ANNOTATION).map(String::as_str)
+    }
+
+    /// Returns the requested egress, or `None` to use the namespace's default.
+    pub fn egress(&self) -> Option<Egress> {
+        self.asked_egress()?.parse().ok()
+    }
+
+    fn scale_label(&self, which: &str) -> Option<u32> {
+        let text = self.labels.get(&format!("com.openfaas.scale.{which}"))?;
+        let number = text.trim().parse::<u32>().ok();
+        number.filter(|number| *number <= MAX_REPLICAS)
+    }
+
+    /// Initial number of replicas, which is also the minimum for automatic scaling, if its labels set one.
+    pub fn scale_min(&self) -> Option<u32> {
+        self.scale_label("min")
+    }
+
+    /// Maximum number of replicas, if its labels set one. Zero means no maximum.
+    pub fn scale_max(&self) -> Option<u32> {
+        self.scale_label("max").filter(|max| *max > 0)
+    }
+
+    /// Returns how long the function must be idle before it sleeps, or `None` if it never sleeps. `unlabelled` applies
+    /// if its labels do not specify whether it may sleep.
+    pub fn idle_limit(&self, unlabelled: Option<Duration>) -> Option<Duration> {
+        let label = |key: &str| self.labels.get(key).map(|text| text.trim());
+        let usual = match label(ZERO) {
+            Some(text) => text.eq_ignore_ascii_case("true").then_some(IDLE_LIMIT),
+            None => unlabelled,
+        };
+        let limit = label(ZERO_DURATION).and_then(duration::parse);
+        usual.map(|usual| limit.filter(|limit| !limit.is_zero()).unwrap_or(usual))
+    }
+
+    /// Allows the function to sleep, unless its labels forbid it.
+    pub fn let_sleep(&mut self) {
+        self.labels
+            .entry(ZERO.to_owned())
+            .or_insert_with(|| "true".to_owned());
+    }
+
+    /// The readiness probe: the defaults, and the annotations listed in docs/reference/openfaas.md.
+    pub fn readiness(&self) -> Probe {
+        Probe::read(&self.annotations, "ready")
+    }
+
+    /// The liveness probe of a running replica.
+    pub fn liveness(&self) -> Probe {
+        Probe {
+            runs_health_check: self.runs_health_check(),
+            ..Probe::read(&self.annotations, "health")
+        }
+    }
+
+    /// How many calls each replica takes at once, if its label limits them, or else the variable that watchdogs read.
+    pub fn max_inflight(&self) -> Option<u32> {
+        let limit = self.labels.get(MAX_INFLIGHT);
+        let limit = limit.or_else(|| self.env.get("max_inflight"));
+        let most = limit?.trim().parse().ok()?;
+        (most > 0).then_some(most)
+    }
+
+    /// The user that its program runs as, in place of its image's own.
+    pub fn user(&self) -> Option<u32> {
+        self.annotations.get(USER)?.trim().parse().ok()
+    }
+
+    /// Returns warnings about labels and annotations that look like settings but have no effect.
+    pub fn ignored_settings(&self) -> Vec<Message> {
+        settings::ignored(&self.labels, &self.annotations)
+    }
+
+    /// Whether it is served at the port for public functions, if there is one.
+    pub fn is_public(&self) -> bool {
+        let label = self.labels.get(PUBLIC);
+        label.is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
+    }
+
+    fn variable(&self, name: &str) -> Option<Duration> {
+        self.env.get(name).and_then(|text| duration::parse(text))
+    }
+
+    /// Returns the watchdog's `exec_timeout`, if set. It is capped at one day, which also represents no limit.
+    pub fn exec_timeout(&self) -> Option<Duration> {
+        let limit = self.variable("exec_timeout")?;
+        Some(if limit.is_zero() {
+            LONGEST
+        } else {
+            limit.min(LONGEST)
+        })
+    }
+
+    /// Returns default variables for the watchdog. The user's own variables override them.
+    ///
+    /// A replica receives no more calls once it is asked to stop, so the watchdog need not wait for traffic to drain.
+    /// If `exec_timeout` is long, the read and write timeouts are raised so that they do not cut calls short.
+    pub fn watchdog_env(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let limit = self.exec_timeout().filter(|limit| *limit > USUAL_TIMEOUT);
+        let limit = limit.map(|limit| format!("{}s", (limit + TO_SPARE).max(LEAST_TIMEOUT).as_secs()));
+        let others = ["read_timeout", "write_timeout"].into_iter();
+        let others = others.flat_map(move |name| Some((name, limit.clone()?)));
+        [("healthcheck_interval", "1s".to_owned())]
+            .into_iter()
+            .chain(others)
+    }
+
+    /// Grace period of a stopping replica: the one set for its watchdog (`healthcheck_interval` + `write_timeout`, 30
+    /// s each by default upstream), at most ten minutes or one call.
+    pub fn stop_grace(&self) -> Duration {
+        let most = Duration::from_secs(600);
+        // A call without a limit may never end, and its replica would keep its memory from the next version.
+        let call = self.exec_timeout().unwrap_or_default();
+        let call = if call < LONGEST { call } else { most };
+        let write = self.variable("write_timeout").unwrap_or(USUAL_TIMEOUT.max(call));
+        let quiet = self.variable("healthcheck_interval").unwrap_or(write);
+        (write + quiet).min(most.max(call))
+    }
+}
+
+/// Fills in the default memory limit and request for a source code function, keeping them consistent with explicit
+/// values.
+fn set_memory(runtime: Runtime, limits: &mut Option<Resources>, requests: &mut Option<Resources>) {
+    let set = |amounts: &Option<Resources>| amounts.as_ref().and_then(|amounts| amounts.memory.clone());
+    let (limit, request) = (set(limits), set(requests));
+    let with = |usual: &str, other: &Option<Written<Memory>>| {
+        let usual = usual.parse::<Written<Memory>>().ok();
+        usual.into_iter().chain(other.clone())
+    };
+    let usual_limit = with(SOURCE_MEMORY_LIMIT, &request).max_by_key(|memory| memory.value);
+    let usual_request = with(runtime.memory_request(), &limit).min_by_key(|memory| memory.value);
+    limits.get_or_insert_default().memory = limit.or(usual_limit);
+    requests.get_or_insert_default().memory = request.or(usual_request);
+}
+
+/// The secrets in a deployment, without duplicates.
+fn secrets(written: &FunctionDeployment) -> Result<BTreeSet<String>, SpecError> {
+    let names = written.secrets.iter().flatten();
+    names
+        .map(|name| {
+            check_name(name)?;
+            Ok(name.clone())
+        })
+        .collect()
+}
+
+/// Whether `text` is a valid image name for an engine.
+fn is_image_reference(text: &str) -> bool {
+    let allowed = |b: u8| b.is_ascii_alphanumeric() || b"._-/:@+".contains(&b);
+    text.len() <= 512
+        && text.bytes().all(allowed)
+        && text.as_bytes().first().is_some_and(u8::is_ascii_alphanumeric)
+        && !text.ends_with(['/', ':', '@'])
+        && !text.contains("//")
+}
+
+#[cfg(test)]
+mod tests;

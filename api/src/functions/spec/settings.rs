@@ -1,0 +1,261 @@
+//! Validates the labels and annotations that control scaling, sleep, access, queued calls and the user id, so that
+//! typos do not go unnoticed.
+
+use std::collections::BTreeMap;
+
+use text::duration;
+
+use super::{MAX_INFLIGHT, MAX_REPLICAS, SpecError, USER, ZERO_DURATION};
+use crate::{
+    Message,
+    access::namespaces,
+    functions::health_check,
+    gateway::PUBLIC,
+    message,
+    nodes::devices,
+    protection,
+    queue::{events, schedule::MISSED_RUNS},
+    suggest::nearest,
+    tasks,
+};
+
+/// The expected format of a setting.
+#[derive(Clone, Copy, Debug)]
+enum Form {
+    Replicas,
+    Amount,
+    Count,
+    Duration,
+    /// A duration greater than zero.
+    Period,
+    Switch,
+    Statuses,
+    MissedRuns,
+    Required,
+    Callers,
+    Networks,
+}
+
+const LABELS: [(&str, Form); 10] = [
+    ("com.openfaas.scale.min", Form::Replicas),
+    ("com.openfaas.scale.max", Form::Replicas),
+    ("com.openfaas.scale.target", Form::Amount),
+    ("com.openfaas.scale.target-proportion", Form::Amount),
+    ("com.openfaas.scale.factor", Form::Amount),
+    ("com.openfaas.scale.down.window", Form::Duration),
+    ("com.openfaas.scale.zero", Form::Switch),
+    (ZERO_DURATION, Form::Period),
+    (MAX_INFLIGHT, Form::Count),
+    (PUBLIC, Form::Switch),
+];
+
+const ANNOTATIONS: [(&str, Form); 8] = [
+    (tasks::ANNOTATION, Form::Switch),
+    (MISSED_RUNS, Form::MissedRuns),
+    (USER, Form::Count),
+    (health_check::ANNOTATION, Form::Switch),
+    ("com.openfaas.retry.attempts", Form::Count),
+    ("com.openfaas.retry.codes", Form::Statuses),
+    ("com.openfaas.retry.min_wait", Form::Duration),
+    ("com.openfaas.retry.max_wait", Form::Duration),
+];
+
+/// The annotations that restrict who may call a function.
+const PROTECTION: [(&str, Form); 3] = [
+    (protection::AUTH, Form::Required),
+    (protection::ALLOW, Form::Callers),
+    (protection::ALLOW_FROM, Form::Networks),
+];
+
+/// The prefix of Bramble's own labels and annotations.
+const OWN_PREFIX: &str = "bramble.";
+
+impl Form {
+    fn fits(self, text: &str) -> bool {
+        let text = text.trim();
+        match self {
+            Self::Replicas => text.parse::<u32>().is_ok_and(|number| number <= MAX_REPLICAS),
+            Self::Amount => text
+                .parse::<f64>()
+                .is_ok_and(|number| number.is_finite() && number >= 0.0),
+            Self::Count => text.parse::<u32>().is_ok(),
+            Self::Required => text == protection::REQUIRED,
+            Self::Callers => protection::items(text).all(|item| protection::grant(item, "").is_some()),
+            Self::Networks => {
+                protection::items(text).next().is_some()
+                    && protection::items(text).all(|item| item.parse::<namespaces::Network>().is_ok())
+            }
+            Self::Duration => duration::parse(text).is_some(),
+            Self::Period => duration::parse(text).is_some_and(|period| !period.is_zero()),
+            Self::Switch => ["true", "false"]
+                .iter()
+                .any(|word| text.eq_ignore_ascii_case(word)),
+            Self::MissedRuns => ["once", "skip", ""].contains(&text),
+            Self::Statuses => text.split(',').all(|code| {
+                code.trim()
+                    .parse::<u16>()
+                    .is_ok_and(|code| (100..600).contains(&code))
+            }),
+        }
+    }
+
+    fn description(self) -> Message {
+        match self {
+            Self::Replicas => message!(
+                "spec.expected-replicas",
+                "a number from 0 to {limit}",
+                limit = MAX_REPLICAS
+            ),
+            Self::Required => message!(
+                "spec.expected-required",
+                "`required`, or omitted for a function that anyone can call"
+            ),
+            Self::Callers => message!(
+                "spec.expected-callers",
+                "a comma-separated list such as user:anna, token:anna/doorbell, function:button"
+            ),
+            Self::Networks => message!(
+                "spec.expected-networks",
+                "a comma-separated list of addresses and networks, such as 192.168.1.20, 10.0.0.0/24"
+            ),
+            Self::Amount => message!("spec.expected-amount", "a number such as 50 or 0.9"),
+            Self::Count => message!("spec.expected-count", "a number such as 3"),
+            Self::Duration | Self::Period => {
+                message!("spec.expected-duration", "a duration such as 15m or 1h30m")
+            }
+            Self::MissedRuns => message!("spec.expected-missed-runs", "once or skip"),
+            Self::Switch => message!("spec.expected-switch", "true or false"),
+            Self::Statuses => message!(
+                "spec.expected-statuses",
+                "a comma-separated list of HTTP status codes, such as 500,502"
+            ),
+        }
+    }
+}
+
+/// Validates all known labels and annotations.
+///
+/// # Errors
+/// Returns the first invalid one.
+pub(super) fn check(
+    labels: &BTreeMap<String, String>,
+    annotations: &BTreeMap<String, String>,
+) -> Result<(), SpecError> {
+    if let Some((key, text, expected)) = first_invalid(&LABELS, labels) {
+        return Err(SpecError::Label { key, text, expected });
+    }
+    if let Some((key, text, expected)) =
+        first_invalid(&ANNOTATIONS, annotations).or_else(|| first_invalid(&PROTECTION, annotations))
+    {
+        return Err(SpecError::Annotation { key, text, expected });
+    }
+    Ok(())
+}
+
+/// Returns the key, the value and the expected format of the first invalid setting.
+fn first_invalid(
+    forms: &[(&str, Form)],
+    values: &BTreeMap<String, String>,
+) -> Option<(String, String, Box<Message>)> {
+    forms.iter().find_map(|(key, form)| {
+        let text = values.get(*key).filter(|text| !form.fits(text))?;
+        Some(((*key).to_owned(), text.clone(), Box::new(form.description())))
+    })
+}
+
+/// Returns a warning for each unknown `bramble.*` key, and for each setting that is a label instead of an annotation or
+/// the reverse. They are not errors, because releases accepted them.
+pub(super) fn ignored(
+    labels: &BTreeMap<String, String>,
+    annotations: &BTreeMap<String, String>,
+) -> Vec<Message> {
+    let label_keys = LABELS.iter().map(|(key, _)| *key);
+    let label_keys: Vec<_> = label_keys.chain(["com.openfaas.scale.type"]).collect();
+    let annotation_keys = ANNOTATIONS.iter().chain(&PROTECTION).map(|(key, _)| *key);
+    let annotation_keys: Vec<_> = annotation_keys
+        .chain([devices::ANNOTATION, events::ANNOTATION, namespaces::ANNOTATION])
+        .collect();
+    let known = [label_keys.as_slice(), &annotation_keys].concat();
+
+    let mut warnings = Vec::new();
+    for key in labels.keys().chain(annotations.keys()).map(String::as_str) {
+        if annotation_keys.contains(&key) && !annotations.contains_key(key) {
+            warnings.push(message!(
+                "spec.label-is-annotation",
+                "The label {key} has no effect: set it as an annotation instead.",
+                key
+            ));
+        } else if label_keys.contains(&key) && !labels.contains_key(key) {
+            warnings.push(message!(
+                "spec.annotation-is-label",
+                "The annotation {key} has no effect: set it as a label instead.",
+                key
+            ));
+        } else if key.starts_with(OWN_PREFIX) && !known.contains(&key) {
+            warnings.push(unknown(key, &known));
+        }
+    }
+    warnings
+}
+
+fn unknown(key: &str, known: &[&str]) -> Message {
+    // The shared prefix would make all short keys look alike.
+    let names = known.iter().filter_map(|key| key.strip_prefix(OWN_PREFIX));
+    let names: Vec<_> = names.map(str::to_owned).collect();
+    match nearest(&key[OWN_PREFIX.len()..].to_lowercase(), &names) {
+        Some(name) => message!(
+            "spec.misspelt-key",
+            "The setting {key} is unknown and has no effect. Did you mean {meant}?",
+            key,
+            meant = format!("{OWN_PREFIX}{name}")
+        ),
+        None => message!(
+            "spec.unknown-key",
+            "The setting {key} is unknown and has no effect: correct or remove it.",
+            key
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(key: &str, text: &str) -> Result<(), SpecError> {
+        let set = BTreeMap::from([(key.to_owned(), text.to_owned())]);
+        check(&set, &set)
+    }
+
+    #[test]
+    fn settings_that_make_no_sense_are_refused_with_what_is_needed() {
+        for (key, text, needed) in [
+            ("com.openfaas.scale.min", "many", "0 to 10000"),
+            ("com.openfaas.scale.target", "5,5", "50 or 0.9"),
+            ("com.openfaas.scale.down.window", "soon", "a duration"),
+            ("com.openfaas.scale.zero", "yes", "true or false"),
+            (ZERO_DURATION, "0", "a duration"),
+            (MAX_INFLIGHT, "one", "such as 3"),
+            ("com.openfaas.retry.codes", "5xx", "500,502"),
+            ("com.openfaas.retry.codes", "500;502", "500,502"),
+            ("com.openfaas.retry.attempts", "-1", "such as 3"),
+        ] {
+            let words = of(key, text).unwrap_err().to_string();
+            assert!(words.contains(key) && words.contains(needed), "{words}");
+        }
+    }
+
+    #[test]
+    fn those_of_working_stack_files_are_taken_as_they_are() {
+        for (key, text) in [
+            ("com.openfaas.scale.max", " 5 "),
+            ("com.openfaas.scale.target-proportion", "0.7"),
+            ("com.openfaas.scale.zero", "True"),
+            (ZERO_DURATION, "15m"),
+            ("com.openfaas.retry.codes", "408, 500"),
+            ("com.openfaas.retry.min_wait", "0s"),
+            ("com.openfaas.scale.type", "whatever"),
+        ] {
+            assert_eq!(of(key, text), Ok(()), "{key}");
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Parses an uploaded stack file, without access to its folder or its author's environment.
+
+use std::{cell::RefCell, collections::BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Stack, StackFunction, unused_keys};
+use crate::{
+    Message, MessageId,
+    encoding::yaml,
+    functions::{fit::MAX_FUNCTIONS, openfaas::FunctionDeployment},
+    message,
+};
+
+/// Longest stack file that a bramble reads, in bytes.
+pub const MAX_STACK_BYTES: usize = 128 << 10;
+
+/// Response to POST `/api/v1/stack`: the contents of a stack file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct StackListing {
+    /// The file's text, converted to UTF-8.
+    pub text: String,
+    /// The reason why the file cannot be parsed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+    /// The message id of `problem`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem_i18n: Option<MessageId>,
+    /// Warnings about guessed encodings and likely typos.
+    pub notes: Vec<String>,
+    /// The message ids of `notes`, in the same order, for translation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes_i18n: Vec<Option<MessageId>>,
+    /// The variables used in `${…}` substitutions. They are all unset, so their defaults apply.
+    pub variables: BTreeSet<String>,
+    /// The functions, sorted by name.
+    pub functions: Vec<ListedFunction>,
+}
+
+/// One function of a stack file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ListedFunction {
+    /// The request that deploys the function.
+    pub deployment: FunctionDeployment,
+    /// The folder that the image must be built from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub handler: Option<String>,
+    /// Files with further environment variables, which are not included in `deployment`.
+    pub environment_files: Vec<String>,
+}
+
+impl StackListing {
+    /// Reads the bytes of a stack file, and nothing else.
+    pub fn of(bytes: &[u8]) -> Self {
+        let (text, guesses) = yaml::understood(bytes);
+        let (notes, notes_i18n) = Message::unzip(guesses.into_iter().chain(unused_keys(&text)));
+        let variables = RefCell::new(BTreeSet::new());
+        let unset = |name: &str| {
+            variables.borrow_mut().insert(name.to_owned());
+            String::new()
+        };
+        let (functions, problem) = match Stack::parse(&text, Some(&unset)).and_then(functions) {
+            Ok(functions) => (functions, None),
+            Err(problem) => (Vec::new(), Some(problem)),
+        };
+        let (problem, problem_i18n) = problem.map(Message::into_parts).unzip();
+        Self {
+            text,
+            problem,
+            problem_i18n: problem_i18n.flatten(),
+            notes,
+            notes_i18n,
+            variables: variables.into_inner(),
+            functions,
+        }
+    }
+}
+
+fn functions(stack: Stack) -> Result<Vec<ListedFunction>, Message> {
+    let all = stack.functions();
+    match all.len() {
+        0 => Err(message!("stack.no-functions", "the stack file has no functions")),
+        1..=MAX_FUNCTIONS => Ok(all.into_iter().map(listed).collect()),
+        _ => Err(message!(
+            "stack.too-many-functions",
+            "the stack file has more than {limit} functions: split it into several files",
+            limit = MAX_FUNCTIONS
+        )),
+    }
+}
+
+fn listed((name, mut function): (String, StackFunction)) -> ListedFunction {
+    ListedFunction {
+        handler: function
+            .handler
+            .take()
+            .filter(|_| function.skip_build != Some(true)),
+        environment_files: function.environment_file.take().unwrap_or_default(),
+        deployment: function.deployment(&name),
+    }
+}

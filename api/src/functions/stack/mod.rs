@@ -1,0 +1,283 @@
+//! Parses `stack.yaml` the way `faas-cli` does, for both the command line and the portal.
+//!
+//! Text → substitution of `${…}` → [`Stack`] (as written) → a deployment for each function. Unknown keys are skipped,
+//! and [`unused_keys`] reports them.
+//!
+//! Not here: the files and the environment that a stack file refers to, and flags (the commands).
+
+mod envsubst;
+mod listing;
+#[cfg(test)]
+mod tests;
+mod unused;
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use crate::{
+    Message, ToMessage,
+    encoding::yaml,
+    functions::openfaas::{FunctionDeployment, FunctionResources},
+    message,
+};
+
+pub use listing::{ListedFunction, MAX_STACK_BYTES, StackListing};
+pub use unused::unused_keys;
+
+/// The error for a stack file without functions.
+pub const NO_FUNCTIONS: &str = "the stack file has no functions";
+
+/// A stack file as written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct Stack {
+    #[serde(default, alias = "Version")]
+    version: Option<String>,
+    #[serde(default, alias = "Provider")]
+    provider: Option<Provider>,
+    #[serde(default, alias = "Functions")]
+    functions: Option<BTreeMap<String, StackFunction>>,
+    #[serde(default, alias = "Configuration")]
+    configuration: Option<Configuration>,
+}
+
+/// The settings for building all functions of a stack file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct Configuration {
+    /// Files and folders of the project that are added to each function's folder.
+    #[serde(default, alias = "Copy")]
+    pub copy: Option<Vec<String>>,
+    /// Templates that `faas-cli` fetches before a build.
+    #[serde(default, alias = "Templates")]
+    pub templates: Option<Vec<TemplateSource>>,
+}
+
+/// Where a template comes from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct TemplateSource {
+    /// The template's name.
+    #[serde(default, alias = "Name")]
+    pub name: Option<String>,
+    /// Its Git repository; without one, OpenFaaS's template store.
+    #[serde(default, alias = "Source")]
+    pub source: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+struct Provider {
+    #[serde(default, alias = "Name")]
+    name: Option<String>,
+    #[serde(default, alias = "Gateway")]
+    gateway: Option<String>,
+}
+
+/// A map of strings, in which a missing value means the empty string.
+pub type Texts = BTreeMap<String, Option<String>>;
+
+/// One function of a stack file as written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct StackFunction {
+    /// Name of the template that it was built from.
+    #[serde(default, alias = "Lang")]
+    pub lang: Option<String>,
+    /// The folder with its files.
+    #[serde(default, alias = "Handler")]
+    pub handler: Option<String>,
+    /// Whether the image is built elsewhere.
+    #[serde(default)]
+    pub skip_build: Option<bool>,
+    /// Values for the arguments of its Dockerfile.
+    #[serde(default)]
+    pub build_args: Option<Texts>,
+    /// Groups of packages for its image, which its template names.
+    #[serde(default)]
+    pub build_options: Option<Vec<String>>,
+    /// Files with secrets for the build.
+    #[serde(default)]
+    pub build_secrets: Option<Texts>,
+    /// Whether it names platforms to build for.
+    #[serde(default, alias = "Platforms", deserialize_with = "is_present")]
+    pub platforms: bool,
+    /// Its image.
+    #[serde(default, alias = "Image")]
+    pub image: Option<String>,
+    /// The watchdog's command.
+    #[serde(default, alias = "Fprocess")]
+    pub fprocess: Option<String>,
+    /// Its namespace.
+    #[serde(default, alias = "Namespace")]
+    pub namespace: Option<String>,
+    /// Its environment.
+    #[serde(default, alias = "Environment")]
+    pub environment: Option<Texts>,
+    /// Files with further variables, which override `environment`.
+    #[serde(default)]
+    pub environment_file: Option<Vec<String>>,
+    /// Names of secrets.
+    #[serde(default, alias = "Secrets")]
+    pub secrets: Option<Vec<String>>,
+    /// Which nodes may run it.
+    #[serde(default, alias = "Constraints")]
+    pub constraints: Option<Vec<String>>,
+    /// Labels.
+    #[serde(default, alias = "Labels")]
+    pub labels: Option<Texts>,
+    /// Annotations.
+    #[serde(default, alias = "Annotations")]
+    pub annotations: Option<Texts>,
+    /// Resource limits for each replica.
+    #[serde(default, alias = "Limits")]
+    pub limits: Option<StackResources>,
+    /// Resource requests for each replica.
+    #[serde(default, alias = "Requests")]
+    pub requests: Option<StackResources>,
+    /// Whether a replica may write only to `/tmp`.
+    #[serde(default)]
+    pub readonly_root_filesystem: Option<bool>,
+}
+
+impl StackFunction {
+    /// Returns the request that deploys this function as `name`.
+    pub fn deployment(self, name: &str) -> FunctionDeployment {
+        let environment = texts(self.environment);
+        FunctionDeployment {
+            service: name.to_owned(),
+            image: self.image.unwrap_or_default(),
+            source: None,
+            namespace: self.namespace.unwrap_or_default(),
+            env_process: self.fprocess.filter(|process| !process.is_empty()),
+            env_vars: (!environment.is_empty()).then_some(environment),
+            constraints: self.constraints.filter(|all| !all.is_empty()),
+            secrets: self.secrets.filter(|all| !all.is_empty()),
+            // Sent even when empty, as other clients do.
+            labels: Some(texts(self.labels)),
+            annotations: Some(texts(self.annotations)),
+            limits: self.limits.and_then(resources),
+            requests: self.requests.and_then(resources),
+            read_only_root_filesystem: self.readonly_root_filesystem.unwrap_or(false),
+        }
+    }
+}
+
+fn is_present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
+    Ok(Option::<serde::de::IgnoredAny>::deserialize(value)?.is_some())
+}
+
+fn texts(texts: Option<Texts>) -> BTreeMap<String, String> {
+    let pairs = texts.into_iter().flatten();
+    pairs
+        .map(|(key, value)| (key, value.unwrap_or_default()))
+        .collect()
+}
+
+fn resources(written: StackResources) -> Option<FunctionResources> {
+    let resources = FunctionResources {
+        memory: written.memory.unwrap_or_default(),
+        cpu: written.cpu.unwrap_or_default(),
+        ..FunctionResources::default()
+    };
+    (resources != FunctionResources::default()).then_some(resources)
+}
+
+/// Amounts as written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+pub struct StackResources {
+    /// Memory.
+    #[serde(default, alias = "Memory")]
+    pub memory: Option<String>,
+    /// CPU.
+    #[serde(default, alias = "Cpu")]
+    pub cpu: Option<String>,
+}
+
+/// A file that `environment_file` names.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct EnvironmentFile {
+    /// The environment.
+    #[serde(default)]
+    pub environment: Option<Texts>,
+}
+
+/// The settings of a template, beside its files.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct Template {
+    /// The watchdog's command in images of this template.
+    #[serde(default)]
+    pub fprocess: Option<String>,
+    /// The folder for the function's files, among its own.
+    #[serde(default)]
+    pub handler_folder: Option<String>,
+    /// Packages that functions can add.
+    #[serde(default)]
+    pub build_options: Option<Vec<BuildOption>>,
+}
+
+/// A group of packages of a template.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct BuildOption {
+    /// Its name.
+    pub name: String,
+    /// The packages.
+    #[serde(default)]
+    pub packages: Vec<String>,
+}
+
+impl Stack {
+    /// Parses a stack file. `environment` supplies the values for `${…}`; without it, nothing is substituted.
+    ///
+    /// # Errors
+    /// Returns the problem, with its line number if known.
+    pub fn parse(text: &str, environment: Option<&dyn Fn(&str) -> String>) -> Result<Self, Message> {
+        let text = match environment {
+            Some(value) => &envsubst::substitute(text, value).map_err(|bad| bad.message())?,
+            None => text,
+        };
+        let stack: Self = yaml::read(text)?;
+        match stack.version.as_deref() {
+            None | Some("" | "1.0") => {}
+            Some(other) => {
+                return Err(message!(
+                    "stack.unsupported-version",
+                    "version {version} is not supported: use 1.0",
+                    version = other
+                ));
+            }
+        }
+        match stack
+            .provider
+            .as_ref()
+            .and_then(|provider| provider.name.as_deref())
+        {
+            Some("openfaas") => {}
+            Some(other) => {
+                return Err(message!(
+                    "stack.wrong-provider",
+                    "provider.name is `{name}`, but it must be `openfaas`",
+                    name = other
+                ));
+            }
+            None => {
+                return Err(message!(
+                    "stack.no-provider",
+                    "provider.name is missing; it must be `openfaas`"
+                ));
+            }
+        }
+        Ok(stack)
+    }
+
+    /// The gateway that it names.
+    pub fn gateway(&self) -> Option<&str> {
+        self.provider.as_ref()?.gateway.as_deref()
+    }
+
+    /// Its settings for builds.
+    pub fn configuration(&self) -> Configuration {
+        self.configuration.clone().unwrap_or_default()
+    }
+
+    /// Its functions, by name.
+    pub fn functions(self) -> BTreeMap<String, StackFunction> {
+        self.functions.unwrap_or_default()
+    }
+}

@@ -1,0 +1,286 @@
+//! The templates for new functions, as copied by `faas-cli` and `bramble new`.
+//!
+//! They are embedded from `functions/templates/`, and their images are based on built-in ones, so neither creating nor
+//! building a function needs Internet access.
+//!
+//! Not here: the Git repository that clients clone (`controller`), and packaging a folder (`cli`).
+
+use crate::{Message, ToMessage, functions::source::Runtime, message};
+
+/// The environment variable that selects the conventions for calling a handler and sending its result.
+pub const HANDLER_TEMPLATE: &str = "handler_template";
+
+/// The value of [`HANDLER_TEMPLATE`] for new functions.
+pub const OWN_CONVENTIONS: &str = "bramble";
+
+/// The environment variable that selects how `bramble.map` copies values, and its value for new functions.
+pub const EXACT_MAP_MODE: (&str, &str) = ("map_mode", "exact");
+
+/// A template.
+#[derive(Debug)]
+pub struct Template {
+    /// Its name: `lang` in a stack file.
+    pub name: &'static str,
+    /// The language of its handlers.
+    pub language: &'static str,
+    /// A short description.
+    pub description: &'static str,
+    /// The runtime that runs its handlers as source code; none if they need an image.
+    pub runtime: Option<Runtime>,
+    /// The text of each file, by its path. Those below `function/` are the beginning of a new function.
+    pub files: &'static [(&'static str, &'static str)],
+}
+
+macro_rules! files {
+    ($template:literal: $($path:literal)*) => {
+        &[$(($path, include_str!(concat!("../../../functions/templates/", $template, "/", $path)))),*]
+    };
+}
+
+/// All templates. The first one for each runtime is its default.
+pub static TEMPLATES: [Template; 5] = [
+    Template {
+        name: "python3-http",
+        language: "Python",
+        description: "Python with the standard library: handle(event, context)",
+        runtime: Some(Runtime::Python),
+        files: files!("python3-http": "Dockerfile" "current" "function/handler.py" "template.yml"),
+    },
+    Template {
+        name: "python3",
+        language: "Python",
+        description: "Python with the standard library: takes a string and returns a string",
+        runtime: Some(Runtime::Python),
+        files: files!("python3": "Dockerfile" "current" "function/handler.py" "template.yml"),
+    },
+    Template {
+        name: "node",
+        language: "JavaScript",
+        description: "JavaScript without Node.js modules: async (event, context)",
+        runtime: Some(Runtime::JavaScript),
+        files: files!("node": "Dockerfile" "current" "function/handler.js" "template.yml"),
+    },
+    Template {
+        name: "shell",
+        language: "Shell",
+        description: "A shell script that runs for each request",
+        runtime: Some(Runtime::Shell),
+        files: files!("shell": "Dockerfile" "current" "function/handler.sh" "template.yml"),
+    },
+    Template {
+        name: "dockerfile",
+        language: "Dockerfile",
+        description: "Any image that serves HTTP on port 8080",
+        runtime: None,
+        files: files!("dockerfile": "function/Dockerfile" "template.yml"),
+    },
+];
+
+/// The template of this name.
+pub fn find(name: &str) -> Option<&'static Template> {
+    TEMPLATES.iter().find(|template| template.name == name)
+}
+
+/// Returns the value of [`HANDLER_TEMPLATE`] for a stack file's `lang`, if a runtime can follow that template.
+pub fn conventions_of(lang: &str) -> Option<&'static str> {
+    successor_of(lang).or_else(|| current_conventions(lang))
+}
+
+/// Returns the conventions that replace a discontinued template.
+fn successor_of(lang: &str) -> Option<&'static str> {
+    if let Some(lang) = lang.strip_suffix("-armhf").or(lang.strip_suffix("-arm64")) {
+        return conventions_of(lang);
+    }
+    match lang.strip_suffix("-debian").unwrap_or(lang) {
+        "python" | "python27" => Some("python3"),
+        "python27-flask" => Some("python3-flask"),
+        "node8-express" | "node10-express" | "node12" | "node14" | "node16" | "node17" => Some("node22"),
+        _ => None,
+    }
+}
+
+/// Returns a notice if `lang` is a discontinued template, whose handlers run with a newer one.
+pub fn outdated_notice(lang: &str) -> Option<String> {
+    let successor = successor_of(lang)?;
+    let caveat = match lang.starts_with("python") && !lang.starts_with("python3") {
+        true => "; the code must be valid Python 3",
+        false => "",
+    };
+    Some(format!(
+        "the template {lang} is outdated, so {successor} is used instead{caveat}"
+    ))
+}
+
+fn current_conventions(lang: &str) -> Option<&'static str> {
+    let lang = lang.strip_suffix("-debian").unwrap_or(lang);
+    let version = lang
+        .strip_prefix("node")
+        .and_then(|version| version.parse::<u8>().ok());
+    match version {
+        Some(18..=24) => Some("node22"),
+        _ => ["python3-http", "python3-flask", "python3", "node"]
+            .into_iter()
+            .find(|name| *name == lang),
+    }
+}
+
+/// Returns the built-in template for `lang`: an exact match, or one whose example handler follows the same conventions.
+pub fn nearest(lang: &str) -> Option<&'static Template> {
+    find(match conventions_of(lang) {
+        Some("python3-flask") => "python3",
+        Some("node22") => "node",
+        other => other.unwrap_or(lang),
+    })
+}
+
+/// A value of [`HANDLER_TEMPLATE`] that the function's runtime does not support.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
+pub struct UnknownConventions {
+    runtime: Runtime,
+    value: String,
+}
+
+impl ToMessage for UnknownConventions {
+    fn message(&self) -> Message {
+        message!(
+            "templates.unknown-handler-template",
+            "handler_template is `{value}`, but {runtime} functions only support: {supported}",
+            value = self.value,
+            runtime = self.runtime.to_string(),
+            supported = conventions(self.runtime).join(", ")
+        )
+    }
+}
+
+fn conventions(runtime: Runtime) -> &'static [&'static str] {
+    match runtime {
+        Runtime::Python => &[OWN_CONVENTIONS, "python3-http", "python3-flask", "python3"],
+        Runtime::JavaScript => &[OWN_CONVENTIONS, "node22", "node"],
+        Runtime::Shell => &[OWN_CONVENTIONS],
+    }
+}
+
+/// Checks a value of [`HANDLER_TEMPLATE`]. An empty value is the same as none.
+///
+/// # Errors
+/// [`UnknownConventions`] lists the values that `runtime` supports.
+pub fn check_conventions(runtime: Runtime, value: &str) -> Result<(), UnknownConventions> {
+    match value.is_empty() || conventions(runtime).contains(&value) {
+        true => Ok(()),
+        false => Err(UnknownConventions {
+            runtime,
+            value: value.to_owned(),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, path::Path};
+
+    use super::*;
+
+    fn files_below(folder: &Path, root: &Path, found: &mut Vec<String>) {
+        for entry in fs::read_dir(folder).unwrap() {
+            let path = entry.unwrap().path();
+            match path.is_dir() {
+                true => files_below(&path, root, found),
+                false => found.push(path.strip_prefix(root).unwrap().to_str().unwrap().to_owned()),
+            }
+        }
+    }
+
+    #[test]
+    fn every_file_of_the_folder_is_in_the_program() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../functions/templates");
+        let mut there = Vec::new();
+        files_below(&root, &root, &mut there);
+        there.sort();
+        let files = TEMPLATES.iter().flat_map(|template| {
+            let path = move |(path, _): &(&str, &str)| format!("{}/{path}", template.name);
+            template.files.iter().map(path)
+        });
+        let mut known: Vec<String> = files.collect();
+        known.sort();
+        assert_eq!(known, there);
+    }
+
+    #[test]
+    fn each_lang_selects_conventions_that_its_runtime_supports() {
+        for (lang, selected, template) in [
+            ("python3-http", "python3-http", "python3-http"),
+            ("python3-http-debian", "python3-http", "python3-http"),
+            ("python3-flask", "python3-flask", "python3"),
+            ("python3-flask-debian", "python3-flask", "python3"),
+            ("python3-debian", "python3", "python3"),
+            ("node", "node", "node"),
+            ("node18", "node22", "node"),
+            ("node24", "node22", "node"),
+        ] {
+            let nearest = nearest(lang).unwrap();
+            assert_eq!((conventions_of(lang), nearest.name), (Some(selected), template));
+            assert_eq!(check_conventions(nearest.runtime.unwrap(), selected), Ok(()));
+        }
+        assert_eq!(
+            (conventions_of("shell"), nearest("shell").unwrap().name),
+            (None, "shell")
+        );
+        assert!(
+            ["go", "go-armhf", "shell-debian", ""]
+                .iter()
+                .all(|lang| nearest(lang).is_none())
+        );
+    }
+
+    #[test]
+    fn outdated_templates_are_accepted_with_a_notice() {
+        for (lang, successor) in [
+            ("node12", "node22"),
+            ("node16", "node22"),
+            ("python", "python3"),
+            ("python3-http-armhf", "python3-http"),
+        ] {
+            assert_eq!(conventions_of(lang), Some(successor));
+            assert!(nearest(lang).is_some() && outdated_notice(lang).unwrap().contains(successor));
+        }
+        assert_eq!(
+            ["node18", "python3", "go"].map(outdated_notice),
+            [None, None, None]
+        );
+    }
+
+    #[test]
+    fn a_deployment_is_refused_only_if_its_runtime_does_not_support_the_value() {
+        let check = |image: &str, value: &str| {
+            let deployment =
+                serde_json::json!({"service": "f", "image": image, "envVars": {HANDLER_TEMPLATE: value}});
+            crate::FunctionSpec::check(&serde_json::from_value(deployment).unwrap(), "")
+        };
+        for (image, value) in [
+            ("bramble/shell", "bramble"),
+            ("bramble/python", ""),
+            ("own/image", "any"),
+        ] {
+            assert!(check(image, value).is_ok(), "{image}: {value}");
+        }
+        let refusal = check("bramble/javascript", "python3").unwrap_err().to_string();
+        assert!(
+            refusal.ends_with("JavaScript functions only support: bramble, node22, node"),
+            "{refusal}"
+        );
+    }
+
+    #[test]
+    fn a_new_function_has_the_handler_that_its_runtime_looks_for() {
+        for template in &TEMPLATES {
+            let handler = template.runtime.map_or("Dockerfile", Runtime::handler);
+            let begins_with = format!("function/{handler}");
+            assert!(
+                template.files.iter().any(|(path, _)| *path == begins_with),
+                "{}",
+                template.name
+            );
+        }
+    }
+}

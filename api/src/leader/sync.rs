@@ -1,0 +1,541 @@
+//! The sync protocol between agent and leader: a long-polling request of at most a second.
+//!
+//! ```text
+//! agent ── report + phases + counters + last generation and route revision seen ──► leader
+//! agent ◄── desired set (whole), routes (whole or changes), light ────────────────── leader
+//! ```
+//!
+//! It combines heartbeat, report and orders. The leader responds immediately if something has changed for this node,
+//! and otherwise after [`MAX_WAIT`]. Parts that the node already has (by generation or route revision) are omitted. The
+//! desired set is always sent in full. If only the routes to some functions have changed, only those are sent.
+//!
+//! Counters and totals grow with the number of functions, so exchanges in quick succession are
+//! [brief](SyncRequest::brief) and leave most of them out.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Message, MessageId, ToMessage,
+    access::namespaces::Egress,
+    encoding::versioned::Versioned,
+    functions::{
+        images::{Holdings, ImageFacts},
+        sandboxes::Pool,
+        spec::FunctionSpec,
+    },
+    gateway::GatewaySettings,
+    ids::{FunctionName, Generation, NodeId, ReplicaId, SessionId},
+    leader::totals::Totals,
+    nodes::{
+        devices::Devices,
+        facts::{NodeFacts, NodeVitals},
+        join::BrambleId,
+        light::Light,
+        power::PowerAction,
+    },
+    protection::{KnownToken, Policy},
+    units::{Cpu, Memory, Timestamp},
+    updates::{UpdateOrder, UpdateReport},
+};
+
+/// Path on the node-to-node port where the leader takes a [`SyncRequest`].
+pub const SYNC_PATH: &str = "/v1/sync";
+
+/// Path on the node-to-node port where the leader returns the [`LatestRoutes`]; other nodes do not answer it.
+pub const ROUTES_PATH: &str = "/v1/routes";
+
+/// Path on the node-to-node port where every node returns, as [`LatestRoutes`], the version of the routes that it has.
+pub const KNOWN_ROUTES_PATH: &str = "/v1/known-routes";
+
+/// Where a node serves its Prometheus metrics to controllers. Versions before 0.7 return 404.
+pub const METRICS_PATH: &str = "/v1/metrics";
+
+/// Path prefix on the node-to-node port where the leader explains, in plain text, why a function cannot run. The
+/// function's name follows. The status is 204 if it can run. Only the leader responds.
+pub const PROBLEM_PREFIX: &str = "/v1/problem/";
+
+/// The prefix of the path at which a controller checks an error key. The function's name, a slash and the key follow.
+pub const ERROR_KEY_PREFIX: &str = "/v1/error-key/";
+
+/// Longest time for which a sync request is held without news.
+pub const MAX_WAIT: Duration = Duration::from_secs(1);
+
+/// How long requests may be brief after a complete one was sent, and how long a brief one is held. Complete requests are
+/// therefore still at most [`MAX_WAIT`] apart.
+pub const BRIEF_WAIT: Duration = Duration::from_millis(500);
+
+/// A brief request with this many counters may omit functions that have calls in flight, but none with waiting calls.
+pub const BRIEF_COUNTERS: usize = 32;
+
+/// The silence after which the leader considers a node down, and a node considers the leader unreachable: four missed
+/// responses plus half a second for the network. Shorter gaps move no replicas.
+pub const SILENCE: Duration = Duration::from_millis(4500);
+
+/// Longest sync request, in bytes: a node with hundreds of replicas and functions stays far below.
+pub const MAX_REQUEST_BYTES: usize = 4 << 20;
+
+/// The phase of a replica. An unknown phase is treated as `starting`.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "lowercase")]
+pub enum Phase {
+    /// The image is being pulled, or the replica has started but is not responding yet.
+    #[default]
+    Starting,
+    /// The readiness probe succeeds, and the replica accepts invocations.
+    Ready,
+    /// The replica is paused. It keeps its memory but uses no CPU.
+    Frozen,
+    /// The replica exists but is not running.
+    Stopped,
+    /// The replica cannot start or keeps crashing; see `reason`. It is retried at increasing intervals.
+    Failing,
+    /// The replica is finishing its invocations before it is removed.
+    Draining,
+}
+
+impl fmt::Display for Phase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Starting => "starting",
+            Self::Ready => "ready",
+            Self::Frozen => "frozen",
+            Self::Stopped => "stopped",
+            Self::Failing => "failing",
+            Self::Draining => "draining",
+        })
+    }
+}
+
+/// An agent's request to the leader.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SyncRequest {
+    /// A random number drawn when this process began, so that totals which start again from zero are recognised as
+    /// those of a new process.
+    pub incarnation: u64,
+    /// Facts about this node.
+    pub facts: NodeFacts,
+    /// Its current condition.
+    pub vitals: NodeVitals,
+    /// The last generation that this agent applied; `None` since its start.
+    pub generation: Option<Generation>,
+    /// The last route revision that this agent applied; `None` since its start.
+    pub routes: Option<Generation>,
+    /// Whether this agent can apply [`RouteChanges`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accepts_route_changes: bool,
+    /// All replicas on this node. `None` until the agent has listed them (its engine is not reachable): then missing
+    /// replicas mean nothing.
+    pub replicas: Option<BTreeMap<ReplicaId, ReplicaReport>>,
+    /// The counts of this node's gateway since this process began.
+    pub counters: Vec<FunctionCounters>,
+    /// Whether `counters` lists only functions with calls in flight or waiting. The response then has no totals.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub brief: bool,
+    /// Images on the node's engine.
+    #[serde(default)]
+    pub holdings: Holdings,
+    /// Peers that this node rejected lately.
+    #[serde(rename = "strangers", default, skip_serializing_if = "Vec::is_empty")]
+    pub rejected_peers: Vec<RejectedPeer>,
+    /// The outcome of the last update that this node was ordered to install.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub update: Option<UpdateReport>,
+    /// The newest version among the update files on this node's USB sticks. A string, as in [`UpdateOrder`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub update_on_stick: Option<String>,
+    /// The id of the newest system update for each architecture on this node's USB sticks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub systems_on_stick: Vec<String>,
+    /// The last [`Orders::urgent`] that this agent received; `None` before version 0.7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub urgent: Option<BTreeSet<ReplicaId>>,
+    /// The latest totals that this node received, or saved at a planned stop; sent only to a leader that has not
+    /// answered yet.
+    #[serde(default, skip_serializing_if = "Totals::is_empty")]
+    pub totals: Totals,
+}
+
+impl Versioned for SyncRequest {
+    const NAME: &'static str = "sync request";
+    const VERSION: u32 = 1;
+}
+
+/// A peer that a node rejected, for the activity list.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct RejectedPeer {
+    /// Its address.
+    pub from: IpAddr,
+    /// Its id, if that was proved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<NodeId>,
+    /// The purpose of its connection.
+    #[serde(default)]
+    pub wanted: Wanted,
+    /// The reason, as a clause.
+    pub why: String,
+    /// The message id of `why`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why_i18n: Option<MessageId>,
+}
+
+/// The purpose of a rejected connection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Wanted {
+    /// To join the bramble.
+    #[default]
+    In,
+    /// To be accepted as a bramble that the node could join.
+    Trust,
+}
+
+/// A node's report on one replica.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaReport {
+    /// Its function.
+    pub function: FunctionName,
+    /// Its phase.
+    #[serde(default)]
+    pub phase: Phase,
+    /// The reason for the phase, or empty if none is needed.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+    /// The message id of `reason`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_i18n: Option<MessageId>,
+    /// How often it was restarted after it died.
+    #[serde(default)]
+    pub restarts: u32,
+    /// Its HTTP address, as seen from its own node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<SocketAddr>,
+    /// Its resource usage, once measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<ReplicaUsage>,
+    /// Version of the source code that its next call runs; absent without any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<u64>,
+}
+
+/// The resource usage of a replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReplicaUsage {
+    /// Processor time since its program started, in milliseconds.
+    pub cpu_time_ms: u64,
+    /// Average use of the processor over the last seconds; its start does not count.
+    pub cpu: Cpu,
+    /// Memory, without what the kernel could take back at once; zero if the kernel does not count it.
+    pub memory: Memory,
+}
+
+/// A gateway's counters for one function since its process started. They are totals rather than increments, so a lost
+/// message loses no data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FunctionCounters {
+    /// The function.
+    pub function: FunctionName,
+    /// When it was first deployed, according to the routes: a later function of the same name begins at zero.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created: Option<Timestamp>,
+    /// Number of invocations that began.
+    pub started: u64,
+    /// Number of invocations that ended, by HTTP status.
+    pub finished: BTreeMap<u16, u64>,
+    /// Number of invocations that ended, by duration: one number for each of [`BUCKETS`](text::metrics::BUCKETS), then that of the longer
+    /// ones, without the zeros at the end. Empty if it comes from an older version.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub durations: Vec<u64>,
+    /// Number of invocations in progress right now.
+    pub in_flight: u32,
+    /// Number of invocations waiting for a replica right now.
+    pub waiting: u32,
+    /// Number of invocations in progress right now, by replica.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub replicas: BTreeMap<ReplicaId, u32>,
+    /// The last error, unless a later invocation succeeded. Versions before 0.7 report only errors in source code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<CallError>,
+}
+
+/// The reason why a call failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallError {
+    /// When, by the clock of the node that was asked.
+    pub at: Timestamp,
+    /// The explanation from a runtime or a gateway, or else the status.
+    pub text: String,
+    /// The message id of `text`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub text_i18n: Option<MessageId>,
+    /// The first line of the function's own response. It may contain a caller's data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub response: Option<String>,
+    /// The number of calls that have failed at this gateway since the last success; 0 before version 0.7.
+    #[serde(default)]
+    pub in_a_row: u64,
+}
+
+impl CallError {
+    /// Returns the explanation for a failure of which only the status is known.
+    pub fn status_message(status: u16) -> Message {
+        crate::message!(
+            "gateway.error-status",
+            "the function responded with status {status}",
+            status
+        )
+    }
+}
+
+impl ToMessage for CallError {
+    fn message(&self) -> Message {
+        Message::from_parts(&self.text, self.text_i18n.clone())
+    }
+}
+
+impl FunctionCounters {
+    /// Number of invocations that ended, with any status.
+    pub fn ended(&self) -> u64 {
+        let finished = self.finished.values();
+        finished.fold(0, |sum, ended| sum.saturating_add(*ended))
+    }
+
+    /// Number of invocations that succeeded: those that ended with a status below 400.
+    pub fn succeeded(&self) -> u64 {
+        let succeeded = self.finished.range(..400);
+        succeeded.fold(0, |sum, (_, ended)| sum.saturating_add(*ended))
+    }
+
+    /// Number of invocations that failed: those that ended with a status of 500 or above.
+    pub fn failed(&self) -> u64 {
+        let failed = self.finished.range(500..);
+        failed.fold(0, |sum, (_, ended)| sum.saturating_add(*ended))
+    }
+
+    /// Whether these counters belong to the function first deployed at `created`. Assumed if the gateway does not know.
+    pub fn is_since(&self, created: Timestamp) -> bool {
+        self.created.is_none_or(|own| own == created)
+    }
+}
+
+/// The response to a sync request.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "one is made at a time, and sent at once; on 32 bits it is no large one"
+)]
+pub enum SyncAnswer {
+    /// The leader's orders.
+    Orders(Orders),
+    /// This node does not lead; ask the leader, if it is known.
+    NotLeader {
+        /// The leader and its address.
+        leader: Option<(NodeId, SocketAddr)>,
+    },
+    /// The node is not (or no longer) part of this bramble.
+    NotAdmitted,
+}
+
+impl Versioned for SyncAnswer {
+    const NAME: &'static str = "sync answer";
+    const VERSION: u32 = 1;
+}
+
+/// The leader's orders for one node.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Orders {
+    /// Version of this node's desired set. An agent refuses one that is older than its own.
+    pub generation: Generation,
+    /// The complete desired set; `None` if the agent has this generation already.
+    pub desired: Option<BTreeMap<ReplicaId, DesiredReplica>>,
+    /// All routes; `None` if the agent has this revision already, or gets `route_changes` instead.
+    pub routes: Option<Routes>,
+    /// The changes since the routes that the agent has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub route_changes: Option<RouteChanges>,
+    /// The state of its light.
+    pub light: Light,
+    /// Version of this node's image list that the leader has; if it differs, the node sends the whole list.
+    #[serde(default)]
+    pub holdings: Option<u64>,
+    /// The code with which the first visitor chooses the admin password; every node shows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_visit_code: Option<String>,
+    /// Whether a user has ever changed anything in this bramble.
+    #[serde(rename = "work", default, skip_serializing_if = "std::ops::Not::not")]
+    pub modified_by_user: bool,
+    /// The bramble has dissolved into this one: the node stops its replicas, and moves to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dissolved: Option<BrambleId>,
+    /// The power action to perform now. The node exits and sends no further requests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub power: Option<PowerAction>,
+    /// This node's name in the bramble.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The version of this program that the node is to run from now on, while it is its turn.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub update: Option<UpdateOrder>,
+    /// The other nodes that hold the images which this node needs, by [`ImageFacts::digest`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub holders: BTreeMap<String, BTreeSet<NodeId>>,
+    /// This node's replicas that calls are waiting for. They start before all others.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub urgent: BTreeSet<ReplicaId>,
+    /// The sandboxes to keep ready if memory allows, most important first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pools: Vec<Pool>,
+    /// The memory that apps have reserved on this node, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app_memory: Option<Memory>,
+    /// The functions that are waiting for jobs, and whose calls must therefore not time out.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub job_callers: BTreeSet<FunctionName>,
+    /// The time limit for jobs in seconds, unless it is the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job_limit_s: Option<u32>,
+    /// Whether this leader understands [brief](SyncRequest::brief) requests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accepts_brief: bool,
+    /// Whether `totals` was left out, because the request was brief.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub brief: bool,
+    /// Invocation totals that are not yet in the log, so that they outlive this leader.
+    #[serde(default, skip_serializing_if = "Totals::is_empty")]
+    pub totals: Totals,
+}
+
+/// One replica that a node should run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DesiredReplica {
+    /// Version of the function; a replica of another version is another replica.
+    pub version: u64,
+    /// The spec to run.
+    pub spec: FunctionSpec,
+    /// The result of looking up its image when this version was deployed; `None` for built-in images.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<Arc<ImageFacts>>,
+    /// Versions of its secrets, by name; their values are requested separately (`api::functions::secrets`).
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub secrets: BTreeMap<String, u64>,
+    /// The devices to pass to it: those that it requests and an admin has allowed on this node.
+    #[serde(default, skip_serializing_if = "Devices::is_empty")]
+    pub devices: Devices,
+    /// Version of its source code, which is requested separately (`api::functions::source`); `None` for a function without.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<u64>,
+    /// The addresses that it may connect to, apart from the gateway. `None`, as sent by older leaders, allows
+    /// everything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub egress: Option<Egress>,
+}
+
+/// The routes to all functions: everything that a gateway needs to forward invocations.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Routes {
+    /// Version of the routes (epoch, then revision of the state that they are made from); a gateway refuses one that
+    /// is older than its own.
+    pub revision: Generation,
+    /// Admitted nodes and their addresses.
+    pub nodes: BTreeMap<NodeId, SocketAddr>,
+    /// Removed nodes: all members refuse connections with them, though they have certificates.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub removed: BTreeSet<NodeId>,
+    /// The nodes that run a controller, for forwarding requests to the management API.
+    pub controllers: BTreeSet<NodeId>,
+    /// The leader.
+    pub leader: Option<NodeId>,
+    /// The names of the nodes, for reporting which of them are reachable.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub names: BTreeMap<NodeId, String>,
+    /// Settings of all gateways.
+    #[serde(default, skip_serializing_if = "GatewaySettings::is_usual")]
+    pub gateway: GatewaySettings,
+    /// The revision at which the HTTPS certificates or settings last changed. `None` until HTTPS is first used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub https: Option<u64>,
+    /// The name that replaces the one on the SD cards, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub local_name: Option<crate::names::LocalName>,
+    /// Whether the bramble has ever had an app. Nodes then take part in [`crate::apps::sync`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub apps: bool,
+    /// All tokens, by hash. Empty unless a function or namespace is protected.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tokens: BTreeMap<SessionId, KnownToken>,
+    /// All functions, including those without a ready replica.
+    pub functions: BTreeMap<FunctionName, FunctionRoute>,
+}
+
+impl Routes {
+    /// Applies `changes`, which must be based on these routes.
+    pub fn apply(&mut self, changes: RouteChanges) {
+        self.revision = changes.revision;
+        for (function, route) in changes.functions {
+            match route {
+                Some(route) => self.functions.insert(function, route),
+                None => self.functions.remove(&function),
+            };
+        }
+    }
+}
+
+/// The difference between two versions of the routes that differ only in their functions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RouteChanges {
+    /// The version that the changes are based on.
+    pub since: Generation,
+    /// The version that they lead to.
+    pub revision: Generation,
+    /// The new route to each affected function, or `None` if it was removed.
+    pub functions: BTreeMap<FunctionName, Option<FunctionRoute>>,
+}
+
+/// The version of the latest routes, for a gateway that may have missed them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LatestRoutes {
+    /// Their version.
+    pub revision: Generation,
+}
+
+impl Versioned for LatestRoutes {
+    const NAME: &'static str = "version of the routes";
+    const VERSION: u32 = 1;
+}
+
+/// The route to one function.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FunctionRoute {
+    /// When the function was first deployed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created: Option<Timestamp>,
+    /// Its ready replicas and their nodes.
+    pub ready: BTreeMap<ReplicaId, NodeId>,
+    /// The concurrency limit of each ready replica that has one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub limits: BTreeMap<ReplicaId, u32>,
+    /// The function's own timeout in seconds, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit_s: Option<u32>,
+    /// Whether it is served at the port for public functions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub public: bool,
+    /// Whether its errors are hidden from callers other than its owners, and it is left out of the metrics.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub private: bool,
+    /// The rules for calling it, if it is protected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy: Option<Arc<Policy>>,
+}

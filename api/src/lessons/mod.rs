@@ -1,0 +1,4 @@
+//! Pupils' drafts and progress.
+
+pub mod drafts;
+pub mod progress;

@@ -1,0 +1,132 @@
+//! Python packages from `requirements.txt` (docs/internals/decisions/0040-python-packages.md).
+//!
+//! The leader locks a function's [`Requirements`] to a set of wheels for each kind of Python in the bramble
+//! ([`PythonFacts`]). Nodes receive that lock with the source code, and fetch the wheels from a controller by their hash.
+
+mod requirements;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+pub use requirements::{REQUIREMENTS_FILE, Requirements};
+
+use crate::{Message, ToMessage, message, text::hex};
+
+/// The path on a controller's node-to-node port that serves a wheel. The wheel's SHA-256 follows it.
+pub const WHEELS_PREFIX: &str = "/v1/wheels/";
+
+/// The maximum size of a wheel, in bytes.
+pub const MAX_WHEEL_BYTES: u64 = 100 << 20;
+
+/// The Python script that checks and unpacks wheels.
+pub const WHEEL_SCRIPT: &str = include_str!("wheel.py");
+
+/// The SHA-256 of each wheel that a function needs, by [`PythonFacts::target`].
+pub type WheelsByTarget = BTreeMap<String, BTreeSet<String>>;
+
+/// The properties of a node's Python that decide which wheels it needs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PythonFacts {
+    /// The version without its patch level, such as `3.13`.
+    pub version: String,
+    /// The architecture as wheels name it: `aarch64`, `armv7l` or `x86_64`.
+    pub machine: String,
+    /// The minor version of the C library: 41 for glibc 2.41.
+    pub glibc: u32,
+    /// The version of each package in the kit, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub kit: BTreeMap<String, String>,
+}
+
+impl PythonFacts {
+    /// Returns the name under which locks list the wheels for this Python, such as `3.13-aarch64-1a2b3c4d`. Stored locks
+    /// depend on it, so it must not change.
+    pub fn target(&self) -> String {
+        let mut rest = Sha256::new_with_prefix(self.glibc.to_string());
+        for (name, version) in &self.kit {
+            rest.update(format!("\n{name}=={version}"));
+        }
+        format!("{}-{}-{}", self.version, self.machine, hex(&rest.finalize()[..4]))
+    }
+}
+
+impl ToMessage for PythonFacts {
+    fn message(&self) -> Message {
+        message!(
+            "packages.python",
+            "Python {version} on {machine}",
+            version = self.version,
+            machine = self.machine
+        )
+    }
+}
+
+/// Whether `text` is a SHA-256 in lower-case hexadecimal, and therefore safe in a path.
+pub fn is_sha256(text: &str) -> bool {
+    text.len() == 64 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+}
+
+/// Returns the form of a package's name in which indexes compare it.
+fn normalised(name: &str) -> String {
+    let words = name.split(['-', '_', '.']).filter(|word| !word.is_empty());
+    words.collect::<Vec<_>>().join("-").to_ascii_lowercase()
+}
+
+/// Returns the normalised name and the version of the package in the wheel named `file`.
+///
+/// # Errors
+/// Fails if `file` is not the name of a wheel.
+pub fn wheel_name(file: &str) -> Result<(String, &str), Message> {
+    let is_part = |part: &&str| {
+        part.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && part
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "_.+!".contains(c))
+    };
+    let parts: Vec<&str> = file.strip_suffix(".whl").unwrap_or_default().split('-').collect();
+    if file.len() <= 200 && matches!(parts.len(), 5 | 6) && parts.iter().all(is_part) {
+        return Ok((normalised(parts[0]), parts[1]));
+    }
+    Err(message!(
+        "packages.not-a-wheel-name",
+        "`{file}` is not the name of a wheel: use a file such as dice-1.0-py3-none-any.whl, without renaming it",
+        file = format!("{file:.100}")
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wheel_name_gives_the_package_and_cannot_be_a_path() {
+        let name = wheel_name("Dice_Cup-1.0+x-2-cp313-abi3-manylinux_2_17_aarch64.manylinux2014_aarch64.whl");
+        assert_eq!(name, Ok(("dice-cup".to_owned(), "1.0+x")));
+        for wrong in [
+            "",
+            "dice.whl",
+            "dice-1.0.tar.gz",
+            "../dice-1.0-py3-none-any.whl",
+            "dice-1.0-py3-none-any (1).whl",
+            "-1.0-py3-none-any.whl",
+        ] {
+            assert!(wheel_name(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn the_name_of_a_target_is_stable_and_depends_on_the_kit() {
+        let mut python = PythonFacts {
+            version: "3.13".to_owned(),
+            machine: "aarch64".to_owned(),
+            glibc: 41,
+            kit: BTreeMap::new(),
+        };
+        assert_eq!(python.target(), "3.13-aarch64-3d914f93");
+        python.kit.insert("numpy".to_owned(), "2.2.4".to_owned());
+        assert_ne!(python.target(), "3.13-aarch64-3d914f93");
+    }
+}

@@ -1,0 +1,5 @@
+//! The triggers of queued calls: schedules, MQTT topics and events.
+
+pub mod events;
+pub mod schedule;
+pub mod topic;

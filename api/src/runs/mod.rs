@@ -1,0 +1,218 @@
+//! Console runs: a function's script as one interactive process (docs/functions/console.md).
+//!
+//! The replica's node owns a run, so it survives a change of leader. Controllers authorise clients and pass their
+//! requests on as a [`NodeRequest`]. The node sends the leader a [`Report`] every second, and gets a [`Verdict`].
+
+mod outcome;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    FunctionName, Message, ReplicaId,
+    apps::sync::Reason,
+    encoding::versioned::Versioned,
+    message,
+    streams::{Exit, TerminalSize},
+};
+
+pub use outcome::{FailureEvent, RunError, RunOutcome};
+
+/// The path on the node-to-node port that takes a [`NodeRequest`].
+pub const NODE_PATH: &str = "/v1/runs/request";
+
+/// The path on the leader's node-to-node port that takes a [`Report`].
+pub const REPORT_PATH: &str = "/v1/runs/report";
+
+/// The size limit for the body of a client's request.
+pub const MAX_REQUEST_BYTES: usize = 64 << 10;
+
+/// The limits that an admin sets for console runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RunLimits {
+    /// How long a run may last, in seconds.
+    pub time_limit_s: u32,
+}
+
+impl Default for RunLimits {
+    fn default() -> Self {
+        Self { time_limit_s: 1800 }
+    }
+}
+
+impl RunLimits {
+    /// Checks that the limits are in range.
+    ///
+    /// # Errors
+    /// Returns a message with the allowed range.
+    pub fn check(self) -> Result<(), Message> {
+        if (1..=86_400).contains(&self.time_limit_s) {
+            return Ok(());
+        }
+        Err(message!(
+            "runs.time-limit-invalid",
+            "the time limit for console runs must be between 1 second and 24 hours"
+        ))
+    }
+}
+
+/// A request to start a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct NewRun {
+    /// The size of the program's terminal. Without one, it gets pipes.
+    pub terminal: Option<TerminalSize>,
+    /// The program's arguments.
+    pub args: Vec<String>,
+    /// The oldest version of the source code that may run. A run always uses the newest one.
+    pub version: Option<u64>,
+}
+
+/// Makes a run one of a task's checks: it shows no prompts, uses no real pins, and keeps no files.
+///
+/// It never includes the expected output, which only the controller knows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckRun {
+    /// All of the program's input.
+    pub input: String,
+    /// The assertions that follow the program.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assertions: Option<Assertions>,
+    /// The name and text of a file that is replaced for this run only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replacement: Option<(String, String)>,
+}
+
+/// Python statements that test a program's variables.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Assertions {
+    /// The statements.
+    pub python: String,
+    /// A random text. The runtime returns it in an event once the last statement has finished.
+    pub proof: String,
+}
+
+/// A run that has started.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct StartedRun {
+    /// Its id.
+    pub id: String,
+    /// The name of its node.
+    pub node: String,
+}
+
+/// The result of a run, which is the last frame of its stream.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunExit {
+    /// The exit code, and the reason why the run was ended or its files were not kept.
+    #[serde(flatten)]
+    pub exit: Exit,
+    /// Whether the program was stopped before its end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopped: bool,
+    /// The version of the source code that holds the files that it wrote.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<u64>,
+}
+
+/// Identifies a run and its owner.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RunKey {
+    /// The id of its node, a dash and a random number.
+    pub id: String,
+    /// The user who started it.
+    pub user: String,
+    /// Its function.
+    pub function: FunctionName,
+}
+
+/// A controller's request to a run's node. It is followed by a line break, and by any frames of input.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeRequest {
+    /// The run.
+    pub key: RunKey,
+    /// The requested operation.
+    pub operation: Operation,
+}
+
+impl Versioned for NodeRequest {
+    const NAME: &'static str = "console request";
+    const VERSION: u32 = 1;
+}
+
+/// An operation on a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Operation {
+    /// Start the program.
+    Start {
+        /// The replica to run it in.
+        replica: ReplicaId,
+        /// The client's request.
+        run: NewRun,
+        /// The admin's limits.
+        limits: RunLimits,
+        /// What makes it a check, if it is one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        check: Option<Box<CheckRun>>,
+    },
+    /// Upgrade the connection, and send the output.
+    Follow {
+        /// The number of the first frame.
+        from: u64,
+    },
+    /// Pass on input.
+    Input {
+        /// The number of this request, by which a repeated one is recognised.
+        sequence: Option<u64>,
+    },
+    /// Stop the program.
+    Stop,
+}
+
+/// Tells the leader about a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// The run.
+    pub key: RunKey,
+    /// Its replica.
+    pub replica: ReplicaId,
+    /// Whether it has ended.
+    pub ended: bool,
+    /// How it ended, unless it was a check, was stopped or lost its replica.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<RunOutcome>,
+}
+
+impl Versioned for Report {
+    const NAME: &'static str = "console report";
+    const VERSION: u32 = 1;
+}
+
+/// The leader's response to a [`Report`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Verdict {
+    /// The reason why the run must stop, if it must.
+    pub stop: Option<Reason>,
+}
+
+impl Versioned for Verdict {
+    const NAME: &'static str = "console verdict";
+    const VERSION: u32 = 1;
+}
+
+/// Returns the error for a program that was killed although nobody stopped it.
+pub fn killed() -> Message {
+    message!(
+        "runs.killed",
+        "the program was killed, probably because it ran out of memory"
+    )
+}
+
+/// Returns the error for a run that its node does not know.
+pub fn not_found() -> Message {
+    message!(
+        "runs.not-found",
+        "this run is no longer available, because it ended a while ago or its Pi restarted; run the program again"
+    )
+}

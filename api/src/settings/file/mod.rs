@@ -1,0 +1,501 @@
+//! Parses `bramble.toml`, the settings file that users can put on a card before its first boot.
+//!
+//! A mistake never stops the node. Each is reported with its line number and a fix, and the remaining settings apply.
+//! All keys are optional. docs/reference/bramble.toml is the documented example, and is tested.
+//!
+//! [`editors`] decodes the file, [`parts`] separates the node's settings from the card's, and [`pieces`] parses both.
+//!
+//! Not here: the meaning of the card's settings (`appliance`), finding and reading the file (`node`), and writing it to cards (`image-builder`).
+
+pub mod editors;
+pub mod parts;
+pub mod pieces;
+
+use std::{collections::BTreeMap, fmt, net::SocketAddr};
+
+use toml::{Spanned, de::DeValue};
+
+use self::{
+    parts::Begins,
+    pieces::{Piece, read_string},
+};
+use crate::{
+    Message, message,
+    nodes::{facts::EngineKind, light::LightConfig},
+};
+
+/// Name of the file, on the first partition of a card.
+pub const FILE_NAME: &str = "bramble.toml";
+
+/// The default node-to-node port of a peer.
+pub const NODE_PORT: u16 = 7443;
+
+/// The default name of a bramble, if its founder's card has none.
+pub const DEFAULT_NAME: &str = "bramble";
+
+/// All known keys, as suggested for a misspelt one.
+const KEYS: [&str; 13] = [
+    "bramble",
+    "portal",
+    "join_key",
+    "node_name",
+    "first_visit_code",
+    "admin_password",
+    "admin_password_hash",
+    "interfaces",
+    "peers",
+    "engine",
+    "docker",
+    "light",
+    "https_port",
+];
+
+/// Shortest join key, in characters: five words have more, and a word or a date has less.
+pub const SHORTEST_JOIN_KEY: usize = 16;
+
+/// Longest join key, in characters: a longer one is probably a file that was pasted by mistake.
+pub const LONGEST_JOIN_KEY: usize = 256;
+
+/// A string from the file with its line number, for reporting problems later.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Written {
+    /// The line, counted from 1.
+    pub line: usize,
+    /// The text.
+    pub text: String,
+}
+
+/// The settings on a card. `None` and empty mean "not set".
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Settings {
+    /// Name of the bramble, used when founding it.
+    pub bramble: Option<String>,
+    /// The `.local` name of the portal, if it differs from the bramble's name.
+    pub portal: Option<String>,
+    /// The join key, neither too short nor too long.
+    pub join_key: Option<String>,
+    /// The node's name.
+    pub node_name: Option<String>,
+    /// The code with which the first visitor chooses the admin password.
+    pub first_visit_code: Option<String>,
+    /// Hash of the admin password, if it was chosen beforehand.
+    pub admin_password_hash: Option<String>,
+    /// A new admin password, for users who have forgotten theirs. Each one works only once.
+    pub admin_password: Option<String>,
+    /// Network interfaces on which nodes look for each other; if empty, all physical ones.
+    pub interfaces: Vec<Written>,
+    /// Other nodes, for networks that filter multicast: `address`, `address:port` or `name`.
+    pub peers: Vec<Peer>,
+    /// The engine that runs replicas.
+    pub engine: Option<EngineKind>,
+    /// The address of Docker Engine.
+    pub docker: Option<String>,
+    /// The status lights.
+    pub lights: Vec<LightConfig>,
+    /// The HTTPS port. 0 disables HTTPS.
+    pub https_port: Option<u16>,
+}
+
+impl fmt::Debug for Settings {
+    /// Omits join key, code, hash and password.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Settings")
+            .field("bramble", &self.bramble)
+            .field("node_name", &self.node_name)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The possible address of another node.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Peer {
+    /// An address or a name.
+    pub place: String,
+    /// Its node-to-node port.
+    pub port: u16,
+}
+
+impl From<SocketAddr> for Peer {
+    fn from(address: SocketAddr) -> Self {
+        Self {
+            place: match address {
+                SocketAddr::V6(v6) if v6.scope_id() != 0 => format!("{}%{}", v6.ip(), v6.scope_id()),
+                address => address.ip().to_string(),
+            },
+            port: address.port(),
+        }
+    }
+}
+
+impl Peer {
+    /// Parses `192.168.1.20`, `192.168.1.20:7443`, `[fe80::1%eth0]:7443` or `pi-4b-7f2a.local`.
+    ///
+    /// # Errors
+    /// Returns a message that explains why `text` is invalid.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        if let Some(address) = text.parse::<SocketAddr>().ok().filter(|it| it.port() > 0) {
+            return Ok(address.into());
+        }
+        if let Some((place, port)) = ip_and_port(text) {
+            return Ok(Self {
+                place: place.to_owned(),
+                port,
+            });
+        }
+        // Brackets or an interface suffix indicate a malformed address rather than a host name.
+        if text.contains(['[', ']', '%']) {
+            return Err(no_place(text));
+        }
+        let (name, port) = match text.split_once(':') {
+            None => (text, NODE_PORT),
+            Some((name, port)) => (
+                name,
+                port.parse()
+                    .map_err(|_| format!("invalid port `{port}`: use a number from 1 to 65535"))?,
+            ),
+        };
+        let is_label = |label: &str| {
+            !label.is_empty()
+                && label
+                    .bytes()
+                    .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+        };
+        // So does a string of only digits and dots.
+        let is_name = name.contains(|c: char| !c.is_ascii_digit() && c != '.');
+        match is_name && name.split('.').all(is_label) && port > 0 {
+            true => Ok(Self {
+                place: name.to_owned(),
+                port,
+            }),
+            false => Err(no_place(text)),
+        }
+    }
+}
+
+fn no_place(text: &str) -> String {
+    format!("`{text}` is not a valid address: use one such as 192.168.1.20 or pi-4b-7f2a.local")
+}
+
+/// Parses an IPv6 address with or without brackets, port and interface, or a bare IPv4 address.
+fn ip_and_port(text: &str) -> Option<(&str, u16)> {
+    let (place, port) = match text.strip_prefix('[') {
+        None => (text, NODE_PORT),
+        Some(rest) => match rest.split_once(']')? {
+            (place, "") => (place, NODE_PORT),
+            (place, port) => (
+                place,
+                port.strip_prefix(':')?.parse().ok().filter(|port| *port > 0)?,
+            ),
+        },
+    };
+    let (ip, interface) = place.split_once('%').unwrap_or((place, "eth0"));
+    let is_one = match place.contains('%') {
+        true => ip.parse::<std::net::Ipv6Addr>().is_ok(),
+        false => ip.parse::<std::net::IpAddr>().is_ok(),
+    };
+    let is_interface = !interface.is_empty() && !interface.contains(|c: char| c.is_whitespace() || c == '/');
+    (is_one && is_interface).then_some((place, port))
+}
+
+/// One problem in a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SettingsProblem {
+    /// The line, counted from 1.
+    pub line: usize,
+    /// The problem and its fix, as a clause without a full stop.
+    pub words: String,
+}
+
+impl fmt::Display for SettingsProblem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{FILE_NAME}, line {}: {}", self.line, self.words)
+    }
+}
+
+/// Returns the sentence and the fix with which the portal and the self-test report a mistake in the file.
+pub fn explain(problem: String) -> (Message, Message) {
+    (
+        message!(
+            "card.settings-mistake",
+            "This Pi's settings have a mistake: {problem}.",
+            problem
+        ),
+        message!(
+            "card.settings-mistake-fix",
+            "Correct `bramble.toml` on its card, then restart the Pi."
+        ),
+    )
+}
+
+/// Returns the valid settings in `text`, and the problems.
+pub fn read(text: &str) -> (Settings, Vec<SettingsProblem>) {
+    // The byte order mark that Notepad writes.
+    let text = text.trim_start_matches('\u{feff}');
+    let mut reader = Reader::default();
+    for piece in pieces::pieces(text, |begins| begins != Begins::Nothing) {
+        reader.complaints.extend(piece.problem.clone());
+        for (key, value) in &piece.table {
+            let line = piece.line(key.span().start);
+            let key = key.get_ref().as_ref();
+            let is_known = KEYS.contains(&key);
+            // An invalid line may be part of a password, so it must not be quoted as an unknown key.
+            if !is_known && !piece.is_complete(value) {
+                continue;
+            }
+            let taken = match reader.lines.get(key) {
+                Some(first) => Err(pieces::set_twice(key, *first)),
+                None => reader.take(&piece, key, value),
+            };
+            // `[bramble]` is a header, which must not hide the key.
+            if is_known && !value.get_ref().is_table() {
+                reader.lines.entry(key.to_owned()).or_insert(line);
+            }
+            if let Err(words) = taken {
+                reader.complain(line, words);
+            }
+        }
+    }
+    reader.compare_names();
+    reader.complaints.sort_by_key(|complaint| complaint.line);
+    reader.complaints.dedup();
+    (reader.settings, reader.complaints)
+}
+
+#[derive(Default)]
+struct Reader {
+    settings: Settings,
+    complaints: Vec<SettingsProblem>,
+    /// The line on which each key first appears.
+    lines: BTreeMap<String, usize>,
+}
+
+impl Reader {
+    fn complain(&mut self, line: usize, words: String) {
+        self.complaints.push(SettingsProblem { line, words });
+    }
+
+    fn take(&mut self, piece: &Piece<'_>, key: &str, spanned: &Spanned<DeValue<'_>>) -> Result<(), String> {
+        let value = spanned.get_ref();
+        match key {
+            "bramble" => self.settings.bramble = Some(name(key, value)?),
+            "portal" => self.settings.portal = Some(name(key, value)?),
+            "node_name" => match name(key, value)? {
+                everybody if everybody == "localhost" => {
+                    return Err("node_name = \"localhost\" is reserved: choose another name".to_owned());
+                }
+                name => self.settings.node_name = Some(name),
+            },
+            "join_key" => self.settings.join_key = Some(join_key(read_string(key, value)?)?),
+            "first_visit_code" => {
+                let code = read_string(key, value)?;
+                if code.chars().count() < 8 {
+                    return Err(
+                        "first_visit_code needs at least 8 characters: choose a longer one".to_owned(),
+                    );
+                }
+                self.settings.first_visit_code = Some(code);
+            }
+            "admin_password_hash" => {
+                let hash = read_string(key, value)?;
+                if !is_password_hash(&hash) {
+                    return Err(
+                        "admin_password_hash is not a hash created by bramble-image: remove the line to choose the password on your first visit"
+                            .to_owned(),
+                    );
+                }
+                self.settings.admin_password_hash = Some(hash);
+            }
+            "admin_password" => {
+                let password = read_string(key, value)?;
+                if password.chars().count() < 8 {
+                    return Err("admin_password needs at least 8 characters: choose a longer one".to_owned());
+                }
+                self.settings.admin_password = Some(password);
+            }
+            "docker" => self.settings.docker = Some(read_string(key, value)?),
+            "engine" => {
+                self.settings.engine = Some(match read_string(key, value)?.as_str() {
+                    "docker" => EngineKind::Docker,
+                    "process" => EngineKind::Process,
+                    other => {
+                        return Err(format!(
+                            "engine = \"{other}\" is not supported: use \"docker\" or \"process\""
+                        ));
+                    }
+                });
+            }
+            "https_port" => {
+                let number = value.as_integer();
+                let port =
+                    number.and_then(|number| u16::from_str_radix(number.as_str(), number.radix()).ok());
+                let wrong =
+                    "https_port must be a number up to 65535 without quotes, such as 443; 0 disables HTTPS";
+                self.settings.https_port = Some(port.ok_or(wrong)?);
+            }
+            "interfaces" => self.settings.interfaces = self.list(piece, key, spanned)?,
+            "light" => {
+                for written in self.list(piece, key, spanned)? {
+                    self.add_light(&written);
+                }
+            }
+            "peers" => {
+                for Written { line, text } in self.list(piece, key, spanned)? {
+                    match Peer::parse(&text) {
+                        Ok(peer) => self.settings.peers.push(peer),
+                        Err(words) => self.complain(line, format!("peers: {words}")),
+                    }
+                }
+            }
+            unknown => return Err(not_known(unknown)),
+        }
+        Ok(())
+    }
+
+    /// Adds a light. If it is invalid, the on-board LED takes its place.
+    fn add_light(&mut self, written: &Written) {
+        let light = written.text.parse().unwrap_or_else(|error| {
+            self.complain(written.line, format!("light: {error}"));
+            LightConfig::Onboard
+        });
+        let lights = &mut self.settings.lights;
+        let is_onboard =
+            |light: &LightConfig| matches!(light, LightConfig::Onboard | LightConfig::OnboardInverted);
+        let mut taken = lights.iter().flat_map(LightConfig::pins).copied();
+        if let Some(pin) = taken.find(|pin| light.pins().contains(pin)) {
+            self.complain(
+                written.line,
+                format!("light: two lights use GPIO {pin}; only the first is used"),
+            );
+        } else if light != LightConfig::Onboard || !lights.iter().any(is_onboard) {
+            lights.retain(|other| !is_onboard(&light) || !is_onboard(other));
+            lights.push(light);
+        }
+    }
+
+    /// Reports a node with the name of the bramble or its portal, which must not be tied to one node.
+    fn compare_names(&mut self) {
+        let bramble = self.settings.bramble.as_deref().unwrap_or(DEFAULT_NAME);
+        let leaders = [Some(bramble), self.settings.portal.as_deref()];
+        if self.settings.node_name.is_none() || !leaders.contains(&self.settings.node_name.as_deref()) {
+            return;
+        }
+        let name = self.settings.node_name.take().unwrap_or_default();
+        self.complain(
+            self.lines.get("node_name").copied().unwrap_or_default(),
+            format!(
+                "node_name = \"{name}\" is already the name of the bramble: choose another name, or remove the line"
+            ),
+        );
+    }
+
+    /// Returns the strings in a list, and reports any other items.
+    fn list(
+        &mut self,
+        piece: &Piece<'_>,
+        key: &str,
+        value: &Spanned<DeValue<'_>>,
+    ) -> Result<Vec<Written>, String> {
+        let items = match value.get_ref() {
+            DeValue::Array(items) => items.iter().collect(),
+            DeValue::String(_) => vec![value],
+            _ => return Err(format!("{key} must be a list: {key} = [\"…\", \"…\"]")),
+        };
+        let is_list = matches!(value.get_ref(), DeValue::Array(_));
+        let mut good = Vec::new();
+        for item in items {
+            let line = piece.line(item.span().start);
+            if is_list && !item.get_ref().is_str() {
+                self.complain(
+                    line,
+                    format!("{key}: each item must be in quotes: {key} = [\"…\", \"…\"]"),
+                );
+                continue;
+            }
+            match read_string(key, item.get_ref()) {
+                Ok(text) => good.push(Written { line, text }),
+                Err(words) => self.complain(line, words),
+            }
+        }
+        Ok(good)
+    }
+}
+
+/// A warning if `join_key` is obviously weak. Such a key stays valid, because cards in use may have it. No warning does not
+/// mean that the key is strong: only a random one is.
+pub fn weak_join_key(join_key: &str) -> Option<&'static str> {
+    let key = join_key.trim().to_lowercase();
+    let words = key.split(|c: char| !c.is_alphanumeric());
+    let is_short = words.filter(|word| word.len() > 1).count() < 5 && key.chars().count() < 24;
+    let is_repetitive = key.chars().collect::<std::collections::BTreeSet<_>>().len() < 8;
+    let is_example = key == "otter paper violet engine soup";
+    (is_short || is_repetitive || is_example).then_some(
+        "the join key may be easy to guess, and anyone on the network can test guesses without being detected: use five random words",
+    )
+}
+
+/// Checks the length of a join key.
+fn join_key(text: String) -> Result<String, String> {
+    match text.chars().count() {
+        short if short < SHORTEST_JOIN_KEY => Err(format!(
+            "join_key has {short} characters but needs at least {SHORTEST_JOIN_KEY}: use five random words, for example; until then, this node must be admitted manually"
+        )),
+        long if long > LONGEST_JOIN_KEY => Err(format!(
+            "join_key has {long} characters, but the limit is {LONGEST_JOIN_KEY}: use five random words, for example"
+        )),
+        _ => Ok(text),
+    }
+}
+
+/// Whether `text` has the form of a hash made by `bramble-image customise`. Others could take more memory or time
+/// than a Pi has.
+fn is_password_hash(text: &str) -> bool {
+    let is_base64 = |part: &str, length: usize| {
+        part.len() == length
+            && part
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/'))
+    };
+    text.strip_prefix("$argon2id$v=19$m=19456,t=2,p=1$")
+        .and_then(|rest| rest.split_once('$'))
+        .is_some_and(|(salt, hash)| is_base64(salt, 22) && is_base64(hash, 43))
+}
+
+fn not_known(key: &str) -> String {
+    let plain = |text: &str| text.to_ascii_lowercase().replace(['-', '_', ' '], "");
+    let near = KEYS.iter().find(|known| {
+        let (known, key) = (plain(known), plain(key));
+        let begun = known.starts_with(&key) && key.len() > 2;
+        begun || key.len() > 3 && strsim::osa_distance(&known, &key) <= 2
+    });
+    match near {
+        Some(known) => format!("unknown key `{key}`; did you mean `{known}`?"),
+        None => format!(
+            "unknown key `{key}` is ignored; valid keys are {}",
+            KEYS.join(", ")
+        ),
+    }
+}
+
+/// Checks a name that is to precede `.local`.
+fn name(key: &str, value: &DeValue<'_>) -> Result<String, String> {
+    let text = read_string(key, value)?;
+    let name = text.to_ascii_lowercase();
+    match is_host_name(&name) {
+        true => Ok(name),
+        false => Err(format!(
+            "{key} = \"{text}\" is not a valid host name: use up to 63 letters, digits and hyphens"
+        )),
+    }
+}
+
+/// Whether `name` is a valid host name: lower case letters, digits, and hyphens within.
+pub fn is_host_name(name: &str) -> bool {
+    let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    (1..=63).contains(&name.len())
+        && name.bytes().all(allowed)
+        && !name.starts_with('-')
+        && !name.ends_with('-')
+}
+
+#[cfg(test)]
+mod tests;

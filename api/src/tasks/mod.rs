@@ -1,0 +1,57 @@
+//! Tasks: functions that a teacher hands out with instructions and checks (docs/teaching/tasks.md).
+
+mod checks;
+
+pub use checks::{Check, checks};
+
+use crate::{FunctionSpec, functions::source::Source};
+
+/// The annotation that makes a function a task, if its value is `true`.
+pub const ANNOTATION: &str = "bramble.task";
+
+/// The file with the instructions. Its first heading is the task's title.
+pub const INSTRUCTIONS_FILE: &str = "README.md";
+
+/// The folder whose files never reach pupils or replicas.
+pub const TEACHER_FOLDER: &str = "teacher/";
+
+/// The file with the checks.
+pub const CHECKS_FILE: &str = "teacher/checks.toml";
+
+/// Whether the function with `spec` is marked as a task.
+pub fn is_task(spec: &FunctionSpec) -> bool {
+    spec.annotations
+        .get(ANNOTATION)
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+}
+
+/// Whether `path` is in the teacher's folder. Case is ignored, so that `Teacher/` does not give the answer away.
+pub fn is_for_teacher(path: &str) -> bool {
+    path.get(..TEACHER_FOLDER.len())
+        .is_some_and(|start| start.eq_ignore_ascii_case(TEACHER_FOLDER))
+}
+
+/// Returns the model answer, which replaces the handler: `teacher/answer.py` for `handler.py`.
+pub fn answer(source: &Source) -> Option<&str> {
+    let name = source.runtime.handler().replace("handler", "answer");
+    source
+        .files
+        .get(&format!("{TEACHER_FOLDER}{name}"))
+        .map(String::as_str)
+}
+
+/// Returns the instructions, as Markdown.
+pub fn instructions(source: &Source) -> &str {
+    let mut files = source.files.iter();
+    let found = files.find(|(path, _)| path.eq_ignore_ascii_case(INSTRUCTIONS_FILE));
+    found.map_or("", |(_, text)| text.trim_start_matches('\u{feff}'))
+}
+
+/// Returns the files that pupils start with. The instructions stay with the task, where the teacher can still edit them.
+pub fn starter(source: &Source) -> Source {
+    let mut starter = source.clone();
+    starter
+        .files
+        .retain(|path, _| !is_for_teacher(path) && !path.eq_ignore_ascii_case(INSTRUCTIONS_FILE));
+    starter
+}
