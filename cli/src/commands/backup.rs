@@ -22,10 +22,13 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tempfile::NamedTempFile;
 
 use super::{
-    connect::{Api, Target},
+    connection::{
+        connect::{Api, Target},
+        gateway,
+    },
     failure::Failure,
-    gateway, human, image,
-    out::Out,
+    functions::image,
+    output::{human, out::Out},
     passwords,
 };
 use crate::client::whole;

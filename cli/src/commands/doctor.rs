@@ -18,9 +18,9 @@ use serde::Serialize;
 use tokio::{task::spawn_blocking, time::timeout};
 
 use super::{
-    connect::{Api, Target},
+    connection::connect::{Api, Target},
     failure::{Exit, Failure},
-    out::Out,
+    output::out::Out,
 };
 use crate::{builtin, client::whole};
 

@@ -12,10 +12,12 @@ use serde::de::IgnoredAny;
 
 use super::{
     backup::confirm,
-    connect::{Api, Named},
+    connection::connect::{Api, Named},
     failure::Failure,
-    out::Out,
-    table::{Column, Table},
+    output::{
+        out::Out,
+        table::{Column, Table},
+    },
 };
 use crate::client::whole;
 

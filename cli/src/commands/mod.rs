@@ -1,68 +1,39 @@
 //! The operator's commands, run from a Pi or a laptop. They use the HTTP API of any node.
 //!
 //! ```text
-//!   gateway, logins, connect   choosing the gateway and the credentials
-//!   stack/, deployment         turning a stack file and flags into a deployment
-//!   out, table, human          formatting output
-//!   failure                    error messages and exit codes
-//!   everything else            the commands themselves
+//!   connection/       choosing the gateway and the credentials
+//!   output/           formatting output
+//!   failure           error messages and exit codes
+//!   everything else   the commands themselves, grouped by feature
 //! ```
 //!
 //! Decisions and formatting are pure and tested here. The commands only send requests and print results.
 //!
 //! The HTTP client is in [`crate::client`]. [`crate::node`] and [`crate::demo`] run nodes.
 
-mod app;
+mod access;
+mod apps;
 mod backup;
-mod calls;
-mod change;
-mod class;
-mod clock;
-mod connect;
-mod deploy;
-mod deployment;
-mod describe;
+mod clocks;
+mod connection;
 mod doctor;
 mod failure;
-mod gateway;
-mod gateway_settings;
-mod human;
-mod image;
-mod invoke;
+mod functions;
 mod jobs;
 mod kv;
-mod lights;
-mod list;
-mod login;
-mod logins;
-mod logs;
-mod manage;
-mod namespace;
-mod new;
+mod lessons;
 mod nodes;
-mod notifications;
-mod out;
-mod package;
+mod output;
+mod packages;
 mod passwords;
-mod power;
 mod problems;
-mod protect;
-mod recover;
-mod run;
-mod secret;
+mod protection;
+mod queue;
+mod runs;
 mod settings;
-mod shares;
-mod sleep;
-mod stack;
-mod store;
-mod table;
 mod terminal;
-mod tokens;
-mod up;
-mod update;
-mod users;
+mod updates;
 mod version;
-mod wait;
 
 use std::process::ExitCode;
 
@@ -70,7 +41,7 @@ use api::{encoding::yaml, nodes::power::PowerAction, suggest};
 use clap::Subcommand;
 
 use failure::Failure;
-use out::Out;
+use output::out::Out;
 
 /// The meaning of exit codes, for `--help`.
 pub(crate) const EXIT_CODES: &str = "Exit codes:
@@ -83,23 +54,23 @@ coloured unless NO_COLOR is set. Run `bramble COMMAND --help` for examples.";
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Sign in to a bramble
-    Login(login::LoginArgs),
+    Login(access::login::LoginArgs),
     /// Sign out of a bramble
-    Logout(login::LogoutArgs),
+    Logout(access::login::LogoutArgs),
     /// Change your password
-    Password(users::PasswordArgs),
+    Password(access::users::PasswordArgs),
     /// Manage the tokens that programs use to sign in
     #[command(subcommand)]
-    Token(tokens::TokenCommand),
+    Token(access::tokens::TokenCommand),
     /// Manage users and their roles
     #[command(subcommand)]
-    User(users::UserCommand),
+    User(access::users::UserCommand),
     /// List, admit, remove and manage nodes
-    Nodes(list::NodesArgs),
+    Nodes(functions::list::NodesArgs),
     /// List the problems that need attention, or mute one
     Problems(problems::ProblemsArgs),
     /// Set up and test notifications about problems
-    Notifications(notifications::NotificationsArgs),
+    Notifications(problems::notifications::NotificationsArgs),
     /// Shut down nodes after moving their work to other nodes
     #[command(after_help = "Examples:
   bramble shutdown pi-4b-7f2a
@@ -107,43 +78,43 @@ pub(crate) enum Command {
 
 To start a node again, unplug it and plug it back in. Until the node has switched off, you can
 cancel the shutdown with `bramble nodes uncordon NODE`.")]
-    Shutdown(power::PowerArgs),
+    Shutdown(nodes::power::PowerArgs),
     /// Reboot nodes after moving their work to other nodes
     #[command(after_help = "Examples:
   bramble reboot pi-4b-7f2a
   bramble reboot --all")]
-    Reboot(power::PowerArgs),
+    Reboot(nodes::power::PowerArgs),
     /// Recover the bramble from one node after a permanent loss of quorum
-    Recover(recover::RecoverArgs),
+    Recover(nodes::recover::RecoverArgs),
     /// Blink a node's status light to find the board
-    Identify(lights::IdentifyArgs),
+    Identify(nodes::lights::IdentifyArgs),
     /// Run the hardware self-test and write a report
     Doctor(doctor::DoctorArgs),
     /// Configure the status lights or preview their signals
-    Lights(lights::LightsArgs),
+    Lights(nodes::lights::LightsArgs),
     /// List functions and their status
     #[command(aliases = ["list", "ls"])]
-    Functions(list::FunctionsArgs),
+    Functions(functions::list::FunctionsArgs),
     /// Show the details of a function
-    Describe(describe::DescribeArgs),
+    Describe(functions::describe::DescribeArgs),
     /// Explain the current state of a function
-    Why(describe::WhyArgs),
+    Why(functions::describe::WhyArgs),
     /// Create a function from a template
-    New(new::NewArgs),
+    New(functions::new::NewArgs),
     /// Build and deploy the functions in a folder
-    Up(Box<up::UpArgs>),
+    Up(Box<functions::up::UpArgs>),
     /// Deploy the functions in a stack file, or a single image
-    Deploy(Box<deploy::DeployArgs>),
+    Deploy(Box<functions::deploy::DeployArgs>),
     /// Invoke a function
-    Invoke(Box<invoke::InvokeArgs>),
+    Invoke(Box<functions::invoke::InvokeArgs>),
     /// Restrict who can call a function
-    Protect(protect::ProtectArgs),
+    Protect(protection::ProtectArgs),
     /// Let anyone call a function again
-    Unprotect(protect::UnprotectArgs),
+    Unprotect(protection::UnprotectArgs),
     /// Run a function's script in this terminal
-    Run(run::RunArgs),
+    Run(runs::RunArgs),
     /// Show or set the time limit for console runs
-    RunLimit(run::LimitArgs),
+    RunLimit(runs::LimitArgs),
     /// Call a function for each of many items, using all nodes
     Map(jobs::map::MapArgs),
     /// List and cancel jobs, and set their limits
@@ -151,52 +122,52 @@ cancel the shutdown with `bramble nodes uncordon NODE`.")]
     Job(jobs::JobCommand),
     /// Manage queued calls and dead letters
     #[command(subcommand)]
-    Calls(calls::CallsCommand),
+    Calls(queue::CallsCommand),
     /// View and edit the key-value store of a function
     #[command(subcommand)]
     Kv(kv::KvCommand),
     /// Show the logs of a function
-    Logs(logs::LogsArgs),
+    Logs(functions::logs::LogsArgs),
     /// Set the number of replicas of a function
-    Scale(change::ScaleArgs),
+    Scale(functions::change::ScaleArgs),
     /// Show or set the idle time after which functions sleep
-    Sleep(sleep::SleepArgs),
+    Sleep(functions::sleep::SleepArgs),
     #[command(flatten)]
     Settings(settings::SettingsCommand),
     /// Show the nodes' clocks, or set them to this computer's time
-    Clock(clock::ClockArgs),
+    Clock(clocks::ClockArgs),
     /// Show or change gateway timeouts and external access
-    Gateway(gateway_settings::GatewayArgs),
+    Gateway(settings::gateway::GatewayArgs),
     /// Remove functions
     #[command(aliases = ["rm", "delete"])]
-    Remove(change::RemoveArgs),
+    Remove(functions::change::RemoveArgs),
     /// Browse a function store and deploy from it
     #[command(subcommand)]
-    Store(store::StoreCommand),
+    Store(functions::store::StoreCommand),
     /// Run databases and other apps from Compose files
     #[command(subcommand)]
-    App(app::AppCommand),
+    App(apps::AppCommand),
     /// Manage secrets for functions
     #[command(subcommand)]
-    Secret(secret::SecretCommand),
+    Secret(functions::secret::SecretCommand),
     /// Manage namespaces and their quotas
     #[command(subcommand, visible_alias = "ns")]
-    Namespace(namespace::NamespaceCommand),
+    Namespace(access::namespace::NamespaceCommand),
     /// Manage classes and their tasks
     #[command(subcommand)]
-    Class(class::ClassCommand),
+    Class(lessons::ClassCommand),
     /// Manage the images stored on the bramble
     #[command(subcommand)]
-    Image(image::ImageCommand),
+    Image(functions::image::ImageCommand),
     /// Manage the Python packages that functions can use
     #[command(subcommand)]
-    Package(package::PackageCommand),
+    Package(packages::PackageCommand),
     /// Back up the bramble to an encrypted file or to USB sticks
     Backup(backup::BackupArgs),
     /// Restore a backup
     Restore(backup::RestoreArgs),
     /// Show the version of each node, or update all nodes
-    Update(update::UpdateArgs),
+    Update(updates::UpdateArgs),
     /// Show the versions of this program and the gateway
     Version(version::VersionArgs),
     /// Print a shell completion script
@@ -220,52 +191,52 @@ pub(crate) async fn run(command: Command, parser: clap::Command) -> ExitCode {
 
 async fn carry_out(command: Command, parser: clap::Command, out: &Out) -> Result<(), Failure> {
     match command {
-        Command::Login(args) => login::login(args, out).await,
-        Command::Logout(args) => login::logout(args, out).await,
-        Command::Password(args) => users::password(args, out).await,
-        Command::Token(command) => tokens::run(command, out).await,
-        Command::User(command) => users::run(command, out).await,
-        Command::Nodes(args) => list::nodes(args, out).await,
+        Command::Login(args) => access::login::login(args, out).await,
+        Command::Logout(args) => access::login::logout(args, out).await,
+        Command::Password(args) => access::users::password(args, out).await,
+        Command::Token(command) => access::tokens::run(command, out).await,
+        Command::User(command) => access::users::run(command, out).await,
+        Command::Nodes(args) => functions::list::nodes(args, out).await,
         Command::Problems(args) => problems::run(args, out).await,
-        Command::Notifications(args) => notifications::run(args, out).await,
-        Command::Shutdown(args) => power::power(args, PowerAction::Shutdown, out).await,
-        Command::Reboot(args) => power::power(args, PowerAction::Reboot, out).await,
-        Command::Recover(args) => recover::recover(args, out).await,
-        Command::Identify(args) => lights::identify(args, out).await,
+        Command::Notifications(args) => problems::notifications::run(args, out).await,
+        Command::Shutdown(args) => nodes::power::power(args, PowerAction::Shutdown, out).await,
+        Command::Reboot(args) => nodes::power::power(args, PowerAction::Reboot, out).await,
+        Command::Recover(args) => nodes::recover::recover(args, out).await,
+        Command::Identify(args) => nodes::lights::identify(args, out).await,
         Command::Doctor(args) => doctor::doctor(args, out).await,
-        Command::Lights(args) => lights::lights(args, out).await,
-        Command::Functions(args) => list::functions(args, out).await,
-        Command::Describe(args) => describe::describe(args, out).await,
-        Command::Why(args) => describe::why(args, out).await,
-        Command::New(args) => new::create(&args, out),
-        Command::Up(args) => up::up(*args, out).await,
-        Command::Deploy(args) => deploy::deploy(*args, out).await,
-        Command::Invoke(args) => invoke::invoke(*args, out).await,
-        Command::Protect(args) => protect::protect(args, out).await,
-        Command::Unprotect(args) => protect::unprotect(args, out).await,
-        Command::Run(args) => run::run(args, out).await,
-        Command::RunLimit(args) => run::limit(args, out).await,
+        Command::Lights(args) => nodes::lights::lights(args, out).await,
+        Command::Functions(args) => functions::list::functions(args, out).await,
+        Command::Describe(args) => functions::describe::describe(args, out).await,
+        Command::Why(args) => functions::describe::why(args, out).await,
+        Command::New(args) => functions::new::create(&args, out),
+        Command::Up(args) => functions::up::up(*args, out).await,
+        Command::Deploy(args) => functions::deploy::deploy(*args, out).await,
+        Command::Invoke(args) => functions::invoke::invoke(*args, out).await,
+        Command::Protect(args) => protection::protect(args, out).await,
+        Command::Unprotect(args) => protection::unprotect(args, out).await,
+        Command::Run(args) => runs::run(args, out).await,
+        Command::RunLimit(args) => runs::limit(args, out).await,
         Command::Map(args) => jobs::map::map(args, out).await,
         Command::Job(command) => jobs::run(command, out).await,
-        Command::Calls(command) => calls::run(command, out).await,
+        Command::Calls(command) => queue::run(command, out).await,
         Command::Kv(command) => kv::run(command, out).await,
-        Command::Logs(args) => logs::logs(args, out).await,
-        Command::Scale(args) => change::scale(args, out).await,
-        Command::Sleep(args) => sleep::sleep(args, out).await,
+        Command::Logs(args) => functions::logs::logs(args, out).await,
+        Command::Scale(args) => functions::change::scale(args, out).await,
+        Command::Sleep(args) => functions::sleep::sleep(args, out).await,
         Command::Settings(command) => settings::run(command, out).await,
-        Command::Clock(args) => clock::clock(args, out).await,
-        Command::Gateway(args) => gateway_settings::gateway(args, out).await,
-        Command::Remove(args) => change::remove(args, out).await,
-        Command::Store(command) => store::run(command, out).await,
-        Command::App(command) => app::run(command, out).await,
-        Command::Secret(command) => secret::run(command, out).await,
-        Command::Namespace(command) => namespace::run(command, out).await,
-        Command::Class(command) => class::run(command, out).await,
-        Command::Image(command) => image::run(command, out).await,
-        Command::Package(command) => package::run(command, out).await,
+        Command::Clock(args) => clocks::clock(args, out).await,
+        Command::Gateway(args) => settings::gateway::gateway(args, out).await,
+        Command::Remove(args) => functions::change::remove(args, out).await,
+        Command::Store(command) => functions::store::run(command, out).await,
+        Command::App(command) => apps::run(command, out).await,
+        Command::Secret(command) => functions::secret::run(command, out).await,
+        Command::Namespace(command) => access::namespace::run(command, out).await,
+        Command::Class(command) => lessons::run(command, out).await,
+        Command::Image(command) => functions::image::run(command, out).await,
+        Command::Package(command) => packages::run(command, out).await,
         Command::Backup(args) => backup::backup(args, out).await,
         Command::Restore(args) => backup::restore(args, out).await,
-        Command::Update(args) => update::update(args, out).await,
+        Command::Update(args) => updates::update(args, out).await,
         Command::Version(args) => version::version(args, out).await,
         Command::Completions(args) => version::completions(&args, parser, out),
     }

@@ -17,7 +17,7 @@ use tokio_util::io::StreamReader;
 use transport::frames;
 
 use super::{
-    connect::Api,
+    connection::connect::Api,
     failure::{Exit, Failure},
 };
 use crate::client::whole;

@@ -5,7 +5,7 @@ use clap::Args;
 use clap_complete::Shell;
 use serde_json::json;
 
-use super::{connect::Target, failure::Failure, out::Out};
+use super::{connection::connect::Target, failure::Failure, output::out::Out};
 
 /// Arguments of `version`.
 #[derive(Args, Debug)]

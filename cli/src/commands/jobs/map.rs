@@ -19,9 +19,9 @@ use super::{
     progress::Progress,
 };
 use crate::commands::{
-    connect::{self, Named},
+    connection::connect::{self, Named},
     failure::{Exit, Failure},
-    out::Out,
+    output::out::Out,
 };
 
 /// The longest time between two updates of the progress bar.

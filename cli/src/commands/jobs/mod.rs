@@ -15,11 +15,13 @@ use http::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{
-    connect::{self, Listing, Target},
+    connection::connect::{self, Listing, Target},
     failure::Failure,
-    human,
-    out::Out,
-    table::{Cell, Column, Table, Tone},
+    output::{
+        human,
+        out::Out,
+        table::{Cell, Column, Table, Tone},
+    },
 };
 
 const JOBS: &str = "/api/v1/jobs";

@@ -5,10 +5,9 @@ use http::Method;
 
 use crate::commands::{
     backup::confirm,
-    connect::Api,
+    connection::connect::Api,
     failure::{Exit, Failure},
-    out::Out,
-    table::plain,
+    output::{out::Out, table::plain},
 };
 
 /// How long the lights blink while the user checks the boards. Admitting a node ends its blinking.

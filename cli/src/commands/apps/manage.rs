@@ -1,0 +1,267 @@
+//! The commands that stop, move and copy an app, and that format a disk.
+
+use std::time::Duration;
+
+use api::{
+    text,
+    v1::{App, AppPhase, AppPlace, FormatDisk, NewStandby},
+};
+use clap::Args;
+use http::Method;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Serialize;
+
+use super::{Named, Place, path, up};
+use crate::commands::{
+    connection::connect::{Api, Target},
+    failure::{Exit, Failure},
+    output::{human, out::Out, table},
+};
+
+/// The time between polls.
+const POLL: Duration = Duration::from_secs(1);
+
+/// How many consecutive polls may fail, as they do during an election.
+const FAILED_POLLS: u32 = 15;
+
+/// Extra time for formatting a large disk.
+const FORMATTING: Duration = Duration::from_secs(600);
+
+/// Arguments of `app move`.
+#[derive(Args, Debug)]
+pub(crate) struct MoveArgs {
+    #[command(flatten)]
+    app: Named,
+
+    #[command(flatten)]
+    place: Place,
+
+    /// Cancel the move that is in progress
+    #[arg(long, conflicts_with_all = ["node", "disk"])]
+    cancel: bool,
+}
+
+/// Arguments of `app standby`.
+#[derive(Args, Debug)]
+pub(crate) struct StandbyArgs {
+    #[command(flatten)]
+    app: Named,
+
+    #[command(flatten)]
+    place: Place,
+
+    /// The time between copies
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = minutes)]
+    every: u32,
+
+    /// Stop keeping a standby copy
+    #[arg(long, conflicts_with_all = ["node", "disk", "every"])]
+    off: bool,
+}
+
+/// Arguments of `app recover`.
+#[derive(Args, Debug)]
+pub(crate) struct RecoverArgs {
+    #[command(flatten)]
+    app: Named,
+
+    /// Accept that the changes since the copy are left behind
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Arguments of `app format`.
+#[derive(Args, Debug)]
+pub(crate) struct FormatArgs {
+    /// The node that the disk is connected to
+    node: String,
+
+    /// The disk, as listed by `bramble app disks`
+    disk: String,
+
+    /// Confirm that everything on the disk will be lost
+    #[arg(long)]
+    erase: bool,
+
+    #[command(flatten)]
+    target: Target,
+}
+
+fn minutes(duration: &str) -> Result<u32, &'static str> {
+    let seconds = text::duration::parse(duration).map(|duration| duration.as_secs());
+    let minutes = seconds
+        .filter(|seconds| *seconds > 0 && seconds % 60 == 0)
+        .and_then(|seconds| u32::try_from(seconds / 60).ok());
+    minutes.ok_or("use whole minutes or hours, such as 30m or 6h")
+}
+
+/// Encodes one part of a URL's path.
+pub(super) fn encoded(part: &str) -> String {
+    utf8_percent_encode(part, NON_ALPHANUMERIC).to_string()
+}
+
+impl Named {
+    /// Sends a request to the app's path followed by `rest`, and returns the connection.
+    pub(super) async fn send(
+        &self,
+        method: Method,
+        rest: &str,
+        body: &impl Serialize,
+    ) -> Result<Api, Failure> {
+        let api = self.target.connect(None).await?;
+        api.send_json(method, &(path(&self.name) + rest), body).await?;
+        Ok(api)
+    }
+}
+
+/// Shows an app's progress until `done` returns true.
+pub(super) async fn watch(
+    api: &Api,
+    name: &str,
+    out: &Out,
+    mut done: impl FnMut(&App) -> bool,
+) -> Result<App, Failure> {
+    let mut failures = 0;
+    let result = loop {
+        tokio::time::sleep(POLL).await;
+        match api.get::<App>(&path(name)).await {
+            Ok(app) if done(&app) => break Ok(app),
+            Ok(app) => {
+                failures = 0;
+                out.progress(&table::plain(
+                    &match app.transfer.filter(|transfer| transfer.is_move) {
+                        Some(step) => format!(
+                            "{} {} of {}",
+                            step.sentence.text,
+                            human::bytes(step.done_bytes),
+                            human::bytes(step.total_bytes)
+                        ),
+                        None => match app.updates.progress.filter(|step| step.done_bytes > 0) {
+                            Some(step) => format!(
+                                "{} {} of {}",
+                                app.sentence.text,
+                                human::bytes(step.done_bytes),
+                                human::bytes(step.total_bytes)
+                            ),
+                            None => app.sentence.text,
+                        },
+                    },
+                ));
+            }
+            Err(failure) if failure.exit == Exit::NotFound || failures == FAILED_POLLS => break Err(failure),
+            Err(_) => failures += 1,
+        }
+    };
+    out.progress_is_over();
+    result
+}
+
+pub(super) async fn stop(app: &Named, out: &Out) -> Result<(), Failure> {
+    let api = app.send(Method::POST, "/stop", &()).await?;
+    let app = watch(&api, &app.name, out, |app| {
+        matches!(app.status, AppPhase::Stopped | AppPhase::Offline)
+    })
+    .await?;
+    out.line(match app.status {
+        AppPhase::Stopped => format!("Stopped app {}.", app.name),
+        _ => format!("App {} will stop when {} is reachable again.", app.name, app.node),
+    })
+}
+
+pub(super) async fn relocate(MoveArgs { app, place, cancel }: MoveArgs, out: &Out) -> Result<(), Failure> {
+    let name = &app.name;
+    if cancel {
+        app.send(Method::DELETE, "/move", &()).await?;
+        return out.line(format!("Cancelled the move of app {name}."));
+    }
+    let before: App = app.target.connect(None).await?.get(&path(name)).await?;
+    let api = app.send(Method::POST, "/move", &AppPlace::from(place)).await?;
+    let is_over = |app: &App| {
+        app.status != AppPhase::Moving && !app.transfer.as_ref().is_some_and(|transfer| transfer.is_move)
+    };
+    let after = watch(&api, name, out, is_over).await?;
+    if (&after.node, &after.disk) == (&before.node, &before.disk) {
+        let reason = after
+            .transfer_error
+            .map_or("the move was cancelled".to_owned(), |reason| {
+                table::plain(&reason.text)
+            });
+        return Err(Failure::failed(format!(
+            "app {name} is still on {}: {reason}",
+            after.node
+        )));
+    }
+    out.line(format!("Moved app {name} to {}.", after.node))?;
+    up::wait(&api, name, out).await
+}
+
+pub(super) async fn standby(
+    StandbyArgs {
+        app,
+        place,
+        every,
+        off,
+    }: StandbyArgs,
+    out: &Out,
+) -> Result<(), Failure> {
+    if off {
+        app.send(Method::DELETE, "/standby", &()).await?;
+        return out.line(format!("App {} no longer has a standby copy.", app.name));
+    }
+    let standby = NewStandby {
+        place: place.into(),
+        every_minutes: every,
+    };
+    app.send(Method::PUT, "/standby", &standby).await?;
+    out.line(format!(
+        "The standby copy of app {} will be updated every {every} min.",
+        app.name
+    ))
+}
+
+pub(super) async fn recover(RecoverArgs { app, yes }: RecoverArgs, out: &Out) -> Result<(), Failure> {
+    let name = &app.name;
+    let current: App = app.target.connect(None).await?.get(&path(name)).await?;
+    let copy = current
+        .standby
+        .and_then(|standby| Some((standby.node, standby.age_seconds?)));
+    let (node, age) = copy.ok_or_else(|| {
+        Failure::failed(format!(
+            "app {name} has no complete standby copy; restore a backup instead"
+        ))
+    })?;
+    if !yes {
+        let minutes = age.div_ceil(60);
+        return Err(Failure::usage(format!(
+            "the standby copy on {node} is {minutes} min old, and lacks all later changes; add --yes to continue from it"
+        )));
+    }
+    let api = app.send(Method::POST, "/recover", &()).await?;
+    up::wait(&api, name, out).await
+}
+
+pub(super) async fn format(
+    FormatArgs {
+        node,
+        disk,
+        erase,
+        target,
+    }: FormatArgs,
+    out: &Out,
+) -> Result<(), Failure> {
+    if !erase {
+        return Err(Failure::usage(format!(
+            "formatting erases everything on {disk}; add --erase to confirm"
+        )));
+    }
+    let path = format!("/api/v1/nodes/{}/disks/{}/format", encoded(&node), encoded(&disk));
+    let confirmation = FormatDisk {
+        confirm: "erase".to_owned(),
+    };
+    target
+        .connect(None)
+        .await?
+        .send_json_slowly(Method::POST, &path, &confirmation, FORMATTING)
+        .await?;
+    out.line("Formatted the disk. Run `bramble app disks` to see its new id.")
+}

@@ -1,0 +1,224 @@
+//! The tables of apps, services, volumes and disks.
+
+use std::time::Duration;
+
+use api::{
+    apps::Port,
+    v1::{App, Apps, StoreApp},
+};
+use clap::Args;
+use http::Method;
+
+use super::manage::encoded;
+use crate::commands::{
+    connection::connect::Listing,
+    failure::Failure,
+    output::{
+        human,
+        out::Out,
+        table::{self, Column, Table},
+    },
+};
+
+pub(super) const APPS: &str = "/api/v1/apps";
+
+/// Extra time for deleting a large volume.
+const DELETING: Duration = Duration::from_secs(600);
+
+/// Arguments of `app volumes`.
+#[derive(Args, Debug)]
+pub(crate) struct VolumesArgs {
+    /// Permanently delete the kept or unused volumes with this id
+    #[arg(long, value_name = "ID", conflicts_with = "json")]
+    delete: Option<String>,
+
+    #[command(flatten)]
+    listing: Listing,
+}
+
+pub(super) fn tabulate<const N: usize>(
+    titles: [&'static str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> Table {
+    let mut table = Table::new(titles.map(Column::new));
+    for row in rows {
+        table.row(
+            row.iter()
+                .map(|cell| if cell.is_empty() { "-" } else { cell.as_str() }.into()),
+        );
+    }
+    table
+}
+
+fn ports<'a>(ports: impl IntoIterator<Item = &'a Port>) -> String {
+    let ports: Vec<_> = ports
+        .into_iter()
+        .map(|port| match port.published == port.target {
+            true => format!("{}/{}", port.published, port.protocol),
+            false => format!("{}->{}/{}", port.published, port.target, port.protocol),
+        })
+        .collect();
+    ports.join(", ")
+}
+
+/// Shows where to open the app, if it has a web interface.
+pub(super) fn address(app: &App, out: &Out) -> Result<(), Failure> {
+    let Some(web) = &app.web else { return Ok(()) };
+    out.line(table::plain(&match &web.url {
+        Some(url) => format!("Open it at {url}, or on port {} of any node.", web.port),
+        None => format!("Open it on port {} of any node.", web.port),
+    }))
+}
+
+fn size(bytes: Option<u64>) -> String {
+    bytes.map(human::bytes).unwrap_or_default()
+}
+
+pub(super) fn warn(app: &App, out: &Out) {
+    for warning in app.warnings.iter().chain(&app.transfer_error) {
+        out.note(table::plain(&format!(
+            "Warning for {}: {}",
+            app.name, warning.text
+        )));
+    }
+}
+
+pub(super) fn services(app: &App) -> Table {
+    let rows = app.services.iter().map(|service| {
+        [
+            service.name.clone(),
+            service.image.clone(),
+            service.host.clone(),
+            ports(&service.ports),
+        ]
+    });
+    tabulate(["SERVICE", "IMAGE", "HOST FOR FUNCTIONS", "PORTS"], rows)
+}
+
+pub(super) async fn list(listing: &Listing, out: &Out) -> Result<(), Failure> {
+    let Some(Apps { apps, .. }) = listing.get(APPS, out).await? else {
+        return Ok(());
+    };
+    let rows = apps.iter().map(|app| {
+        let ports = ports(app.services.iter().flat_map(|service| &service.ports));
+        let allowed: Vec<_> = app.namespaces.iter().map(String::as_str).collect();
+        let standby = app
+            .standby
+            .as_ref()
+            .map(|standby| standby.node.clone())
+            .unwrap_or_default();
+        [
+            app.name.clone(),
+            app.node.clone(),
+            ports,
+            app.web
+                .as_ref()
+                .and_then(|web| web.url.clone())
+                .unwrap_or_default(),
+            allowed.join(", "),
+            standby,
+            app.sentence.text.clone(),
+        ]
+    });
+    out.table(&tabulate(
+        ["APP", "NODE", "PORTS", "ADDRESS", "ALLOWED", "STANDBY", "STATUS"],
+        rows,
+    ))?;
+    apps.iter().for_each(|app| warn(app, out));
+    Ok(())
+}
+
+pub(super) async fn store(listing: &Listing, out: &Out) -> Result<(), Failure> {
+    let Some(entries) = listing.get::<Vec<StoreApp>>("/api/v1/app-store", out).await? else {
+        return Ok(());
+    };
+    let rows = entries.into_iter().map(|entry| {
+        let internet = if entry.needs_internet {
+            "needs Internet access"
+        } else {
+            ""
+        };
+        let note = entry
+            .does_not_fit
+            .map_or(internet.to_owned(), |reason| reason.text);
+        [entry.name, entry.title, entry.memory_bytes.to_string(), note]
+    });
+    out.table(&tabulate(["NAME", "TITLE", "MEMORY", "NOTE"], rows))
+}
+
+pub(super) async fn volumes(VolumesArgs { delete, listing }: VolumesArgs, out: &Out) -> Result<(), Failure> {
+    if let Some(id) = delete {
+        let api = listing.target.connect(None).await?;
+        let (path, done) = match id.split_once('/') {
+            Some((app, volume)) => (
+                format!("{APPS}/{}/volumes/{}", encoded(app), encoded(volume)),
+                "Deleted the volume.",
+            ),
+            None => (
+                format!("/api/v1/app-volumes/{}", encoded(&id)),
+                "Deleted the volumes.",
+            ),
+        };
+        api.send_json_slowly(Method::DELETE, &path, &(), DELETING).await?;
+        return out.line(done);
+    }
+    let Some(Apps { apps, kept, .. }) = listing.get(APPS, out).await? else {
+        return Ok(());
+    };
+    let used = apps.iter().flat_map(|app| {
+        app.volumes.iter().map(move |volume| {
+            let disk = app.disk.clone().unwrap_or_else(|| "card".to_owned());
+            [
+                app.name.clone(),
+                if volume.unused {
+                    format!("unused, id {}/{}", app.name, volume.name)
+                } else {
+                    volume.name.clone()
+                },
+                app.node.clone(),
+                disk,
+                size(volume.bytes),
+                size(volume.daily_write_bytes),
+            ]
+        })
+    });
+    let kept = kept.into_iter().map(|kept| {
+        [
+            kept.app,
+            format!(
+                "{}, id {}",
+                if kept.for_rollback { "for rollback" } else { "kept" },
+                kept.id
+            ),
+            kept.node,
+            String::new(),
+            size(kept.bytes),
+            String::new(),
+        ]
+    });
+    out.table(&tabulate(
+        ["APP", "VOLUME", "NODE", "DISK", "SIZE", "WRITES PER DAY"],
+        used.chain(kept),
+    ))
+}
+
+pub(super) async fn disks(listing: &Listing, out: &Out) -> Result<(), Failure> {
+    let Some(Apps { disks, .. }) = listing.get(APPS, out).await? else {
+        return Ok(());
+    };
+    let rows = disks.iter().flat_map(|(node, disks)| {
+        disks.iter().map(move |disk| {
+            let free = disk
+                .free_bytes
+                .map_or("needs formatting".to_owned(), human::bytes);
+            [
+                node.clone(),
+                disk.id.clone(),
+                disk.model.clone(),
+                human::bytes(disk.bytes),
+                free,
+            ]
+        })
+    });
+    out.table(&tabulate(["NODE", "DISK", "MODEL", "SIZE", "FREE"], rows))
+}

@@ -1,0 +1,200 @@
+//! `bramble app up`.
+
+use std::{
+    fs,
+    io::{self, IsTerminal as _},
+    path::Path,
+    time::Duration,
+};
+
+use api::{
+    apps::{Build, sync::ServicePhase},
+    v1::{App, AppPhase, PutApp},
+};
+use clap::Args;
+use http::Method;
+
+use super::{Place, manage, path, previous, project::Source, show, update};
+use crate::commands::{
+    backup::confirm,
+    connection::connect::{Api, Target},
+    failure::Failure,
+    functions::up::{build::Context, folder},
+    output::{out::Out, table},
+};
+
+/// Extra time for the bramble to look up the images.
+pub(super) const LOOKUP: Duration = Duration::from_secs(120);
+
+/// How many consecutive polls must find an app failing, since the first ones can still describe its previous version.
+const FAILING_POLLS: u32 = 20;
+
+/// How many consecutive polls must find an app running, since a misconfigured server exits just after it has started.
+const RUNNING_POLLS: u32 = 3;
+
+/// Arguments of `app up`.
+#[derive(Args, Debug)]
+pub(crate) struct UpArgs {
+    #[command(flatten)]
+    source: Source,
+
+    /// Let the functions in this namespace connect to the app [default: unchanged]
+    #[arg(long, value_name = "NAMESPACE")]
+    allow: Vec<String>,
+
+    #[command(flatten)]
+    place: Place,
+
+    /// Do not wait until the app is running
+    #[arg(long)]
+    no_wait: bool,
+
+    /// Do not ask before the app stops using a volume
+    #[arg(short, long)]
+    yes: bool,
+
+    #[command(flatten)]
+    target: Target,
+}
+
+pub(super) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
+    let mut loaded = args.source.load(out)?;
+    loaded.findings().for_each(|line| out.note(line));
+    loaded.accepted()?;
+    let api = args.target.connect(None).await?;
+    let apps = api.get(show::APPS).await?;
+    if args.source.name.is_none()
+        && let Some(name) = previous::earlier_name(&api, &apps, &loaded).await?
+    {
+        out.note(format!(
+            "This project is already deployed as {name}, so it keeps that name and its volumes."
+        ));
+        args.source.name = Some(name);
+        loaded = args.source.load(out)?;
+    }
+    let name = super::app_name(&loaded.name)
+        .map_err(|hint| Failure::usage(format!("{hint}; choose one with --name")))?;
+    previous::announce(&api, &apps, &loaded, out).await?;
+    for (image, build) in &loaded.check.builds {
+        context(&loaded.folder().join(&build.context), build, out)?
+            .build(&api, image, out)
+            .await?;
+    }
+    let mut request = PutApp {
+        project: previous::marked(loaded.project),
+        namespaces: (!args.allow.is_empty()).then(|| args.allow.into_iter().collect()),
+        place: args.place.into(),
+        create_only: false,
+        keep_images: false,
+        keep_volumes: !args.yes && io::stdin().is_terminal() && io::stderr().is_terminal(),
+    };
+    let deployed: App = loop {
+        match api.propose(Method::PUT, &path(&name), &request, LOOKUP).await? {
+            Ok(answer) => break answer.json(&path(&name)).map_err(|error| api.failure(error))?,
+            Err(question) => out.note(table::plain(&question)),
+        }
+        confirm(out)?;
+        request.keep_volumes = false;
+    };
+    for note in &deployed.notes {
+        out.note(table::plain(&note.text));
+    }
+    if args.no_wait {
+        return out.line(format!("Deployed app {name}."));
+    }
+    if deployed.updates.progress.is_some() || deployed.updates.on_trial {
+        return update::wait(&api, &name, out).await;
+    }
+    wait(&api, &name, out).await
+}
+
+/// Waits until an app has started, and shows how to reach it.
+pub(super) async fn wait(api: &Api, name: &str, out: &Out) -> Result<(), Failure> {
+    let (mut last, mut polls) = (AppPhase::Starting, 0);
+    let settled = |app: &App| {
+        (last, polls) = (app.status, if app.status == last { polls + 1 } else { 1 });
+        match app.status {
+            AppPhase::Failing => polls == FAILING_POLLS,
+            AppPhase::Running => polls >= RUNNING_POLLS && !app.updates.on_trial,
+            status => matches!(status, AppPhase::Stopped | AppPhase::Offline),
+        }
+    };
+    let app = manage::watch(api, name, out, settled).await?;
+    out.table(&show::services(&app))?;
+    show::warn(&app, out);
+    match app.status {
+        AppPhase::Running => {
+            out.line(format!("App {name} is running on {}.", app.node))?;
+            show::address(&app, out)
+        }
+        AppPhase::Stopped
+            if app
+                .services
+                .iter()
+                .all(|service| service.status == ServicePhase::Completed) =>
+        {
+            out.line(format!(
+                "App {name} is not running. {}",
+                table::plain(&app.sentence.text)
+            ))
+        }
+        AppPhase::Stopped => out.line(format!(
+            "App {name} is stopped. Start it with `bramble app start {name}`."
+        )),
+        _ => Err(Failure::failed(format!(
+            "app {name} is not running (see `bramble app logs {name}`): {}",
+            table::plain(&app.sentence.text)
+        ))),
+    }
+}
+
+fn context(folder: &Path, build: &Build, out: &Out) -> Result<Context, Failure> {
+    let files = folder::files(folder, out)?;
+    let file = folder.join(&build.dockerfile);
+    let text = fs::read_to_string(&file)
+        .map_err(|error| Failure::failed(format!("cannot read {}: {error}", file.display())))?;
+    let dockerfile = match &build.target {
+        Some(stage) => up_to(&text, stage).ok_or_else(|| {
+            Failure::failed(format!(
+                "{} has no stage named {stage}; correct `build.target`",
+                file.display()
+            ))
+        })?,
+        None => text,
+    };
+    Ok(Context::with_dockerfile(files, dockerfile, build.args.clone()))
+}
+
+/// Removes the stages after `stage`, because the builder always builds the last one.
+fn up_to(dockerfile: &str, stage: &str) -> Option<String> {
+    let lines: Vec<_> = dockerfile.lines().collect();
+    let is_from = |line: &&str| {
+        line.split_whitespace()
+            .next()
+            .is_some_and(|word| word.eq_ignore_ascii_case("FROM"))
+    };
+    let is_stage = |line: &&str| {
+        let words: Vec<_> = line.split_whitespace().collect();
+        is_from(line)
+            && matches!(words[..], [.., word, name] if word.eq_ignore_ascii_case("AS") && name.eq_ignore_ascii_case(stage))
+    };
+    let body = lines.iter().position(is_stage)? + 1;
+    let end = lines[body..]
+        .iter()
+        .position(is_from)
+        .map_or(lines.len(), |length| body + length);
+    Some(lines[..end].join("\n") + "\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_target_stage_becomes_the_last_one() {
+        let dockerfile = "FROM a AS base\nRUN x\nfrom base as Dev\nRUN y\nFROM base\n";
+        assert_eq!(up_to(dockerfile, "base").unwrap(), "FROM a AS base\nRUN x\n");
+        assert!(up_to(dockerfile, "dev").unwrap().ends_with("RUN y\n"));
+        assert_eq!(up_to(dockerfile, "test"), None);
+    }
+}

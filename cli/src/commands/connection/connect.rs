@@ -1,0 +1,414 @@
+//! Chooses the gateway and connects to it, with the saved login if there is one.
+//!
+//! A saved login is sent only to the gateway that it was saved for. Downloads carry no credentials.
+
+use std::{
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    time::Duration,
+};
+
+use api::{FunctionName, ids::DEFAULT_NAMESPACE};
+use bytes::Bytes;
+use clap::Args;
+use http::{HeaderMap, Method, Response, StatusCode, header};
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::{
+    gateway::{self, GatewaySources},
+    logins::{LoginFile, Logins},
+};
+use crate::{
+    client::{Answer, ApiClient, ClientError, RequestBody, Trust},
+    commands::{
+        failure::Failure,
+        output::{human, out::Out},
+        suggest,
+    },
+};
+
+/// Timeout for resolving `bramble.local`.
+const LOOK_UP_LIMIT: Duration = Duration::from_secs(1);
+
+/// Maximum number of redirects in a download.
+const MAX_REDIRECTS: usize = 5;
+
+/// How long a download may take.
+const DOWNLOAD_LIMIT: Duration = Duration::from_secs(30);
+
+/// Whether the warning about stale data was already shown.
+static SAID: AtomicBool = AtomicBool::new(false);
+
+/// Selects a gateway.
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct Target {
+    /// URL of any node in the bramble [default: OPENFAAS_URL, then the last login, bramble.local, this
+    /// computer]
+    #[arg(help_heading = "Gateway", short, long, value_name = "URL")]
+    pub(crate) gateway: Option<String>,
+
+    /// Accept any TLS certificate
+    #[arg(help_heading = "Gateway", long)]
+    pub(crate) tls_no_verify: bool,
+}
+
+impl Target {
+    /// Returns the certificates to trust.
+    pub(crate) fn trust(&self) -> Trust {
+        if self.tls_no_verify {
+            Trust::Everybody
+        } else {
+            Trust::System
+        }
+    }
+
+    /// Returns the gateway's URL. `stack` is the URL in the stack file, and `login` is that of the last
+    /// login.
+    pub(crate) async fn url(&self, stack: Option<&str>, login: Option<&str>) -> Result<String, Failure> {
+        let said = GatewaySources {
+            flag: self.gateway.clone(),
+            stack: stack.map(str::to_owned),
+            environment: std::env::var("OPENFAAS_URL").ok(),
+            login: login.map(str::to_owned),
+        };
+        match gateway::choose(&said).map_err(Failure::usage)? {
+            Some(url) => Ok(url),
+            None => Ok(default_gateway().await.to_owned()),
+        }
+    }
+
+    /// Connects to the gateway with its saved login.
+    ///
+    /// # Errors
+    /// [`Failure`] if the URL or the login file is invalid.
+    pub(crate) async fn connect(&self, stack: Option<&str>) -> Result<Api, Failure> {
+        self.connect_with(&LoginFile::of_user().read()?, stack).await
+    }
+
+    /// Like [`Self::connect`], with logins that were already read.
+    pub(crate) async fn connect_with(&self, logins: &Logins, stack: Option<&str>) -> Result<Api, Failure> {
+        let url = self.url(stack, logins.newest()).await?;
+        self.connect_to(&url, logins.token(&url))
+    }
+
+    /// Connects to `url`. `token` is `user:password` in base64, or `None` for anonymous requests.
+    ///
+    /// # Errors
+    /// [`Failure`] if TLS is needed and the system has no trusted certificates.
+    pub(crate) fn connect_to(&self, url: &str, token: Option<&str>) -> Result<Api, Failure> {
+        let client = ApiClient::with_token(url, token, self.trust())
+            .map_err(|error| Failure::of_client(error, url, token.is_some()))?;
+        Ok(Api { client })
+    }
+}
+
+/// Arguments of commands that list something.
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct Listing {
+    #[command(flatten)]
+    pub(crate) target: Target,
+
+    /// Print the API response as JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+impl Listing {
+    /// Fetches `path`. Returns `None` if the response was printed as JSON.
+    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str, out: &Out) -> Result<Option<T>, Failure> {
+        let api = self.target.connect(None).await?;
+        if self.json {
+            out.json(&api.get_answer(path).await?.body)?;
+            return Ok(None);
+        }
+        api.get(path).await.map(Some)
+    }
+}
+
+/// Returns `bramble.local` if that name resolves, otherwise a gateway on this computer.
+async fn default_gateway() -> &'static str {
+    let found = tokio::time::timeout(LOOK_UP_LIMIT, tokio::net::lookup_host(("bramble.local", 80))).await;
+    let known = found.is_ok_and(|found| found.is_ok_and(|mut addresses| addresses.next().is_some()));
+    if known { gateway::BY_NAME } else { gateway::LOCAL }
+}
+
+/// A connection to a bramble's API.
+#[derive(Clone, Debug)]
+pub(crate) struct Api {
+    client: ApiClient,
+}
+
+impl Api {
+    /// Its address.
+    pub(crate) fn base(&self) -> &str {
+        self.client.base()
+    }
+
+    /// Converts a client error.
+    pub(crate) fn failure(&self, error: ClientError) -> Failure {
+        Failure::of_client(error, self.base(), self.client.has_credentials())
+    }
+
+    /// Reads JSON.
+    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        let answer = self.get_answer(path).await?;
+        let url = format!("{}{path}", self.base());
+        answer.json(&url).map_err(|error| self.failure(error))
+    }
+
+    /// Fetches `path` without parsing the response. Warns once if the data is stale.
+    pub(crate) async fn get_answer(&self, path: &str) -> Result<Answer, Failure> {
+        let answer = self.client.get_answer(path).await;
+        let answer = answer.map_err(|error| self.failure(error))?;
+        if let Some(seconds) = answer.stale()
+            && !SAID.swap(true, Relaxed)
+        {
+            let age = human::duration(Duration::from_secs(seconds));
+            let known = format!("This information is {age} old.");
+            let words = match self.why_nobody_leads().await {
+                Some(why) => format!("{why} {known}"),
+                None => known,
+            };
+            Out::of_process().note(words);
+        }
+        Ok(answer)
+    }
+
+    /// Returns the bramble's explanation of why it has no leader, or `None` if it has one.
+    async fn why_nobody_leads(&self) -> Option<String> {
+        match self.client.get_answer("/api/v1/leader").await {
+            Err(ClientError::Refused { words, .. }) => Some(words),
+            _ => None,
+        }
+    }
+
+    /// Sends JSON.
+    pub(crate) async fn send_json(
+        &self,
+        method: Method,
+        path: &str,
+        value: &impl Serialize,
+    ) -> Result<Answer, Failure> {
+        let answer = self.client.send_json(method, path, value).await;
+        answer.map_err(|error| self.failure(error))
+    }
+
+    /// Like [`Self::send_json_slowly`], but returns the bramble's question if it needs confirmation.
+    pub(crate) async fn propose(
+        &self,
+        method: Method,
+        path: &str,
+        value: &impl Serialize,
+        extra: Duration,
+    ) -> Result<Result<Answer, String>, Failure> {
+        match self.client.send_json_slowly(method, path, value, extra).await {
+            Ok(answer) => Ok(Ok(answer)),
+            Err(ClientError::Refused {
+                status: StatusCode::PRECONDITION_REQUIRED,
+                words,
+            }) => Ok(Err(words)),
+            Err(error) => Err(self.failure(error)),
+        }
+    }
+
+    /// Sends JSON, and waits `extra` longer for the response.
+    pub(crate) async fn send_json_slowly(
+        &self,
+        method: Method,
+        path: &str,
+        value: &impl Serialize,
+        extra: Duration,
+    ) -> Result<Answer, Failure> {
+        let answer = self.client.send_json_slowly(method, path, value, extra).await;
+        answer.map_err(|error| self.failure(error))
+    }
+
+    /// Sends a request unchanged and returns the response, whatever its status. The caller reads the body.
+    pub(crate) async fn open(
+        &self,
+        method: Method,
+        path: &str,
+        headers: HeaderMap,
+        body: RequestBody,
+    ) -> Result<Response<Incoming>, Failure> {
+        let opened = self.client.open(method, path, headers, body, None).await;
+        opened.map_err(|error| self.failure(error))
+    }
+
+    /// Converts an unsuccessful response to a failure.
+    pub(crate) async fn refusal(&self, response: Response<Incoming>) -> Failure {
+        match self.client.read(response).await {
+            Ok(answer) => self.failure(ClientError::Refused {
+                status: answer.status,
+                words: answer.error_text(),
+            }),
+            Err(error) => self.failure(error),
+        }
+    }
+
+    /// Returns the body of a successful response, and a failure for any other.
+    pub(crate) async fn content(&self, response: Response<Incoming>) -> Result<Bytes, Failure> {
+        if !response.status().is_success() {
+            return Err(self.refusal(response).await);
+        }
+        let content = response.into_body().collect().await;
+        Ok(content
+            .map_err(|error| Failure::failed(error.to_string()))?
+            .to_bytes())
+    }
+
+    /// Suggests a similar name if the failure is that the function `name` does not exist.
+    pub(crate) async fn with_nearest(&self, failure: Failure, name: &FunctionName) -> Failure {
+        if failure.exit != crate::commands::failure::Exit::NotFound {
+            return failure;
+        }
+        let path = format!("/system/functions?namespace={}", name.namespace());
+        let there = self
+            .get::<Vec<api::functions::openfaas::FunctionStatus>>(&path)
+            .await;
+        let names: Vec<String> = there.unwrap_or_default().into_iter().map(|f| f.name).collect();
+        let base = format!("Function {} was not found at {}.", of(name), self.base());
+        Failure::not_found(match suggest::nearest(name.name(), &names) {
+            Some(near) => format!("{base} Did you mean {near}?"),
+            None => format!("{base} Run `bramble functions` to list all functions."),
+        })
+    }
+}
+
+/// Selects a function and a gateway.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Named {
+    /// Name of the function: NAME or NAME.NAMESPACE
+    pub(crate) name: String,
+
+    #[command(flatten)]
+    pub(crate) target: Target,
+
+    /// Namespace of the function
+    #[arg(short, long)]
+    pub(crate) namespace: Option<String>,
+}
+
+impl Named {
+    /// Returns the function's full name.
+    ///
+    /// # Errors
+    /// A usage error if the name is invalid.
+    pub(crate) fn parse(&self) -> Result<FunctionName, Failure> {
+        function(&self.name, self.namespace.as_deref())
+    }
+}
+
+/// Parses `NAME` or `NAME.NAMESPACE`, together with `--namespace`.
+///
+/// # Errors
+/// A usage error if the name is invalid.
+pub(crate) fn function(name: &str, namespace: Option<&str>) -> Result<FunctionName, Failure> {
+    let parsed = match namespace {
+        Some(namespace) => FunctionName::new(name, namespace),
+        None => name.parse(),
+    };
+    parsed.map_err(|error| Failure::usage(format!("invalid function name: {error}")))
+}
+
+/// Formats a function's name, omitting the default namespace.
+pub(crate) fn of(name: &FunctionName) -> String {
+    shown(name.name(), name.namespace())
+}
+
+/// Like [`of`], for a separate name and namespace.
+pub(crate) fn shown(name: &str, namespace: &str) -> String {
+    if namespace.is_empty() || namespace == DEFAULT_NAMESPACE {
+        name.to_owned()
+    } else {
+        format!("{name}.{namespace}")
+    }
+}
+
+/// Fetches `url` from anywhere, without credentials.
+///
+/// # Errors
+/// [`Failure`] that names the address.
+pub(crate) async fn download(url: &str) -> Result<Bytes, Failure> {
+    let mut url = url.to_owned();
+    for _ in 0..MAX_REDIRECTS {
+        let failure = |error| Failure::of_client(error, &url, false);
+        let (base, path) = split(&url)?;
+        let client = ApiClient::with_token(base, None, Trust::System).map_err(failure)?;
+        let answer = client
+            .send_with(Method::GET, path, HeaderMap::new(), Bytes::new(), DOWNLOAD_LIMIT)
+            .await
+            .map_err(failure)?;
+        if answer.status.is_success() {
+            return Ok(answer.body);
+        }
+        let location = answer
+            .headers
+            .get(header::LOCATION)
+            .and_then(|value| value.to_str().ok());
+        url = match location {
+            Some(next) if answer.status.is_redirection() && next.starts_with("http") => next.to_owned(),
+            Some(next) if answer.status.is_redirection() && next.starts_with('/') => format!("{base}{next}"),
+            _ if answer.status == StatusCode::NOT_FOUND => {
+                return Err(Failure::not_found(format!("{url} was not found")));
+            }
+            _ => return Err(Failure::failed(format!("{url} returned {}", answer.status))),
+        };
+    }
+    Err(Failure::failed(format!(
+        "too many redirects; the last one was to {url}"
+    )))
+}
+
+/// Splits a URL into its origin and its path.
+fn split(url: &str) -> Result<(&str, &str), Failure> {
+    let begin = url.find("://").map_or(0, |at| at + 3);
+    let url = url.split('#').next().unwrap_or(url);
+    match url[begin..].find('/') {
+        Some(slash) => Ok(url.split_at(begin + slash)),
+        None if begin > 0 => Ok((url, "/")),
+        None => Err(Failure::usage(format!(
+            "{url} is not a valid URL: it must start with http:// or https://"
+        ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_function_is_named_with_or_without_its_namespace() {
+        let rows = [
+            ("env", None, "env", "env.openfaas-fn"),
+            ("env.lab", None, "env.lab", "env.lab"),
+            ("env", Some("lab"), "env.lab", "env.lab"),
+            ("env.openfaas-fn", None, "env", "env.openfaas-fn"),
+        ];
+        for (name, namespace, short, long) in rows {
+            let function = function(name, namespace).unwrap();
+            assert_eq!(
+                (of(&function).as_str(), function.to_string().as_str()),
+                (short, long)
+            );
+        }
+        assert!(
+            function("Not A Name", None)
+                .unwrap_err()
+                .words
+                .contains("invalid function name")
+        );
+    }
+
+    #[test]
+    fn an_address_is_split_where_its_path_begins() {
+        assert_eq!(
+            split("https://x.example/a/b?c").unwrap(),
+            ("https://x.example", "/a/b?c")
+        );
+        assert_eq!(split("http://x:80").unwrap(), ("http://x:80", "/"));
+        assert_eq!(split("http://x/y#z").unwrap(), ("http://x", "/y"));
+        assert!(split("x/y").is_ok_and(|(base, _)| base == "x"));
+    }
+}

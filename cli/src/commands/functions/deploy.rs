@@ -1,0 +1,261 @@
+//! `bramble deploy`: deploys the functions in a stack file, or a single image.
+
+use std::time::Duration;
+
+use api::{
+    FunctionName,
+    functions::openfaas::{DeleteFunctionRequest, FunctionDeployment},
+};
+use clap::{ArgAction, Args};
+use http::Method;
+
+use super::{
+    deployment::{self, SpecFlags},
+    describe,
+    stack::{Selection, StackFunction, Texts, source},
+    wait,
+};
+use crate::commands::{
+    connection::connect::{self, Api, Target},
+    failure::{Exit, Failure},
+    output::out::Out,
+    protection,
+};
+
+/// Arguments of `deploy`.
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  bramble deploy                                    all functions in ./stack.yaml
+  bramble deploy -f stack.yaml --filter '*gif*'     only the matching functions
+  bramble deploy -f https://example.com/stack.yaml
+  TAG=2.0 bramble deploy -f stack.yaml              replaces ${TAG} in the file with 2.0
+  bramble deploy --image bramble/figlet:latest --name figlet --wait
+  bramble deploy --image ghcr.io/me/hello:1 --name hello -e greeting=hi --memory-limit 64Mi")]
+pub(crate) struct DeployArgs {
+    #[command(flatten)]
+    target: Target,
+
+    #[command(flatten)]
+    from: StackFlags,
+
+    /// Image to deploy as a single function
+    #[arg(long, requires = "name")]
+    image: Option<String>,
+
+    /// Name of the function to deploy with --image
+    #[arg(long, requires = "image")]
+    name: Option<String>,
+
+    #[command(flatten)]
+    spec: SpecFlags,
+
+    #[command(flatten)]
+    how: HowFlags,
+}
+
+/// Selects a stack file and functions in it.
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct StackFlags {
+    /// Path or URL of the stack file [default: stack.yaml or stack.yml in this folder]
+    #[arg(
+        help_heading = "Stack file",
+        short = 'f',
+        long = "yaml",
+        visible_alias = "file",
+        value_name = "FILE|URL",
+        conflicts_with = "image"
+    )]
+    pub(crate) yaml: Option<String>,
+
+    /// Only functions whose names match this pattern, with * as a wildcard
+    #[arg(help_heading = "Stack file", long, value_name = "PATTERN")]
+    pub(crate) filter: Option<String>,
+
+    /// Only functions whose names match this regular expression
+    #[arg(help_heading = "Stack file", long, value_name = "EXPRESSION")]
+    pub(crate) regex: Option<String>,
+
+    /// Replace ${VARIABLES} in the stack file with values from the environment
+    #[arg(help_heading = "Stack file", long, value_name = "BOOL", default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    pub(crate) envsubst: bool,
+}
+
+/// How functions are deployed.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Deployment")]
+pub(crate) struct HowFlags {
+    /// Update the function if it already exists
+    #[arg(long, value_name = "BOOL", default_value_t = true, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    update: bool,
+
+    /// If the function already exists, remove it before deploying
+    #[arg(long, value_name = "BOOL", default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    replace: bool,
+
+    /// Wait until the functions are ready, and show the reason if they fail to start
+    #[arg(long)]
+    wait: bool,
+
+    /// Maximum time to wait for each function, in seconds
+    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    timeout: u32,
+}
+
+impl HowFlags {
+    /// Creates or updates the function without waiting for it.
+    pub(crate) const UPDATE: Self = Self {
+        update: true,
+        replace: false,
+        wait: false,
+        timeout: 0,
+    };
+}
+
+/// Deploys a stack file or an image.
+pub(crate) async fn deploy(args: DeployArgs, out: &Out) -> Result<(), Failure> {
+    if args.image.is_none() {
+        return deploy_stack(args, out).await;
+    }
+    let name = args.name.as_deref().unwrap_or_default();
+    let function = StackFunction {
+        image: args.image.clone(),
+        ..StackFunction::default()
+    };
+    let deployment = deployment::build(name, function, Texts::new(), &args.spec)?;
+    let api = args.target.connect(None).await?;
+    send(&api, &deployment, &args.how, out).await
+}
+
+async fn deploy_stack(args: DeployArgs, out: &Out) -> Result<(), Failure> {
+    let selection = Selection::new(args.from.filter.clone(), args.from.regex.as_deref())?;
+    let stack = source::read(args.from.yaml.as_deref(), args.from.envsubst, out).await?;
+    let stack = stack.ok_or_else(|| {
+        Failure::usage(
+            "nothing to deploy: this folder has no stack.yaml. Specify a stack file with -f, or use --image \
+             and --name",
+        )
+    })?;
+    let gateway = stack.gateway().map(str::to_owned);
+    // Everything is read and checked before anything is sent.
+    let mut deployments = Vec::new();
+    for (name, function) in selection.of(stack)? {
+        deployments.push(of_stack(&name, function, &args.spec, out)?);
+    }
+    let api = args.target.connect(gateway.as_deref()).await?;
+    let mut failed = Vec::new();
+    for deployment in &deployments {
+        match send(&api, deployment, &args.how, out).await {
+            Ok(()) => {}
+            Err(failure) if deployments.len() == 1 || failure.exit != Exit::Failed => return Err(failure),
+            // One bad function does not hold up the others.
+            Err(failure) => {
+                out.note(format!("{}: {}", deployment.service, failure.words));
+                failed.push(deployment.service.as_str());
+            }
+        }
+    }
+    match failed.is_empty() {
+        true => Ok(()),
+        false => Err(Failure::failed(format!(
+            "failed to deploy: {}",
+            failed.join(", ")
+        ))),
+    }
+}
+
+/// Builds the deployment for a function in a stack file, reading the files that it refers to.
+pub(crate) fn of_stack(
+    name: &str,
+    mut function: StackFunction,
+    flags: &SpecFlags,
+    out: &Out,
+) -> Result<FunctionDeployment, Failure> {
+    let files = source::environment(&function.environment_file.take().unwrap_or_default(), out)?;
+    if function.fprocess.is_none() {
+        function.fprocess = function.lang.as_deref().and_then(source::template_process);
+    }
+    deployment::build(name, function, files, flags)
+}
+
+/// Deploys one function. Like other clients, it tries an update first and creates the function if that finds
+/// none.
+pub(crate) async fn send(
+    api: &Api,
+    deployment: &FunctionDeployment,
+    how: &HowFlags,
+    out: &Out,
+) -> Result<(), Failure> {
+    let name = connect::function(&deployment.service, Some(&deployment.namespace))?;
+    out.line(format!("Deploying: {}.", connect::of(&name)))?;
+    if deployment
+        .annotations
+        .iter()
+        .flatten()
+        .any(|(key, _)| api::protection::ANNOTATIONS.contains(&key.as_str()))
+    {
+        protection::check_support(api, &name).await?;
+    }
+    if how.replace {
+        match remove(api, &name).await {
+            Err(failure) if failure.exit != Exit::NotFound => return Err(failure),
+            _ => {}
+        }
+    }
+    let path = "/system/functions";
+    let requirements = deployment
+        .source
+        .as_ref()
+        .and_then(api::packages::Requirements::text);
+    // The bramble responds when it has downloaded the packages.
+    let extra = Duration::from_secs(if requirements.is_some() { 600 } else { 0 });
+    let updated = match how.update && !how.replace {
+        true => match api.send_json_slowly(Method::PUT, path, deployment, extra).await {
+            Err(failure) if failure.exit == Exit::NotFound => None,
+            answer => Some(answer?),
+        },
+        false => None,
+    };
+    let answer = match updated {
+        Some(answer) => answer,
+        None => {
+            api.send_json_slowly(Method::POST, path, deployment, extra)
+                .await?
+        }
+    };
+    out.line(format!("\nDeployed. {}.", answer.status))?;
+    out.line(format!("URL: {}/function/{}\n", api.base(), connect::of(&name)))?;
+    if how.wait {
+        let patience = Duration::from_secs(u64::from(how.timeout));
+        wait::until_ready(api, &name, patience, out).await?;
+    }
+    if deployment.source.is_none() && api::functions::images::built_in(&deployment.image).is_none() {
+        advise_on_health_check(api, &name, out).await;
+    }
+    Ok(())
+}
+
+/// Prints the bramble's advice about the image's `HEALTHCHECK`. Errors are ignored, because the deployment succeeded.
+async fn advise_on_health_check(api: &Api, name: &FunctionName, out: &Out) {
+    let Ok(function): Result<api::v1::Function, _> = api.get(&describe::path(name)).await else {
+        return;
+    };
+    for (sentence, id) in function.why.iter().zip(&function.why_i18n) {
+        if id
+            .as_ref()
+            .is_some_and(|id| id.id.starts_with("status.health-check-"))
+        {
+            out.note(format!("{}: {sentence}", connect::of(name)));
+        }
+    }
+}
+
+/// Removes one function.
+pub(crate) async fn remove(api: &Api, name: &FunctionName) -> Result<(), Failure> {
+    let request = DeleteFunctionRequest {
+        function_name: name.name().to_owned(),
+        namespace: name.namespace().to_owned(),
+    };
+    api.send_json(Method::DELETE, "/system/functions", &request)
+        .await
+        .map(|_| ())
+}

@@ -1,0 +1,283 @@
+//! `bramble nodes` and `bramble functions`: tables of nodes and functions.
+
+use std::collections::BTreeMap;
+
+use api::{
+    nodes::{power::PowerAction, sensors::Sensors},
+    v1::{FunctionPhase, FunctionSummary, Node, NodePhase},
+};
+use clap::Args;
+
+use crate::commands::{
+    connection::connect::{Target, shown},
+    failure::Failure,
+    output::{
+        human,
+        out::Out,
+        table::{Cell, Column, Table, Tone},
+    },
+};
+
+/// Arguments of `nodes`.
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  bramble nodes
+  bramble nodes --json | jq -r '.[] | select(.phase == \"down\").name'
+  bramble nodes -q
+  bramble nodes show pi-4b-7f2a                 show one node in detail
+  bramble nodes waiting                         list nodes waiting for admission
+  bramble nodes admit pi-4b-7f2a
+  bramble nodes rename pi-4b-7f2a window
+  bramble nodes cordon window                   place no new replicas on this node")]
+#[command(args_conflicts_with_subcommands = true)]
+pub(crate) struct NodesArgs {
+    #[command(subcommand)]
+    command: Option<crate::commands::nodes::NodesCommand>,
+
+    #[command(flatten)]
+    target: Target,
+
+    /// Print the API response as JSON
+    #[arg(long)]
+    json: bool,
+
+    /// Print names only
+    #[arg(short, long, conflicts_with = "json")]
+    quiet: bool,
+}
+
+/// Arguments of `functions`.
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  bramble functions
+  bramble functions -n lab
+  bramble functions -q | xargs bramble remove")]
+pub(crate) struct FunctionsArgs {
+    #[command(flatten)]
+    target: Target,
+
+    /// Show only functions in this namespace
+    #[arg(short, long)]
+    namespace: Option<String>,
+
+    /// Print the API response as JSON
+    #[arg(long, conflicts_with = "namespace")]
+    json: bool,
+
+    /// Print names only
+    #[arg(short, long, conflicts_with = "json")]
+    quiet: bool,
+}
+
+/// Lists the nodes and their state.
+pub(crate) async fn nodes(args: NodesArgs, out: &Out) -> Result<(), Failure> {
+    if let Some(command) = args.command {
+        return crate::commands::nodes::run(command, out).await;
+    }
+    let api = args.target.connect(None).await?;
+    if args.json {
+        return out.json(&api.get_answer("/api/v1/nodes").await?.body);
+    }
+    let nodes: Vec<Node> = api.get("/api/v1/nodes").await?;
+    if args.quiet {
+        return nodes.iter().try_for_each(|node| out.line(&node.name));
+    }
+    out.table(&node_table(&nodes))?;
+    for line in warnings(&nodes) {
+        out.line(out.paint(&crate::commands::output::table::plain(&line), Tone::Fair))?;
+    }
+    if let Some(line) = keep_on(&nodes) {
+        out.line(crate::commands::output::table::plain(&line))?;
+    }
+    if let Some(line) = unmeasured(&nodes) {
+        out.line(out.paint(&crate::commands::output::table::plain(&line), Tone::Dim))?;
+    }
+    for (node, old) in nodes
+        .iter()
+        .filter_map(|node| Some((&node.name, node.replaces.as_ref()?)))
+    {
+        out.line(format!(
+            "{node} appears to be {old} with a new card. Run `bramble nodes replace {node}` to make it take \
+             over as {old}."
+        ))?;
+    }
+    Ok(())
+}
+
+/// The problems of all nodes, each once.
+fn warnings(nodes: &[Node]) -> Vec<String> {
+    let mut of_warning: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for node in nodes {
+        for warning in &node.warnings {
+            of_warning.entry(warning).or_default().push(&node.name);
+        }
+    }
+    let line = |(warning, names): (&str, Vec<&str>)| match names.len() == nodes.len() && names.len() > 1 {
+        true => format!("Every node: {warning}"),
+        false => format!("{}: {warning}", names.join(", ")),
+    };
+    of_warning.into_iter().map(line).collect()
+}
+
+/// Returns a note on the nodes that are needed for quorum.
+fn keep_on(nodes: &[Node]) -> Option<String> {
+    let needed = nodes.iter().filter(|node| node.keep_on);
+    let names: Vec<&str> = needed.map(|node| node.name.as_str()).collect();
+    let them = if names.len() > 1 { "any of them" } else { "it" };
+    (!names.is_empty()).then(|| {
+        format!(
+            "Keep {} switched on. Without {them}, functions keep running, but no changes can be made.",
+            names.join(", ")
+        )
+    })
+}
+
+/// Returns a note on the nodes whose power supply cannot be measured.
+fn unmeasured(nodes: &[Node]) -> Option<String> {
+    let is_open = |node: &&Node| node.sensors.as_ref().is_some_and(Sensors::leave_power_open);
+    let names: Vec<&str> = nodes
+        .iter()
+        .filter(is_open)
+        .map(|node| node.name.as_str())
+        .collect();
+    (!names.is_empty()).then(|| format!("Power supply not measured: {}.", names.join(", ")))
+}
+
+/// Returns a node's role and its controller preference. A controller without a vote is not shown as a
+/// controller.
+fn role(node: &Node) -> String {
+    let is = match (node.leader, node.controller && node.votes != Some(false)) {
+        (true, _) => "leader",
+        (false, true) => "controller",
+        (false, false) => "",
+    };
+    let should = match node.controller_preference.as_str() {
+        "pinned" => "always",
+        "excluded" => "never",
+        _ => "",
+    };
+    let words: Vec<_> = [is, should].into_iter().filter(|word| !word.is_empty()).collect();
+    words.join(", ")
+}
+
+fn node_table(nodes: &[Node]) -> Table {
+    let mut table = Table::new([
+        Column::new("NAME"),
+        Column::new("STATE"),
+        Column::new("ROLE").spare(2),
+        Column::new("REPLICAS").right(),
+        Column::new("MEMORY RESERVED").right(),
+        Column::new("FREE").right().spare(3),
+        Column::new("LOAD").right().spare(4),
+        Column::new("TEMP").right().spare(5),
+        Column::new("UPTIME").right().spare(6),
+        Column::new("PLATFORM").spare(7),
+        Column::new("BOARD").flexible().spare(1),
+    ]);
+    for node in nodes {
+        let state = match (node.power, node.phase) {
+            (Some(PowerAction::Reboot), _) => Cell::toned("rebooting", Tone::Fair),
+            (Some(PowerAction::Shutdown), NodePhase::Down) => Cell::toned("off", Tone::Dim),
+            (Some(PowerAction::Shutdown), _) => Cell::toned("shutting down", Tone::Fair),
+            (None, NodePhase::Up) => Cell::toned("up", Tone::Good),
+            (None, NodePhase::Down) => Cell::toned("down", Tone::Bad),
+            (None, NodePhase::Joining) => Cell::toned("joining", Tone::Fair),
+            (None, NodePhase::Cordoned) => Cell::toned("cordoned", Tone::Fair),
+        };
+        let unknown = || "-".to_owned();
+        let reserved = format!(
+            "{} of {}",
+            human::bytes(node.memory_requested_bytes),
+            human::bytes(node.memory_for_replicas_bytes)
+        );
+        table.row([
+            node.name.as_str().into(),
+            state,
+            role(node).into(),
+            node.replicas.to_string().into(),
+            reserved.into(),
+            node.memory_available_bytes
+                .map_or_else(unknown, human::bytes)
+                .into(),
+            node.load.map_or_else(unknown, |load| format!("{load:.1}")).into(),
+            node.temperature_c
+                .map_or_else(unknown, |c| format!("{c:.0} °C"))
+                .into(),
+            node.uptime_seconds
+                .map_or_else(unknown, |s| human::duration(std::time::Duration::from_secs(s)))
+                .into(),
+            node.platform.as_str().into(),
+            node.board.as_str().into(),
+        ]);
+    }
+    table
+}
+
+/// Lists the functions and their status.
+pub(crate) async fn functions(args: FunctionsArgs, out: &Out) -> Result<(), Failure> {
+    let api = args.target.connect(None).await?;
+    if args.json {
+        return out.json(&api.get_answer("/api/v1/functions").await?.body);
+    }
+    let mut functions: Vec<FunctionSummary> = api.get("/api/v1/functions").await?;
+    if let Some(namespace) = &args.namespace {
+        functions.retain(|function| function.function.namespace == *namespace);
+    }
+    if args.quiet {
+        let name = |f: &FunctionSummary| shown(&f.function.name, &f.function.namespace);
+        return functions.iter().try_for_each(|function| out.line(name(function)));
+    }
+    if functions.is_empty() {
+        out.note("There are no functions yet. Run `bramble store list` to find one to deploy.");
+        return Ok(());
+    }
+    out.table(&function_table(&functions))?;
+    for summary in functions.iter().filter(|it| it.status == FunctionPhase::Failing) {
+        let name = shown(&summary.function.name, &summary.function.namespace);
+        out.note(crate::commands::output::table::plain(&format!(
+            "{name}: {}",
+            summary.sentence
+        )));
+    }
+    Ok(())
+}
+
+fn function_table(functions: &[FunctionSummary]) -> Table {
+    let mut table = Table::new([
+        Column::new("NAME"),
+        Column::new("STATUS"),
+        Column::new("READY").right(),
+        Column::new("INVOCATIONS").right(),
+        Column::new("CALLS/S").right().spare(2),
+        Column::new("IMAGE").flexible().spare(1),
+        Column::new("NODES").flexible().spare(3),
+    ]);
+    for summary in functions {
+        let function = &summary.function;
+        let mut nodes = summary.nodes.clone();
+        nodes.dedup();
+        let (status, tone) = status(summary.status);
+        table.row([
+            shown(&function.name, &function.namespace).into(),
+            Cell::toned(status, tone),
+            format!("{}/{}", summary.ready, function.replicas).into(),
+            human::count(function.invocation_count).into(),
+            human::rate(summary.rate).into(),
+            function.image.as_str().into(),
+            nodes.join(" ").into(),
+        ]);
+    }
+    table
+}
+
+/// Returns the label and colour for a function's status.
+fn status(status: FunctionPhase) -> (&'static str, Tone) {
+    match status {
+        FunctionPhase::Ready => ("ready", Tone::Good),
+        FunctionPhase::PartlyReady => ("partly ready", Tone::Fair),
+        FunctionPhase::Starting => ("starting", Tone::Fair),
+        FunctionPhase::Waiting => ("waiting", Tone::Fair),
+        FunctionPhase::Failing => ("failing", Tone::Bad),
+        FunctionPhase::ScaledToZero => ("scaled to zero", Tone::Dim),
+    }
+}

@@ -1,0 +1,101 @@
+//! Reads a stack file from the disk or the web, and its environment from this process.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use api::{
+    encoding::yaml,
+    functions::stack::{EnvironmentFile, Stack, Template, Texts, unused_keys},
+    text,
+};
+
+use crate::commands::{connection::connect::download, failure::Failure, output::out::Out};
+
+/// The default names of a stack file.
+pub(crate) const NAMES: [&str; 2] = ["stack.yaml", "stack.yml"];
+
+/// The stack file of this folder, by one of its usual names.
+pub(crate) fn usual() -> Option<&'static str> {
+    NAMES.into_iter().find(|name| Path::new(name).exists())
+}
+
+/// Reads the stack file `wanted` (a path or a URL), or the default one in this folder. Returns `None` if none
+/// was specified and there is no default one.
+///
+/// # Errors
+/// [`Failure`] that names the file and line.
+pub(crate) async fn read(wanted: Option<&str>, envsubst: bool, out: &Out) -> Result<Option<Stack>, Failure> {
+    let Some(name) = wanted.or(usual()) else {
+        return Ok(None);
+    };
+    let text = if name.starts_with("http://") || name.starts_with("https://") {
+        understood(name, &download(name).await?, out)
+    } else {
+        read_file(name, out)?
+    };
+    for error in unused_keys(&text) {
+        out.note(format!("{name}: {error}"));
+    }
+    let environment = |name: &str| std::env::var(name).unwrap_or_default();
+    let environment: Option<&dyn Fn(&str) -> String> = if envsubst { Some(&environment) } else { None };
+    Stack::parse(&text, environment).map(Some).map_err(|why| {
+        let cure = match Stack::parse(&text, None) {
+            Err(same) if same == why => "",
+            _ => ", or use --envsubst=false",
+        };
+        Failure::usage(format!("{name}: {why}{cure}"))
+    })
+}
+
+/// Reads the environment variables in `files`. Later files take precedence.
+///
+/// # Errors
+/// [`Failure`] that names the file and line.
+pub(crate) fn environment(files: &[String], out: &Out) -> Result<Texts, Failure> {
+    let mut all = Texts::new();
+    for name in files {
+        let file: EnvironmentFile =
+            yaml::read(&read_file(name, out)?).map_err(|why| Failure::usage(format!("{name}: {why}")))?;
+        all.extend(file.environment.unwrap_or_default());
+    }
+    Ok(all)
+}
+
+/// Returns the command of the template `lang`, if the template is in this folder. Otherwise the image
+/// supplies the command.
+pub(crate) fn template_process(lang: &str) -> Option<String> {
+    let (_, template) = template(lang)?;
+    template.fprocess.filter(|process| !process.is_empty())
+}
+
+/// The folder and the settings of the template `lang`, if it is here.
+pub(crate) fn template(lang: &str) -> Option<(PathBuf, Template)> {
+    let language = lang.split('@').next().unwrap_or(lang);
+    if language.is_empty() || language.eq_ignore_ascii_case("dockerfile") || language.contains(['/', '\\']) {
+        return None;
+    }
+    let folder = Path::new("template").join(language);
+    let text = fs::read(folder.join("template.yml")).ok()?;
+    Some((folder, yaml::read(&text::decode(&text).0).ok()?))
+}
+
+fn read_file(name: &str, out: &Out) -> Result<String, Failure> {
+    match fs::read(name) {
+        Ok(bytes) => Ok(understood(name, &bytes, out)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            Err(Failure::not_found(format!("file {name} does not exist")))
+        }
+        Err(error) => Err(Failure::failed(format!("cannot read {name}: {error}"))),
+    }
+}
+
+/// Decodes a file in whatever encoding an editor used, and reports any guesses.
+fn understood(name: &str, bytes: &[u8], out: &Out) -> String {
+    let (text, guesses) = yaml::understood(bytes);
+    for guess in guesses {
+        out.note(format!("{name}: {guess}"));
+    }
+    text
+}

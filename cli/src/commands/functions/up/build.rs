@@ -1,0 +1,391 @@
+//! Builds an image on the bramble, using the protocol of OpenFaaS's remote builder: it uploads one archive,
+//! and receives a log and the result.
+
+use std::{
+    collections::BTreeMap, fs, io, os::unix::fs::MetadataExt, path::PathBuf, pin::pin, time::Duration,
+};
+
+use api::functions::templates::{self, TEMPLATES, Template};
+use futures_util::TryStreamExt;
+use http::{HeaderMap, HeaderValue, Method, header};
+use http_body_util::BodyExt;
+use serde::Deserialize;
+use tokio::{
+    io::{AsyncBufRead, AsyncBufReadExt},
+    time::timeout,
+};
+use tokio_util::io::StreamReader;
+
+use super::{
+    folder::{self, Files},
+    source,
+};
+use crate::{
+    client::whole,
+    commands::{
+        connection::connect::Api,
+        failure::{Exit, Failure},
+        functions::stack::{self, BuildOption, StackFunction},
+        output::{human, out::Out, table},
+    },
+};
+
+/// The argument of Dockerfiles that names packages to add.
+const PACKAGES: &str = "ADDITIONAL_PACKAGE";
+
+/// How long to wait for a response before explaining the delay.
+const SILENCE: Duration = Duration::from_secs(10);
+
+/// The build context of an image.
+#[derive(Debug)]
+pub(in crate::commands) struct Context {
+    files: BTreeMap<String, Content>,
+    arguments: BTreeMap<String, String>,
+}
+
+/// The content of a file.
+#[derive(Debug)]
+enum Content {
+    /// A file on this computer.
+    Of(PathBuf),
+    /// Embedded text.
+    Text(&'static str),
+    /// Text that was prepared for this build.
+    Prepared(String),
+}
+
+/// A progress message from the builder.
+#[derive(Debug, Deserialize)]
+struct Told {
+    #[serde(default)]
+    log: Option<Vec<String>>,
+    #[serde(default)]
+    status: String,
+    #[serde(default)]
+    error: String,
+}
+
+impl Context {
+    /// Combines the files of `function` with those of the template `lang`, taken from this folder or else
+    /// from the built-in templates.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the missing file or template, and the fix.
+    pub(super) fn new(lang: &str, function: &StackFunction, own: Files, out: &Out) -> Result<Self, Failure> {
+        let mut files = BTreeMap::new();
+        let mut options = Vec::new();
+        let place = if lang.eq_ignore_ascii_case("dockerfile") {
+            if !own.contains_key("Dockerfile") {
+                return Err(Failure::not_found("the function's folder contains no Dockerfile"));
+            }
+            String::new()
+        } else if let Some((folder, template)) = stack::source::template(lang) {
+            let of_template = folder::files(&folder, out)?.into_iter();
+            files.extend(of_template.map(|(path, file)| (path, Content::Of(file))));
+            options = template.build_options.unwrap_or_default();
+            template.handler_folder.unwrap_or_else(|| "function".to_owned()) + "/"
+        } else {
+            let of_template = of_bramble(lang, &own)?.files.iter();
+            files.extend(of_template.map(|(path, text)| ((*path).to_owned(), Content::Text(text))));
+            "function/".to_owned()
+        };
+        let own = own.into_iter();
+        files.extend(own.map(|(path, file)| (format!("{place}{path}"), Content::Of(file))));
+        Ok(Self {
+            files,
+            arguments: arguments(function, &options)?,
+        })
+    }
+
+    /// Combines a folder's files with a Dockerfile, which replaces any among them.
+    pub(in crate::commands) fn with_dockerfile(
+        own: Files,
+        dockerfile: String,
+        arguments: BTreeMap<String, String>,
+    ) -> Self {
+        let own = own.into_iter().map(|(path, file)| (path, Content::Of(file)));
+        let mut files: BTreeMap<_, _> = own.collect();
+        files.insert("Dockerfile".to_owned(), Content::Prepared(dockerfile));
+        Self { files, arguments }
+    }
+
+    /// The request to build `image`.
+    fn pack(&self, image: &str) -> io::Result<Vec<u8>> {
+        let settings = serde_json::json!({"image": image, "buildArgs": self.arguments});
+        let mut archive = tar::Builder::new(Vec::new());
+        let mut add = |path: &str, mode: u32, modified: u64, content: &[u8]| {
+            let mut header = tar::Header::new_gnu();
+            header.set_size(u64::try_from(content.len()).unwrap_or(u64::MAX));
+            header.set_mode(mode);
+            header.set_mtime(modified);
+            archive.append_data(&mut header, path, content)
+        };
+        add(
+            "com.openfaas.docker.config",
+            0o644,
+            0,
+            settings.to_string().as_bytes(),
+        )?;
+        for (path, content) in &self.files {
+            let path = format!("context/{path}");
+            match content {
+                Content::Text(text) => add(&path, 0o644, 0, text.as_bytes())?,
+                Content::Prepared(text) => add(&path, 0o644, 0, text.as_bytes())?,
+                Content::Of(file) => {
+                    let found = fs::metadata(file)?;
+                    let mode = if found.mode() & 0o111 == 0 { 0o644 } else { 0o755 };
+                    // Web servers use the modification time to validate browser caches.
+                    let modified = u64::try_from(found.mtime()).unwrap_or(0);
+                    add(&path, mode, modified, &fs::read(file)?)?;
+                }
+            }
+        }
+        archive.into_inner()
+    }
+
+    /// Builds `image` on the bramble and prints the log.
+    pub(in crate::commands) async fn build(&self, api: &Api, image: &str, out: &Out) -> Result<(), Failure> {
+        let request = self.pack(image);
+        let request = request.map_err(|error| Failure::failed(format!("cannot send {image}: {error}")))?;
+        let headers = HeaderMap::from_iter([
+            (
+                header::CONTENT_TYPE,
+                HeaderValue::from_static("application/octet-stream"),
+            ),
+            (header::ACCEPT, HeaderValue::from_static("application/x-ndjson")),
+        ]);
+        let length = u64::try_from(request.len()).unwrap_or(u64::MAX);
+        out.note(format!("Building: {image} from {}.", human::bytes(length)));
+        let mut answer = pin!(api.open(Method::POST, "/build", headers, whole(request)));
+        let answer = match timeout(SILENCE, &mut answer).await {
+            Ok(answer) => answer?,
+            Err(_) => {
+                out.note("Waiting: the network is slow, or another build is ahead in the queue.");
+                answer.await?
+            }
+        };
+        if !answer.status().is_success() {
+            return Err(api.refusal(answer).await);
+        }
+        let data = answer.into_body().into_data_stream().map_err(io::Error::other);
+        follow(StreamReader::new(data), out).await
+    }
+}
+
+/// Returns the built-in template `lang`, if it can build a function with the files `own`.
+fn of_bramble(lang: &str, own: &Files) -> Result<&'static Template, Failure> {
+    let template = templates::nearest(lang).ok_or_else(|| {
+        let names: Vec<&str> = TEMPLATES.iter().map(|template| template.name).collect();
+        Failure::not_found(format!(
+            "template {lang} was not found: fetch it with `faas-cli template store pull {lang}`, or use a \
+             built-in template: {}",
+            names.join(", ")
+        ))
+    })?;
+    if let Some(list) = source::packages(own) {
+        return Err(Failure::usage(format!(
+            "{list} lists packages, which require Internet access and a template from the OpenFaaS store, \
+             such as python3-http or node22: fetch one with `faas-cli template store pull NAME`"
+        )));
+    }
+    // Otherwise the template's example would run.
+    let handler = template.runtime.map(|runtime| runtime.handler());
+    if let Some(handler) = handler.filter(|handler| !own.contains_key(*handler)) {
+        return Err(Failure::not_found(format!(
+            "the function's folder contains no {handler}"
+        )));
+    }
+    Ok(template)
+}
+
+/// Values for the arguments of the Dockerfile; `known` are the groups of packages that the template has.
+fn arguments(function: &StackFunction, known: &[BuildOption]) -> Result<BTreeMap<String, String>, Failure> {
+    let written = function.build_args.iter().flatten();
+    let mut arguments: BTreeMap<String, String> = written
+        .map(|(name, value)| (name.clone(), value.clone().unwrap_or_default()))
+        .collect();
+    let mut packages: Vec<String> = arguments.remove(PACKAGES).into_iter().collect();
+    for option in function.build_options.iter().flatten() {
+        let group = known.iter().find(|group| group.name == *option);
+        let group = group.ok_or_else(|| {
+            Failure::usage(format!(
+                "build_options: the template has no option named `{option}`"
+            ))
+        })?;
+        packages.extend(group.packages.iter().cloned());
+    }
+    if !packages.is_empty() {
+        arguments.insert(PACKAGES.to_owned(), packages.join(" "));
+    }
+    Ok(arguments)
+}
+
+/// Prints the log of a build until it finishes.
+async fn follow(answer: impl AsyncBufRead + Unpin, out: &Out) -> Result<(), Failure> {
+    let interrupted = |why: String| {
+        Failure::new(
+            Exit::Unreachable,
+            format!("the build was interrupted{why}. Run the command again."),
+        )
+    };
+    let mut lines = answer.lines();
+    loop {
+        let line = lines.next_line().await;
+        let line = line.map_err(|error| interrupted(format!(": {error}")))?;
+        let line = line.ok_or_else(|| interrupted(String::new()))?;
+        let Ok(told) = serde_json::from_str::<Told>(&line) else {
+            continue;
+        };
+        for text in told.log.iter().flatten() {
+            out.note(table::plain(text.trim_end()));
+        }
+        match told.status.as_str() {
+            "success" => return Ok(()),
+            "failed" | "failure" => return Err(Failure::failed(format!("the build failed: {}", told.error))),
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{io::Read as _, os::unix::fs::PermissionsExt, path::Path};
+
+    use super::*;
+
+    fn written(folder: &Path, files: &[(&str, u32)]) -> Files {
+        let write = |(name, mode): &(&str, u32)| {
+            let path = folder.join(name);
+            fs::write(&path, format!("my {name}")).unwrap();
+            fs::set_permissions(&path, fs::Permissions::from_mode(*mode)).unwrap();
+            ((*name).to_owned(), path)
+        };
+        files.iter().map(write).collect()
+    }
+
+    /// Path, mode and content of each file in a request.
+    fn unpacked(context: &Context) -> Vec<(String, u32, String)> {
+        let request = context.pack("hello:latest").unwrap();
+        let mut archive = tar::Archive::new(request.as_slice());
+        let entries = archive.entries().unwrap().map(|entry| {
+            let mut entry = entry.unwrap();
+            let mut text = String::new();
+            entry.read_to_string(&mut text).unwrap();
+            let path = entry.path().unwrap().display().to_string();
+            (path, entry.header().mode().unwrap(), text)
+        });
+        entries.collect()
+    }
+
+    #[test]
+    fn a_handler_takes_the_place_of_the_example_in_its_template() {
+        let folder = tempfile::tempdir().unwrap();
+        let own = written(folder.path(), &[("handler.py", 0o600), ("dice.py", 0o600)]);
+        let function = StackFunction {
+            build_args: Some([("A".to_owned(), Some("1".to_owned()))].into()),
+            ..StackFunction::default()
+        };
+        let context = Context::new("python3-http", &function, own, &Out::of_process()).unwrap();
+        let files = unpacked(&context);
+        let paths: Vec<&str> = files.iter().map(|(path, ..)| path.as_str()).collect();
+        assert_eq!(
+            paths,
+            [
+                "com.openfaas.docker.config",
+                "context/Dockerfile",
+                "context/current",
+                "context/function/dice.py",
+                "context/function/handler.py",
+                "context/template.yml"
+            ]
+        );
+        let settings: serde_json::Value = serde_json::from_str(&files[0].2).unwrap();
+        assert_eq!(
+            settings,
+            serde_json::json!({"image": "hello:latest", "buildArgs": {"A": "1"}})
+        );
+        assert_eq!(files[4].2, "my handler.py");
+    }
+
+    #[test]
+    fn a_dockerfile_has_its_folder_around_it_and_programs_stay_programs() {
+        let folder = tempfile::tempdir().unwrap();
+        let own = written(folder.path(), &[("Dockerfile", 0o600), ("run.sh", 0o700)]);
+        let function = StackFunction::default();
+        let context = Context::new("Dockerfile", &function, own, &Out::of_process()).unwrap();
+        let files = unpacked(&context);
+        let modes: Vec<(&str, u32)> = files
+            .iter()
+            .map(|(path, mode, _)| (path.as_str(), *mode))
+            .collect();
+        assert_eq!(
+            modes[1..],
+            [("context/Dockerfile", 0o644), ("context/run.sh", 0o755)]
+        );
+        let request = context.pack("hello:latest").unwrap();
+        let mut archive = tar::Archive::new(request.as_slice());
+        let program = archive.entries().unwrap().last().unwrap().unwrap();
+        let modified = fs::metadata(folder.path().join("run.sh")).unwrap().mtime();
+        assert_eq!(i64::try_from(program.header().mtime().unwrap()), Ok(modified));
+    }
+
+    #[test]
+    fn what_no_template_can_build_is_told_with_the_cure() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("packages"), "requests").unwrap();
+        let packages = ("requirements.txt".to_owned(), folder.path().join("packages"));
+        for (lang, own, expected) in [
+            ("ruby", Files::new(), "faas-cli template store pull ruby"),
+            ("dockerfile", Files::new(), "no Dockerfile"),
+            ("python3", Files::new(), "no handler.py"),
+            ("python3", [packages].into(), "require Internet access"),
+        ] {
+            let function = StackFunction::default();
+            let failure = Context::new(lang, &function, own, &Out::of_process()).unwrap_err();
+            assert!(failure.words.contains(expected), "{}", failure.words);
+        }
+    }
+
+    #[test]
+    fn groups_of_packages_are_those_of_the_template() {
+        let known = [BuildOption {
+            name: "dev".to_owned(),
+            packages: vec!["make".to_owned(), "gcc".to_owned()],
+        }];
+        let mut function = StackFunction {
+            build_args: Some([(PACKAGES.to_owned(), Some("curl".to_owned()))].into()),
+            build_options: Some(vec!["dev".to_owned()]),
+            ..StackFunction::default()
+        };
+        assert_eq!(arguments(&function, &known).unwrap()[PACKAGES], "curl make gcc");
+        function.build_options = Some(vec!["debug".to_owned()]);
+        assert!(
+            arguments(&function, &known)
+                .unwrap_err()
+                .words
+                .contains("`debug`")
+        );
+    }
+
+    #[tokio::test]
+    async fn a_build_ends_as_the_bramble_says() {
+        let working = r#"{"log":["Step 1/3"],"image":"","status":"in_progress"}"#;
+        for (last, expected) in [
+            (r#"{"log":null,"image":"hello:latest","status":"success"}"#, None),
+            (
+                r#"{"status":"failed","error":"no such file"}"#,
+                Some("no such file"),
+            ),
+            ("", Some("interrupted")),
+        ] {
+            let answer = format!("{working}\n{last}");
+            let outcome = follow(answer.as_bytes(), &Out::of_process()).await;
+            let words = outcome.err().map(|failure| failure.words);
+            let is_expected = match (&words, expected) {
+                (Some(words), Some(expected)) => words.contains(expected),
+                (words, expected) => words.is_none() && expected.is_none(),
+            };
+            assert!(is_expected, "{last}: {words:?}");
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Sets `handler_template` from a function's `lang`, and reports when that changes a deployed function.
+
+use std::fs;
+
+use api::functions::{
+    openfaas::{FunctionDeployment, FunctionStatus},
+    source::Runtime,
+    templates::{self, HANDLER_TEMPLATE},
+};
+
+use crate::commands::{
+    connection::connect::{self, Api},
+    failure::Failure,
+    functions::stack,
+    output::out::Out,
+};
+
+/// Returns the runtime that runs handlers written for `lang`, unless a template in this folder replaces it.
+pub(super) fn runtime_of_image(lang: &str) -> Option<Runtime> {
+    let runtime = templates::nearest(lang)?.runtime?;
+    let Some((folder, _)) = stack::source::template(lang) else {
+        return Some(runtime);
+    };
+    let dockerfile = fs::read_to_string(folder.join("Dockerfile")).ok()?;
+    dockerfile
+        .contains(&format!("FROM {}", runtime.image()))
+        .then_some(runtime)
+}
+
+/// Selects the conventions of `lang`, unless the user set the variable. Returns whether the user left it unset.
+///
+/// # Errors
+/// A usage error if the user's value is not valid for `runtime`.
+pub(super) fn select(
+    deployment: &mut FunctionDeployment,
+    runtime: Runtime,
+    lang: Option<&str>,
+) -> Result<bool, Failure> {
+    let variables = deployment.env_vars.get_or_insert_default();
+    if let Some(value) = variables.get(HANDLER_TEMPLATE) {
+        templates::check_conventions(runtime, value)
+            .map_err(|error| Failure::usage(format!("{}: {error}", deployment.service)))?;
+        return Ok(false);
+    }
+    if let Some(value) = lang.and_then(templates::conventions_of) {
+        variables.insert(HANDLER_TEMPLATE.to_owned(), value.to_owned());
+    }
+    Ok(true)
+}
+
+/// Prints a notice if the function is already deployed with other conventions.
+pub(super) async fn report_change(api: &Api, deployment: &FunctionDeployment, out: &Out) {
+    let Ok(name) = connect::function(&deployment.service, Some(&deployment.namespace)) else {
+        return;
+    };
+    let path = format!("/system/function/{}?namespace={}", name.name(), name.namespace());
+    // The function may be new. The deployment itself reports any other error.
+    let Ok(deployed) = api.get::<FunctionStatus>(&path).await else {
+        return;
+    };
+    let old = deployed.env_vars.get(HANDLER_TEMPLATE);
+    let new = deployment
+        .env_vars
+        .as_ref()
+        .and_then(|all| all.get(HANDLER_TEMPLATE));
+    if let Some(notice) = notice(old.map_or("", String::as_str), new.map_or("", String::as_str)) {
+        out.note(format!("{}: {notice}", deployment.service));
+    }
+}
+
+fn notice(old: &str, new: &str) -> Option<String> {
+    let change = match new {
+        _ if new == old => return None,
+        "" => format!("no longer sets {HANDLER_TEMPLATE}"),
+        _ => format!("follows the conventions of the template {new}"),
+    };
+    Some(format!(
+        "this deployment {change}, so some responses may change. To keep the previous behaviour, add \
+         `--env {HANDLER_TEMPLATE}={old}`, or set that variable in the stack file."
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_change_is_reported_with_the_way_to_undo_it() {
+        assert_eq!((notice("", ""), notice("node", "node")), (None, None));
+        let selected = notice("", "python3").unwrap();
+        assert!(
+            selected.contains("template python3") && selected.contains("`--env handler_template=`"),
+            "{selected}"
+        );
+        let removed = notice("bramble", "").unwrap();
+        assert!(removed.contains("`--env handler_template=bramble`"), "{removed}");
+    }
+}

@@ -1,0 +1,121 @@
+//! The files of a folder that belong to a function.
+
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use api::text::{self, ignored::Ignored};
+
+use crate::commands::{failure::Failure, output::out::Out};
+
+/// Maximum total size of the files, the same as the bramble's limit for a build.
+const MAX_BYTES: u64 = 64 << 20;
+
+/// How many names a notice lists.
+const LISTED: usize = 3;
+
+/// Files by their paths in a folder, with `/` between the parts, and where they are on this computer.
+pub(in crate::commands) type Files = BTreeMap<String, PathBuf>;
+
+#[derive(Default)]
+struct Walk {
+    ignored: Ignored,
+    files: Files,
+    bytes: u64,
+    /// Neither files nor folders.
+    others: Vec<String>,
+}
+
+/// Returns the files in `folder`, except those in its `.dockerignore`. Links and special files are skipped
+/// and reported.
+///
+/// # Errors
+/// [`Failure`] that names the folder.
+pub(in crate::commands) fn files(folder: &Path, out: &Out) -> Result<Files, Failure> {
+    let shown = folder.display();
+    if !folder.is_dir() {
+        return Err(Failure::not_found(format!("folder {shown} does not exist")));
+    }
+    let ignored = fs::read(folder.join(".dockerignore")).unwrap_or_default();
+    let mut walk = Walk {
+        ignored: Ignored::read(&text::decode(&ignored).0),
+        ..Walk::default()
+    };
+    walk.through(folder, "")
+        .map_err(|error| Failure::failed(format!("cannot read {shown}: {error}")))?;
+    if walk.bytes > MAX_BYTES {
+        return Err(Failure::failed(format!(
+            "{shown} contains more than {} MB of files: list the unnecessary ones in its .dockerignore file",
+            MAX_BYTES >> 20
+        )));
+    }
+    if !walk.others.is_empty() {
+        let more = match walk.others.len().saturating_sub(LISTED) {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        walk.others.truncate(LISTED);
+        out.note(format!(
+            "{shown}: skipped {}{more}, because links and sockets are not sent",
+            walk.others.join(", ")
+        ));
+    }
+    Ok(walk.files)
+}
+
+impl Walk {
+    fn through(&mut self, folder: &Path, path: &str) -> io::Result<()> {
+        for entry in fs::read_dir(folder)? {
+            let entry = entry?;
+            let name = format!("{path}{}", entry.file_name().to_string_lossy());
+            let kind = entry.file_type()?;
+            if kind.is_dir() {
+                // A later rule may include part of an ignored folder again.
+                let below = self.through(&entry.path(), &format!("{name}/"));
+                if !self.ignored.has(&name) {
+                    below?;
+                }
+                continue;
+            }
+            // The build needs its Dockerfile, regardless of the rules.
+            if self.ignored.has(&name) && name != "Dockerfile" {
+                continue;
+            }
+            if !kind.is_file() {
+                self.others.push(name);
+                continue;
+            }
+            self.bytes += entry.metadata()?.len();
+            self.files.insert(name, entry.path());
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn files_are_found_by_their_paths_without_links_and_what_stays_behind() {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |path: &str| folder.path().join(path);
+        fs::create_dir_all(at("lib/deep")).unwrap();
+        fs::create_dir(at("notes")).unwrap();
+        for path in ["Dockerfile", "lib/deep/x.py", "notes/y", "z.log"] {
+            fs::write(at(path), path).unwrap();
+        }
+        symlink("/etc/passwd", at("link")).unwrap();
+        fs::write(at(".dockerignore"), "notes\n*.log\nDockerfile\n").unwrap();
+        let found = files(folder.path(), &Out::of_process()).unwrap();
+        let names: Vec<&str> = found.keys().map(String::as_str).collect();
+        assert_eq!(names, [".dockerignore", "Dockerfile", "lib/deep/x.py"]);
+        assert_eq!(found["lib/deep/x.py"], at("lib/deep/x.py"));
+        let missing = files(&at("nowhere"), &Out::of_process()).unwrap_err();
+        assert!(missing.words.contains("does not exist"), "{}", missing.words);
+    }
+}

@@ -1,0 +1,563 @@
+//! `bramble up`: deploys the functions in a folder, without needing Docker on this computer.
+//!
+//! ```text
+//!   folder   collects a function's files
+//!   shared   collects the files that the stack file adds to every function
+//!   source   packages them as source code, which needs no build
+//!   data     uploads those that are not source code, such as pictures
+//!   build    sends them to the bramble to build an image
+//! ```
+//!
+//! `conventions` selects how a runtime calls the handler.
+
+pub(crate) mod build;
+mod conventions;
+mod data;
+pub(crate) mod folder;
+mod shared;
+mod source;
+
+use std::{
+    collections::BTreeMap,
+    env,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use api::{
+    FunctionName,
+    functions::{openfaas::FunctionDeployment, source::Source, stack::Configuration, templates},
+};
+use clap::Args;
+
+use super::{
+    deploy::{self, HowFlags},
+    deployment::SpecFlags,
+    stack::{self, Selection, Stack, StackFunction},
+    wait,
+};
+use crate::commands::{
+    connection::{
+        connect::{self, Target},
+        logins::LoginFile,
+    },
+    failure::Failure,
+    output::out::Out,
+};
+use build::Context;
+use data::Data;
+use folder::Files;
+
+/// Arguments of `up`.
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  bramble up                          all functions in ./stack.yaml, or the one in this folder
+  bramble up hello                    the function in the folder hello
+  bramble up stack.yaml --filter '*gif*'
+  bramble up hello --build            build an image instead of deploying source code
+
+Without a stack file, a folder that contains a Dockerfile, handler.py, handler.js or handler.sh is
+treated as one function.
+
+Python, JavaScript and shell functions are deployed as source code, with up to 8 MiB of data files and
+the Python packages in requirements.txt. For anything else, the bramble builds an image.")]
+pub(crate) struct UpArgs {
+    /// Folder or stack file to deploy
+    #[arg(value_name = "FOLDER|FILE", default_value = ".")]
+    path: PathBuf,
+
+    #[command(flatten)]
+    target: Target,
+
+    /// Only functions whose names match this pattern, with * as a wildcard
+    #[arg(long, value_name = "PATTERN")]
+    filter: Option<String>,
+
+    /// Build images even for functions that could be deployed as source code
+    #[arg(long)]
+    build: bool,
+
+    /// Maximum time to wait for each function, in seconds
+    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    timeout: u32,
+
+    #[command(flatten)]
+    spec: SpecFlags,
+}
+
+/// The settings shared by all functions in a stack file.
+#[derive(Debug, Default)]
+struct Project {
+    /// The stack file, if the user named one.
+    file: Option<String>,
+    configuration: Configuration,
+    /// Whether there is no stack file, so that `lang` was guessed from the handler's name.
+    is_bare_folder: bool,
+}
+
+/// The plan for one function.
+#[derive(Debug)]
+struct Plan {
+    deployment: FunctionDeployment,
+    /// The build context, if the function needs an image.
+    context: Option<Context>,
+    data: Data,
+    /// Whether this command, rather than the user, decided on the function's `handler_template`.
+    selects_conventions: bool,
+}
+
+/// Builds the images that are needed, deploys the functions and waits until they are ready.
+pub(crate) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
+    // Read the logins before changing directory, because their path may be relative, as it is in CI.
+    let logins = LoginFile::of_user().read()?;
+    let file = enter(&args.path)?;
+    let stack = stack::source::read(file.as_deref(), true, out).await?;
+    let gateway = stack
+        .as_ref()
+        .and_then(|stack| stack.gateway().map(str::to_owned));
+    let configuration = stack.as_ref().map(Stack::configuration).unwrap_or_default();
+    let project = Project {
+        file,
+        configuration,
+        is_bare_folder: stack.is_none(),
+    };
+    let functions = match stack {
+        Some(stack) => Selection::new(args.filter.clone(), None)?.of(stack)?,
+        None if args.filter.is_some() => {
+            return Err(Failure::usage(
+                "--filter requires a stack file, but this folder has none",
+            ));
+        }
+        None => BTreeMap::from([of_folder(&env::current_dir().unwrap_or_default())?]),
+    };
+    // Everything is read and checked before anything is sent.
+    let mut plans = Vec::new();
+    for (name, function) in &functions {
+        plans.push(plan(name, function.clone(), &project, &args, out)?);
+    }
+    let api = args.target.connect_with(&logins, gateway.as_deref()).await?;
+    for (mut planned, (name, function)) in plans.into_iter().zip(functions) {
+        if !planned.data.is_empty() && !data::is_supported(&api).await {
+            out.line(format!(
+                "{name} needs an image after all: data files need version 0.8 on every node."
+            ))?;
+            args.build = true;
+            planned = plan(&name, function, &project, &args, out)?;
+        }
+        let deployment = &planned.deployment;
+        if planned.selects_conventions {
+            conventions::report_change(&api, deployment, out).await;
+        }
+        if let Some(context) = &planned.context {
+            context.build(&api, &deployment.image, out).await?;
+        }
+        deploy::send(&api, deployment, &HowFlags::UPDATE, out).await?;
+        let name = connect::function(&deployment.service, Some(&deployment.namespace))?;
+        data::upload(&api, &name, planned.data, out).await?;
+        wait::until_ready(&api, &name, Duration::from_secs(args.timeout.into()), out).await?;
+    }
+    Ok(())
+}
+
+/// Changes to the project folder, since paths in a stack file are relative to it. Returns the name of the
+/// stack file, if one was given.
+fn enter(path: &Path) -> Result<Option<String>, Failure> {
+    let shown = path.display();
+    let (folder, file) = match path.is_file() {
+        true => (path.parent().unwrap_or(path), path.file_name()),
+        false => (path, None),
+    };
+    let file = file.map(|name| name.to_string_lossy().into_owned());
+    if file
+        .as_ref()
+        .is_some_and(|name| !name.ends_with(".yaml") && !name.ends_with(".yml"))
+    {
+        return Err(Failure::usage(format!(
+            "{shown} is not a stack file: specify the folder that contains it"
+        )));
+    }
+    if !folder.as_os_str().is_empty() {
+        env::set_current_dir(folder).map_err(|error| Failure::not_found(format!("{shown}: {error}")))?;
+    }
+    Ok(file)
+}
+
+/// Derives a function's name and template from a folder without a stack file.
+fn of_folder(folder: &Path) -> Result<(String, StackFunction), Failure> {
+    let has = |file: &str| folder.join(file).is_file();
+    let by_handler = || {
+        let mut templates = templates::TEMPLATES.iter();
+        templates.find(|template| template.runtime.is_some_and(|runtime| has(runtime.handler())))
+    };
+    let template = match has("Dockerfile") {
+        true => templates::find("dockerfile"),
+        false => by_handler(),
+    };
+    let template = template.ok_or_else(|| {
+        Failure::not_found(format!(
+            "nothing to deploy in {}: found no stack.yaml, Dockerfile, handler.py, handler.js or \
+             handler.sh. Run `bramble new` to create a function",
+            folder.display()
+        ))
+    })?;
+    let name = folder.file_name().unwrap_or_default().to_string_lossy();
+    let name = name.to_lowercase().replace([' ', '_'], "-");
+    FunctionName::new(&name, "").map_err(|error| {
+        Failure::usage(format!(
+            "the function is named after its folder, but {error}. Rename the folder, or create a stack.yaml"
+        ))
+    })?;
+    let function = StackFunction {
+        lang: Some(template.name.to_owned()),
+        handler: Some(".".to_owned()),
+        ..StackFunction::default()
+    };
+    Ok((name, function))
+}
+
+fn plan(
+    name: &str,
+    mut function: StackFunction,
+    project: &Project,
+    args: &UpArgs,
+    out: &Out,
+) -> Result<Plan, Failure> {
+    let lang = function.lang.clone().unwrap_or_default();
+    let lang = lang.split('@').next().unwrap_or_default();
+    if lang.is_empty() || function.skip_build == Some(true) {
+        return Ok(Plan {
+            deployment: deploy::of_stack(name, function, &args.spec, out)?,
+            context: None,
+            data: Data::new(),
+            selects_conventions: false,
+        });
+    }
+    let about = |failure: Failure| Failure::new(failure.exit, format!("{name}: {}", failure.words));
+    let handler = function.handler.as_deref().ok_or_else(|| {
+        Failure::usage(format!(
+            "{name}: the stack file does not specify the function's folder: add `handler`"
+        ))
+    })?;
+    let mut files = folder::files(Path::new(handler), out).map_err(about)?;
+    if !lang.eq_ignore_ascii_case("dockerfile") {
+        let settings = function.environment_file.iter().flatten().map(String::as_str);
+        let settings: Vec<&Path> = settings.chain(project.file.as_deref()).map(within).collect();
+        files.retain(|path, place| !is_of_project(path) && !settings.contains(&within(place)));
+    }
+    let copied = project.configuration.copy.as_deref().unwrap_or_default();
+    for path in copied {
+        files.extend(shared::files(Path::new("."), path, out)?);
+    }
+    let source = as_source(lang, &function, &files, copied, args);
+    let is_source = matches!(source, Some(Ok(_)));
+    for note in unused_settings(lang, &function, &project.configuration, is_source) {
+        out.note(format!("{name}: {note}"));
+    }
+    if let Some(notice) = templates::outdated_notice(lang).filter(|_| stack::source::template(lang).is_none())
+    {
+        out.note(format!("{name}: {notice}"));
+    }
+    let chosen = Some(lang).filter(|_| !project.is_bare_folder);
+    let why = match source {
+        Some(Ok((source, data))) => {
+            out.line(format!(
+                "Deploying {name} as source code ({}), without a build.",
+                source.runtime
+            ))?;
+            // The template's command is for its image.
+            function.lang = None;
+            function.image = Some(source.runtime.image().to_owned());
+            let mut deployment = deploy::of_stack(name, function, &args.spec, out)?;
+            let selects_conventions = conventions::select(&mut deployment, source.runtime, chosen)?;
+            deployment.source = Some(source);
+            return Ok(Plan {
+                deployment,
+                context: None,
+                data,
+                selects_conventions,
+            });
+        }
+        // An image would not fix a typing mistake.
+        Some(Err(why)) if why.contains(": invalid requirement `") => return Err(about(Failure::usage(why))),
+        Some(Err(why)) => Some(why),
+        None => None,
+    };
+    if function
+        .build_secrets
+        .as_ref()
+        .is_some_and(|secrets| !secrets.is_empty())
+    {
+        return Err(Failure::usage(format!(
+            "{name}: builds on the bramble do not support build_secrets"
+        )));
+    }
+    if let Some(why) = why {
+        out.line(format!("{name} needs an image: {why}."))?;
+    }
+    let context = Context::new(lang, &function, files, out).map_err(about)?;
+    function.image.get_or_insert_with(|| format!("{name}:latest"));
+    let mut deployment = deploy::of_stack(name, function, &args.spec, out)?;
+    let selects_conventions = match conventions::runtime_of_image(lang) {
+        Some(runtime) => conventions::select(&mut deployment, runtime, chosen)?,
+        None => false,
+    };
+    Ok(Plan {
+        deployment,
+        context: Some(context),
+        data: Data::new(),
+        selects_conventions,
+    })
+}
+
+/// A message for each build setting that `faas-cli` obeys and this command does not.
+fn unused_settings(
+    lang: &str,
+    function: &StackFunction,
+    configuration: &Configuration,
+    is_source: bool,
+) -> Vec<String> {
+    let mut notes = Vec::new();
+    if function.platforms {
+        notes.push("`platforms` has no effect: the bramble builds for the platforms of its nodes".to_owned());
+    }
+    if is_source && function.build_secrets.is_some() {
+        notes.push("`build_secrets` has no effect: source code is deployed without a build".to_owned());
+    }
+    let mut templates = configuration.templates.iter().flatten();
+    if templates.any(|template| template.name.as_deref() == Some(lang) && template.source.is_some()) {
+        if stack::source::template(lang).is_none() {
+            notes.push(format!(
+                "configuration.templates: {lang} is not fetched automatically: to use it, run `faas-cli template pull stack`"
+            ));
+        }
+        if is_source {
+            notes.push(format!(
+                "configuration.templates: source code does not use a template; to build with {lang}, add \
+                 --build"
+            ));
+        }
+    }
+    notes
+}
+
+/// Whether a file with this path in a function's folder belongs to the project around it: `handler: .` makes both the same.
+fn is_of_project(path: &str) -> bool {
+    let of_tools = ["build/", "template/", ".secrets/"];
+    of_tools.iter().any(|folder| path.starts_with(folder)) || stack::source::NAMES.contains(&path)
+}
+
+/// Strips a leading `./` from a path.
+fn within(path: &(impl AsRef<Path> + ?Sized)) -> &Path {
+    let path = path.as_ref();
+    path.strip_prefix(".").unwrap_or(path)
+}
+
+/// Returns the function's source code, or the reason that it needs an image. Returns `None` if source code is
+/// not an option.
+fn as_source(
+    lang: &str,
+    function: &StackFunction,
+    files: &Files,
+    copied: &[String],
+    args: &UpArgs,
+) -> Option<Result<(Source, Data), String>> {
+    // A template that the user has fetched takes precedence over a built-in one with another name.
+    let is_fetched = stack::source::template(lang).is_some();
+    let template = if is_fetched {
+        templates::find(lang)
+    } else {
+        templates::nearest(lang)
+    };
+    let runtime = template?.runtime.filter(|_| !args.build)?;
+    let for_images = [
+        ("build_args", function.build_args.is_some()),
+        ("build_options", function.build_options.is_some()),
+        (
+            "fprocess",
+            function.fprocess.is_some() || args.spec.fprocess.is_some(),
+        ),
+    ];
+    let set = for_images.iter().find(|(_, is_set)| *is_set);
+    let omitted = copied.iter().find(|path| source::omits(path));
+    Some(match (set, omitted) {
+        (Some((setting, _)), _) => Err(format!("{setting} is set")),
+        (None, Some(path)) => Err(format!("source code cannot contain {path}")),
+        // A fetched template can also compile packages, and install them from URLs.
+        (None, None) => match source::packages(files).filter(|_| is_fetched) {
+            Some(list) => Err(format!("{list} lists packages")),
+            None => source::of(runtime, files),
+        },
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use clap::Parser as _;
+
+    use super::*;
+
+    #[derive(Debug, clap::Parser)]
+    struct Line {
+        #[command(flatten)]
+        args: UpArgs,
+    }
+
+    fn planned(folder: &Path, lang: &str, words: &[&str]) -> Plan {
+        let args = Line::parse_from(["up"].iter().chain(words)).args;
+        let function = StackFunction {
+            lang: Some(lang.to_owned()),
+            handler: Some(folder.display().to_string()),
+            image: Some("ghcr.io/me/dice:1".to_owned()),
+            ..StackFunction::default()
+        };
+        plan("dice", function, &Project::default(), &args, &Out::of_process()).unwrap()
+    }
+
+    #[test]
+    fn text_for_a_runtime_is_deployed_as_it_is_and_built_only_on_request() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("handler.js"), "module.exports = 1").unwrap();
+        let Plan {
+            deployment, context, ..
+        } = planned(folder.path(), "node", &["-e", "SIDES=6"]);
+        assert!(context.is_none());
+        assert_eq!(
+            serde_json::to_value(&deployment).unwrap(),
+            serde_json::json!({
+                "service": "dice", "image": "bramble/javascript", "envVars": {"SIDES": "6", "handler_template": "node"},
+                "labels": {}, "annotations": {},
+                "source": {"runtime": "javascript", "files": {"handler.js": "module.exports = 1"}},
+            })
+        );
+        let built = planned(folder.path(), "node", &["--build"]);
+        assert!(built.context.is_some() && built.deployment.source.is_none());
+        assert_eq!(built.deployment.image, "ghcr.io/me/dice:1");
+        let built = planned(folder.path(), "node", &["--fprocess", "node x.js"]);
+        assert!(built.context.is_some() && built.deployment.source.is_none());
+    }
+
+    #[test]
+    fn lang_selects_the_conventions_unless_the_user_does() {
+        let folder = tempfile::tempdir().unwrap();
+        for file in ["handler.py", "handler.js", "handler.sh"] {
+            fs::write(folder.path().join(file), "").unwrap();
+        }
+        let rows: [(&str, &[&str], Option<&str>, bool); 7] = [
+            ("python3", &[], Some("python3"), true),
+            ("python3-flask-debian", &[], Some("python3-flask"), true),
+            ("node20", &[], Some("node22"), true),
+            ("node20", &["--build"], Some("node22"), true),
+            ("shell", &[], None, true),
+            (
+                "node",
+                &["-e", "handler_template=bramble"],
+                Some("bramble"),
+                false,
+            ),
+            ("node", &["-e", "handler_template="], Some(""), false),
+        ];
+        for (lang, flags, value, is_automatic) in rows {
+            let plan = planned(folder.path(), lang, flags);
+            assert_eq!(plan.context.is_some(), flags == ["--build"], "{lang}");
+            let variables = plan.deployment.env_vars.unwrap();
+            let found = variables.get("handler_template").map(String::as_str);
+            assert_eq!(
+                (found, plan.selects_conventions),
+                (value, is_automatic),
+                "{lang} {flags:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn files_of_the_project_are_none_of_a_function_in_the_same_folder() {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |name: &str| folder.path().join(name).display().to_string();
+        for name in ["build", "template", ".secrets"] {
+            fs::create_dir(at(name)).unwrap();
+            fs::write(at(&format!("{name}/file")), "x").unwrap();
+        }
+        for name in ["handler.py", "data.yaml", "stack.yaml", "test.yaml"] {
+            fs::write(at(name), "x").unwrap();
+        }
+        fs::write(at("passwords.yml"), "environment: {}").unwrap();
+        let function = StackFunction {
+            lang: Some("python3".to_owned()),
+            handler: Some(at("")),
+            environment_file: Some(vec![at("passwords.yml")]),
+            ..StackFunction::default()
+        };
+        let args = Line::parse_from(["up"]).args;
+        let plan = plan(
+            "dice",
+            function,
+            &Project {
+                file: Some(at("test.yaml")),
+                ..Project::default()
+            },
+            &args,
+            &Out::of_process(),
+        )
+        .unwrap();
+        let files = plan.deployment.source.unwrap().files;
+        let names: Vec<&str> = files.keys().map(String::as_str).collect();
+        assert_eq!(names, ["data.yaml", "handler.py"]);
+    }
+
+    #[test]
+    fn a_hidden_file_that_the_stack_file_copies_needs_an_image() {
+        let args = Line::parse_from(["up"]).args;
+        let copied = ["./common".to_owned(), "./.env".to_owned()];
+        let source = as_source(
+            "python3",
+            &StackFunction::default(),
+            &Files::new(),
+            &copied,
+            &args,
+        );
+        assert_eq!(source.unwrap().unwrap_err(), "source code cannot contain ./.env");
+    }
+
+    #[test]
+    fn build_settings_without_an_effect_are_reported() {
+        let text = "provider: {name: openfaas}\n\
+                    configuration: {templates: [{name: node, source: https://example.org/templates}]}\n\
+                    functions: {a: {platforms: linux/arm64, build_secrets: {a: b}}}";
+        let stack = Stack::parse(text, None).unwrap();
+        let configuration = stack.configuration();
+        let notes = unused_settings("node", &stack.functions()["a"], &configuration, true).join("\n");
+        for expected in ["`platforms`", "`build_secrets`", "template pull stack", "--build"] {
+            assert!(notes.contains(expected), "{notes}");
+        }
+        assert!(unused_settings("shell", &StackFunction::default(), &configuration, true).is_empty());
+    }
+
+    #[test]
+    fn a_folder_is_a_function_by_its_name_and_its_files() {
+        let root = tempfile::tempdir().unwrap();
+        for (folder, file, expected) in [
+            (
+                "Weather Station",
+                "handler.py",
+                ("weather-station", "python3-http"),
+            ),
+            ("led", "handler.sh", ("led", "shell")),
+            ("site", "Dockerfile", ("site", "dockerfile")),
+        ] {
+            let folder = root.path().join(folder);
+            fs::create_dir(&folder).unwrap();
+            fs::write(folder.join(file), "").unwrap();
+            let (name, function) = of_folder(&folder).unwrap();
+            assert_eq!((name.as_str(), function.lang.as_deref().unwrap()), expected);
+        }
+        let empty = of_folder(root.path()).unwrap_err();
+        assert!(empty.words.contains("`bramble new`"), "{}", empty.words);
+        let odd = root.path().join("würfel");
+        fs::create_dir(&odd).unwrap();
+        fs::write(odd.join("handler.py"), "").unwrap();
+        let odd = of_folder(&odd).unwrap_err();
+        assert!(odd.words.contains("Rename the folder"), "{}", odd.words);
+    }
+}

@@ -1,0 +1,88 @@
+//! The files that `configuration.copy` adds to every function of a stack file.
+
+use std::{
+    io,
+    path::{Component, Path, PathBuf},
+};
+
+use super::folder::{self, Files};
+use crate::commands::{failure::Failure, output::out::Out};
+
+/// The file or the folder's files at `path`, named by their paths in the folder `project`.
+///
+/// # Errors
+/// [`Failure`] if `path` is missing, is not inside the project, or is the whole project.
+pub(super) fn files(project: &Path, path: &str, out: &Out) -> Result<Files, Failure> {
+    let unreadable = |error: io::Error| match error.kind() {
+        io::ErrorKind::NotFound => Failure::not_found(format!("configuration.copy: {path} does not exist")),
+        _ => Failure::failed(format!("configuration.copy: cannot read {path}: {error}")),
+    };
+    let outside = || {
+        Failure::usage(format!(
+            "configuration.copy: `{path}` is not inside the project: specify a file or folder within the \
+             stack file's folder"
+        ))
+    };
+    let project = project.canonicalize().map_err(unreadable)?;
+    let is_inside = |place: &Path| place != project && place.starts_with(&project);
+    let place = without_dots(&project.join(path));
+    // The second test resolves symbolic links.
+    if !is_inside(&place) || !is_inside(&place.canonicalize().map_err(unreadable)?) {
+        return Err(outside());
+    }
+    let name = place.strip_prefix(&project).map_err(|_| outside())?;
+    let name = name.to_string_lossy().into_owned();
+    if place.is_file() {
+        return Ok([(name, place)].into());
+    }
+    let files = folder::files(&place, out)?.into_iter();
+    Ok(files
+        .map(|(below, file)| (format!("{name}/{below}"), file))
+        .collect())
+}
+
+/// An absolute path with `.` and `..` resolved, without consulting the file system.
+fn without_dots(path: &Path) -> PathBuf {
+    let mut resolved = PathBuf::new();
+    for part in path.components() {
+        match part {
+            Component::ParentDir => _ = resolved.pop(),
+            part => resolved.push(part),
+        }
+    }
+    resolved
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, os::unix::fs::symlink};
+
+    use super::*;
+
+    #[test]
+    fn files_keep_their_paths_and_must_be_inside_the_project() {
+        let root = tempfile::tempdir().unwrap();
+        let project = root.path().join("project");
+        fs::create_dir_all(project.join("lib/common")).unwrap();
+        fs::create_dir(root.path().join("project-2")).unwrap();
+        fs::write(project.join("lib/common/util.py"), "").unwrap();
+        symlink("../project-2", project.join("link")).unwrap();
+        let files = |path| files(&project, path, &Out::of_process());
+
+        for path in ["./lib", "lib/common/", "lib/common/util.py", "other/../lib"] {
+            let names: Vec<String> = files(path).unwrap().into_keys().collect();
+            assert_eq!(names, ["lib/common/util.py"], "{path}");
+        }
+        let sibling = root.path().join("project-2").display().to_string();
+        for path in ["", ".", "lib/..", "..", "../project-2", &sibling, "link"] {
+            let error = files(path).unwrap_err().words;
+            assert!(error.contains("is not inside the project"), "{path}: {error}");
+        }
+        assert!(
+            files("missing")
+                .unwrap_err()
+                .words
+                .contains("missing does not exist")
+        );
+    }
+}

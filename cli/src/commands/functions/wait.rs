@@ -1,0 +1,241 @@
+//! Waits until a function is ready, showing progress, and reports the reasons if it does not become ready.
+
+use std::time::Duration;
+
+use api::{FunctionName, leader::sync::Phase, v1};
+use tokio::time::{Instant, sleep};
+
+use super::describe;
+use crate::commands::{
+    connection::connect::{self, Api},
+    failure::{Exit, Failure},
+    output::out::Out,
+};
+
+/// Polling interval.
+const PERIOD: Duration = Duration::from_millis(300);
+
+/// How long a function may appear stuck before the wait fails. Nodes can return, and a replica that crashed
+/// once may start next time.
+const STUCK_FOR: Duration = Duration::from_secs(15);
+
+/// How long to retry an unresponsive bramble, which may be electing a leader.
+const SILENT_FOR: Duration = Duration::from_secs(20);
+
+/// The ids of the reasons that a node reports when it cannot provide a function's packages or data files.
+const PACKAGE_FAILURES: [&str; 6] = [
+    "files.no-room",
+    "files.unavailable",
+    "replicas.install-failed",
+    "replicas.no-room-for-packages",
+    "replicas.packages-not-locked",
+    "replicas.wheel-unavailable",
+];
+
+/// Describes a replica that still serves the previous code because its node cannot install the packages.
+fn package_failure(function: &v1::Function) -> Option<String> {
+    let mut ready = function.placements.iter().filter(|one| one.phase == Phase::Ready);
+    let failed = ready.find(|one| {
+        let id = one.reason_i18n.as_ref();
+        id.is_some_and(|id| PACKAGE_FAILURES.contains(&&*id.id))
+    })?;
+    Some(format!(
+        "{} still runs the previous code: {}.",
+        failed.node, failed.reason
+    ))
+}
+
+/// The progress of a rollout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Progress {
+    Ready { ready: usize },
+    Working { ready: usize, wanted: usize },
+    Stuck,
+}
+
+/// Returns the progress of `function`. Only replicas of its latest version are considered, and they are ready
+/// only if they have its latest source code.
+fn progress(function: &v1::Function) -> Progress {
+    let wanted = usize::try_from(function.status.replicas).unwrap_or(usize::MAX);
+    let code = function.source.map(|source| source.version);
+    let is_new = |placement: &&v1::Placement| placement.version >= function.version;
+    let new: Vec<&v1::Placement> = function.placements.iter().filter(is_new).collect();
+    let is_ready = |placement: &&&v1::Placement| placement.phase == Phase::Ready && placement.source >= code;
+    let ready = new.iter().filter(is_ready).count();
+    let surplus = function.placements.len().saturating_sub(wanted);
+    if ready >= wanted && surplus == 0 {
+        Progress::Ready { ready }
+    } else if new.iter().any(|placement| placement.phase == Phase::Failing)
+        || !function.refusals.is_empty()
+        || package_failure(function).is_some()
+    {
+        Progress::Stuck
+    } else {
+        Progress::Working { ready, wanted }
+    }
+}
+
+/// Waits up to `patience` until the desired number of replicas run the latest version and no others remain.
+///
+/// # Errors
+/// [`Failure`] with the reasons that the function is not ready.
+pub(crate) async fn until_ready(
+    api: &Api,
+    name: &FunctionName,
+    patience: Duration,
+    out: &Out,
+) -> Result<(), Failure> {
+    let began = Instant::now();
+    let mut stuck_since = None;
+    let mut silent_since = None;
+    loop {
+        let now = Instant::now();
+        let late = now.duration_since(began) > patience;
+        let function = match describe::read(api, name).await {
+            Ok(function) => function,
+            Err(failure) if failure.exit == Exit::Unreachable && !late => {
+                let since = *silent_since.get_or_insert(now);
+                if now.duration_since(since) > SILENT_FOR {
+                    out.progress_is_over();
+                    return Err(failure);
+                }
+                sleep(PERIOD).await;
+                continue;
+            }
+            Err(failure) => {
+                out.progress_is_over();
+                return Err(failure);
+            }
+        };
+        silent_since = None;
+        let sentences =
+            package_failure(&function).unwrap_or_else(|| describe::sentences(&function).join(" "));
+        let state = progress(&function);
+        match state {
+            Progress::Ready { ready } => {
+                out.progress_is_over();
+                let took = began.elapsed().as_secs_f64();
+                return out.line(match ready {
+                    0 => format!("{} is scaled to zero.", connect::of(name)),
+                    1 => format!("{} is ready after {took:.1} s.", connect::of(name)),
+                    n => format!(
+                        "{} is ready with {n} replicas after {took:.1} s.",
+                        connect::of(name)
+                    ),
+                });
+            }
+            Progress::Working { ready, wanted } => {
+                stuck_since = None;
+                out.progress(&format!(
+                    "{}: {ready} of {wanted} ready. {sentences}",
+                    connect::of(name)
+                ));
+            }
+            Progress::Stuck => {
+                stuck_since.get_or_insert(now);
+                out.progress(&format!("{}: {sentences}", connect::of(name)));
+            }
+        }
+        let given_up = stuck_since.is_some_and(|since: Instant| now.duration_since(since) > STUCK_FOR);
+        if late || given_up {
+            out.progress_is_over();
+            return Err(Failure::failed(format!(
+                "{} is not ready after {:.0} s. {sentences}",
+                connect::of(name),
+                began.elapsed().as_secs_f64()
+            )));
+        }
+        sleep(PERIOD).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::{functions::source::Runtime, v1::SourceInUse};
+
+    use super::*;
+
+    /// A function whose latest version is 9, with replicas by phase, version and source code.
+    fn function(wanted: u32, replicas: &[(&str, u64, Option<u64>)], refused: bool) -> v1::Function {
+        let placement = |(phase, version, source): &(&str, u64, Option<u64>)| {
+            serde_json::json!({"replica": "r1", "node": "pi", "node_id": "00000000000000000000000000000001",
+                "phase": phase, "reason": "", "restarts": 0, "version": version, "source": source})
+        };
+        let refusals = match refused {
+            true => serde_json::json!([{"node": "pi", "reason": "no memory"}]),
+            false => serde_json::json!([]),
+        };
+        serde_json::from_value(serde_json::json!({
+            "name": "f", "image": "x", "namespace": "openfaas-fn", "labels": {}, "annotations": {}, "version": 9,
+            "replicas": wanted, "createdAt": "", "placements": replicas.iter().map(placement).collect::<Vec<_>>(),
+            "refusals": refusals, "sentences": [], "why": [], "events": [], "invocations_by_code": {},
+        }))
+        .unwrap()
+    }
+
+    #[test]
+    fn only_replicas_of_the_new_version_make_an_update_ready() {
+        let old = function(1, &[("ready", 7, None)], false);
+        assert_eq!(progress(&old), Progress::Working { ready: 0, wanted: 1 });
+        let both = function(1, &[("ready", 7, None), ("ready", 9, None)], false);
+        assert_eq!(progress(&both), Progress::Working { ready: 1, wanted: 1 });
+        let new = function(1, &[("ready", 9, None)], false);
+        assert_eq!(progress(&new), Progress::Ready { ready: 1 });
+    }
+
+    #[test]
+    fn a_function_is_ready_once_every_replica_has_its_latest_code() {
+        let with_code = |codes: [Option<u64>; 2]| {
+            let source = SourceInUse {
+                runtime: Runtime::Python,
+                version: 12,
+            };
+            v1::Function {
+                source: Some(source),
+                ..function(2, &codes.map(|code| ("ready", 9, code)), false)
+            }
+        };
+        for codes in [[Some(12), Some(9)], [Some(12), None]] {
+            let some = Progress::Working { ready: 1, wanted: 2 };
+            assert_eq!(progress(&with_code(codes)), some, "{codes:?}");
+        }
+        // Another user may have saved a newer version in the meantime.
+        let all = with_code([Some(12), Some(13)]);
+        assert_eq!(progress(&all), Progress::Ready { ready: 2 });
+    }
+
+    #[test]
+    fn a_failed_installation_of_packages_is_reported() {
+        let mut behind = function(1, &[("ready", 9, Some(9))], false);
+        behind.source = Some(SourceInUse {
+            runtime: Runtime::Python,
+            version: 12,
+        });
+        behind.placements[0].reason = "disk full".to_owned();
+        let working = Progress::Working { ready: 0, wanted: 1 };
+        for (id, expected) in [
+            ("installing-packages", working),
+            ("install-failed", Progress::Stuck),
+        ] {
+            let id = serde_json::json!({"id": format!("replicas.{id}")});
+            behind.placements[0].reason_i18n = serde_json::from_value(id).unwrap();
+            assert_eq!(progress(&behind), expected);
+        }
+        assert_eq!(
+            package_failure(&behind).unwrap(),
+            "pi still runs the previous code: disk full."
+        );
+    }
+
+    #[test]
+    fn a_function_that_wants_none_is_ready_and_one_that_fails_is_stuck() {
+        let state = |wanted, replicas: &[_], refused| progress(&function(wanted, replicas, refused));
+        assert_eq!(state(0, &[], false), Progress::Ready { ready: 0 });
+        assert_eq!(state(1, &[("failing", 9, None)], false), Progress::Stuck);
+        assert_eq!(state(2, &[("ready", 9, None)], true), Progress::Stuck);
+        assert_eq!(
+            state(2, &[("ready", 9, None), ("starting", 9, None)], false),
+            Progress::Working { ready: 1, wanted: 2 }
+        );
+    }
+}

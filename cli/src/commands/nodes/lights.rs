@@ -1,0 +1,196 @@
+//! `bramble identify` and `bramble lights`.
+
+use std::{path::Path, time::Duration};
+
+use api::{
+    nodes::light::{Light, LightSettings, LightSignal, QuietHours},
+    v1::{Identify, WaitingNode},
+};
+use clap::Args;
+use hardware::light::{LightConfig, Player, lamp, svg};
+use http::Method;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::pick;
+use crate::commands::{
+    connection::connect::{Api, Target},
+    failure::{Exit, Failure},
+    output::out::Out,
+};
+
+/// How often the signal is set again, because a player drops one that is not refreshed.
+const CONFIRM: Duration = Duration::from_millis(500);
+
+/// Arguments of `identify`.
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  bramble identify pi-3b-plus-7f2a              blink its status light for a minute
+  bramble identify pi-3b-plus-7f2a --for 600
+  bramble identify pi-3b-plus-7f2a --stop
+
+You can also identify nodes that are waiting for admission. `bramble nodes waiting` lists them.")]
+pub(crate) struct IdentifyArgs {
+    /// Name of the node, or ID of a waiting node
+    node: String,
+
+    #[command(flatten)]
+    target: Target,
+
+    /// Duration in seconds
+    #[arg(long = "for", value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..=3600))]
+    seconds: u32,
+
+    /// Stop blinking
+    #[arg(long, conflicts_with = "seconds")]
+    stop: bool,
+}
+
+/// Arguments of `lights`.
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  bramble lights                                show the current settings
+  bramble lights --brightness 20
+  bramble lights --quiet 22:00-07:00
+  bramble lights --quiet none
+  bramble lights --demo                         preview all signals in this terminal
+  bramble lights --demo --light blinkt          preview them on this node's light")]
+pub(crate) struct LightsArgs {
+    #[command(flatten)]
+    target: Target,
+
+    /// Brightness of all status lights in percent; 0 turns them off
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(0..=100))]
+    brightness: Option<u8>,
+
+    /// Daily quiet hours during which all status lights are off, such as 22:00-07:00, or `none`
+    #[arg(long, value_name = "HOURS", value_parser = quiet)]
+    quiet: Option<Quiet>,
+
+    /// Preview all light signals on this computer
+    #[arg(long, conflicts_with_all = ["brightness", "quiet"])]
+    demo: bool,
+
+    /// Light to preview the signals on
+    #[arg(long, value_name = "LIGHT", default_value = "terminal", requires = "demo")]
+    light: LightConfig,
+
+    /// Duration of each signal in seconds
+    #[arg(long, value_name = "SECONDS", default_value = "4", value_parser = each, requires = "demo")]
+    each: Duration,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Quiet(Option<QuietHours>);
+
+fn quiet(text: &str) -> Result<Quiet, String> {
+    match text {
+        "none" => Ok(Quiet(None)),
+        hours => hours
+            .parse()
+            .map(|hours| Quiet(Some(hours)))
+            .map_err(|error: api::nodes::light::ParseQuietHoursError| error.to_string()),
+    }
+}
+
+/// Parses the duration of each signal.
+fn each(text: &str) -> Result<Duration, String> {
+    let seconds: Option<f64> = text.parse().ok();
+    seconds
+        .filter(|seconds| (0.1..=3600.0).contains(seconds))
+        .map(Duration::from_secs_f64)
+        .ok_or_else(|| "use a number of seconds between 0.1 and 3600".to_owned())
+}
+
+/// Blinks a node's status light so that the user can find the board.
+pub(crate) async fn identify(args: IdentifyArgs, out: &Out) -> Result<(), Failure> {
+    let api = args.target.connect(None).await?;
+    let seconds = if args.stop { 0 } else { args.seconds };
+    let path = format!("/api/v1/nodes/{}/identify", args.node);
+    let body = Identify {
+        seconds: Some(seconds),
+    };
+    match api.send_json(Method::POST, &path, &body).await {
+        Err(failure) if failure.exit == Exit::NotFound => {
+            // The node may be waiting for admission. If it is not, the first error stands.
+            let all: Vec<WaitingNode> = api.get("/api/v1/waiting").await?;
+            let called = |node: &WaitingNode| node.name == args.node || node.id.to_string() == args.node;
+            if !all.iter().any(called) {
+                return Err(failure);
+            }
+            let path = format!("/api/v1/waiting/{}/identify", pick(all, &args.node)?.id);
+            api.send_json(Method::POST, &path, &body).await?;
+        }
+        asked => _ = asked?,
+    }
+    out.line(match seconds {
+        0 => format!("The light on {} is showing its status again.", args.node),
+        _ => format!("The light on {} will blink for {seconds} s.", args.node),
+    })
+}
+
+/// Shows or changes the light settings, or previews the signals.
+pub(crate) async fn lights(args: LightsArgs, out: &Out) -> Result<(), Failure> {
+    if args.demo {
+        return play(args.light, args.each, out).await;
+    }
+    let api = args.target.connect(None).await?;
+    let settings: LightSettings = api.get("/api/v1/lights").await?;
+    let wanted = LightSettings {
+        brightness: args.brightness.unwrap_or(settings.brightness),
+        quiet: args.quiet.map_or(settings.quiet, |Quiet(hours)| hours),
+    };
+    if wanted != settings {
+        change(&api, &wanted).await?;
+    }
+    out.line(match wanted.quiet {
+        Some(hours) => format!(
+            "Light brightness is {} %. Quiet hours: {hours}.",
+            wanted.brightness
+        ),
+        None => format!("Light brightness is {} %.", wanted.brightness),
+    })
+}
+
+async fn change(api: &Api, settings: &LightSettings) -> Result<(), Failure> {
+    api.send_json(Method::PUT, "/api/v1/lights", settings).await?;
+    Ok(())
+}
+
+/// Plays every documented signal at the default brightness.
+async fn play(light: LightConfig, each: Duration, out: &Out) -> Result<(), Failure> {
+    let lamp = match lamp::open(&light, Path::new("/")) {
+        Ok(Some(lamp)) => lamp,
+        Ok(None) => {
+            return Err(Failure::usage(
+                "the light `none` cannot show signals: choose another with --light",
+            ));
+        }
+        Err(error) => return Err(Failure::failed(api::text::with_causes(&error))),
+    };
+    let complain = |error: hardware::light::LightError| complain_of(&error);
+    let player = Player::on(lamp, complain)
+        .map_err(|error| Failure::failed(format!("failed to start the light: {error}")))?;
+    for says in LightSignal::ALL.iter().copied() {
+        let look = says.look();
+        out.line(format!("{} ({})", look.meaning, look.rhythm))?;
+        let until = Instant::now() + each;
+        while Instant::now() < until {
+            player.set(Light {
+                brightness: LightSettings::BRIGHTNESS,
+                ..svg::example(says)
+            });
+            tokio::select! {
+                () = sleep(CONFIRM) => {}
+                () = sleep_until(until) => {}
+            }
+        }
+        out.line("")?;
+    }
+    Ok(())
+}
+
+/// Reports a failed light on standard error.
+#[expect(clippy::print_stderr, reason = "errors belong on standard error")]
+fn complain_of(error: &dyn std::error::Error) {
+    eprintln!("bramble: {}", api::text::with_causes(error));
+}
