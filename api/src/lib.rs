@@ -1,16 +1,7 @@
 //! The types shared by both sides of every protocol.
 //!
-//! | Area | Modules |
-//! | --- | --- |
-//! | Basics | [`ids`], [`units`], [`mod@message`], [`words`], [`suggest`] |
-//! | HTTP API | [`openfaas`], [`v1`], [`fit`], [`store`], [`portal`], [`gateway`], [`https`], [`logs`] |
-//! | Functions | [`spec`], [`source`], [`packages`], [`images`], [`builds`], [`secrets`], [`devices`], [`schedule`], [`topic`] |
-//! | Projects | [`stack`], [`templates`], [`tasks`] |
-//! | Apps | [`apps`] |
-//! | Namespaces | [`namespaces`], [`shares`], [`protection`] |
-//! | Nodes | [`node`], [`sensors`], [`light`], [`power`], [`settings`], [`doctor`] |
-//! | Between nodes | [`join`], [`sync`], [`totals`], [`history`], [`updates`], [`backup`], [`clock`] |
-//! | Encodings | [`versioned`], [`checksum`], [`any_case`], [`yaml`], [`written`] |
+//! Each feature has a module with the same name as in the other crates. [`v1`] has the types of the management API, and
+//! [`leader`] has the protocol between the leader and the nodes.
 //!
 //! This crate has no I/O, clock or randomness, so that every other crate can depend on it. Decisions belong in the
 //! `cluster` crate.
@@ -53,7 +44,7 @@ pub mod words;
 pub use access::namespaces::{Egress, Quota};
 pub use functions::spec::FunctionSpec;
 pub use ids::{FunctionName, Generation, NodeId, ReplicaId, Revision, SessionId};
-pub use message::{Message, MessageId, ToMessage};
+pub use message::{Message, MessageId, Reason, ToMessage};
 pub use nodes::devices::{Device, Devices};
 pub use nodes::facts::{BoardDetails, NodeFacts, NodeVitals, Platform};
 pub use text;

@@ -237,6 +237,29 @@ impl<T: ToMessage + ?Sized> ToMessage for Box<T> {
     }
 }
 
+/// A translatable message.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Reason {
+    /// The message in English.
+    pub text: String,
+    /// The message id of `text`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub text_i18n: Option<MessageId>,
+}
+
+impl From<Message> for Reason {
+    fn from(message: Message) -> Self {
+        let (text, text_i18n) = message.into_parts();
+        Self { text, text_i18n }
+    }
+}
+
+impl ToMessage for Reason {
+    fn message(&self) -> Message {
+        Message::from_parts(&self.text, self.text_i18n.clone())
+    }
+}
+
 /// An argument of [`message!`](crate::message!). Its inherent method takes precedence over [`DisplayedArgument`].
 #[doc(hidden)]
 #[derive(Debug)]

@@ -78,3 +78,12 @@ pub struct LocalNameSetting {
     /// Whether the name was chosen automatically, because the default was in use. Only in responses.
     pub is_automatic: bool,
 }
+
+/// Whether `name` is a valid host name: lower case letters, digits, and hyphens within.
+pub fn is_host_name(name: &str) -> bool {
+    let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    (1..=63).contains(&name.len())
+        && name.bytes().all(allowed)
+        && !name.starts_with('-')
+        && !name.ends_with('-')
+}

@@ -119,8 +119,8 @@ pub struct Notifications {
     pub pending: usize,
     /// Why the last notification could not be sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub receiver_error: Option<crate::apps::sync::Reason>,
+    pub receiver_error: Option<crate::Reason>,
     /// Why the last heartbeat could not be sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub heartbeat_error: Option<crate::apps::sync::Reason>,
+    pub heartbeat_error: Option<crate::Reason>,
 }

@@ -9,7 +9,7 @@ use std::io;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Message, apps::sync::Reason};
+use crate::{Message, Reason};
 
 /// The value of the `Upgrade` header.
 pub const PROTOCOL: &str = "bramble-stream";

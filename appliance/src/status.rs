@@ -87,10 +87,7 @@ impl Status {
     /// Applies the node's file about the bramble's name: the current name, then one note per line.
     pub fn with_name(mut self, file: &str) -> Self {
         let mut lines = file.lines();
-        if let Some(name) = lines
-            .next()
-            .filter(|name| api::settings::file::is_host_name(name))
-        {
+        if let Some(name) = lines.next().filter(|name| api::names::is_host_name(name)) {
             name.clone_into(&mut self.portal);
             self.name_notes = lines.map(str::to_owned).collect();
         }

@@ -2,7 +2,8 @@
 //! difference that neither this list nor a finding reports.
 
 use api::{
-    apps::{Condition, DEFAULT_OPEN_FILES, DEFAULT_PIDS, Model, MountSource, Service, sync::Reason},
+    Reason,
+    apps::{Condition, DEFAULT_OPEN_FILES, DEFAULT_PIDS, Model, MountSource, Service},
     message,
 };
 

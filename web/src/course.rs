@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 
 use api::{
-    functions::templates::{EXACT_MAP_MODE, HANDLER_TEMPLATE, OWN_CONVENTIONS},
-    tasks::{ANNOTATION, INSTRUCTIONS_FILE},
+    functions::{
+        spec::TASK,
+        templates::{EXACT_MAP_MODE, HANDLER_TEMPLATE, OWN_CONVENTIONS},
+    },
+    tasks::INSTRUCTIONS_FILE,
 };
 use axum::{
     Json,
@@ -73,7 +76,7 @@ fn entries(language: Language) -> Vec<Entry> {
             name,
             title: heading.and_then(|line| line.strip_prefix("# ")).unwrap_or(name),
             files,
-            annotations: [(ANNOTATION, "true")].into(),
+            annotations: [(TASK, "true")].into(),
             env_vars: [(HANDLER_TEMPLATE, OWN_CONVENTIONS), EXACT_MAP_MODE].into(),
         }
     };

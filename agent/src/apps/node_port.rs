@@ -3,14 +3,14 @@
 use std::{io, sync::Arc};
 
 use api::{
-    Generation, Message, NodeId, ToMessage,
+    Generation, Message, NodeId, Reason, ToMessage,
     apps::{
         Protocol,
         exec::EXEC_PREFIX,
         files::FILES_PREFIX,
         sync::{
-            COPY_PREFIX, CopyPhase, FORMAT_PREFIX, LOGS_PATH, LogLine, LogsRequest, Order, Reason,
-            TUNNEL_PREFIX, Task, UNUSED_VOLUME_PREFIX,
+            COPY_PREFIX, CopyPhase, FORMAT_PREFIX, LOGS_PATH, LogLine, LogsRequest, Order, TUNNEL_PREFIX,
+            Task, UNUSED_VOLUME_PREFIX,
         },
     },
     encoding::versioned::decode,

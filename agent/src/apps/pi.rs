@@ -9,8 +9,8 @@ use std::{
 };
 
 use api::{
-    Generation, NodeId, ToMessage,
-    apps::sync::{Answer, COPY_PREFIX, Order, Orders, Reason, Report, SYNC_PATH},
+    Generation, NodeId, Reason, ToMessage,
+    apps::sync::{Answer, COPY_PREFIX, Order, Orders, Report, SYNC_PATH},
     encoding::versioned::{decode, encode},
 };
 use bytes::Bytes;

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
 
 use api::{
-    Generation, Message, ToMessage,
-    apps::sync::{CopyPhase, CopyReport, Order, Reason, ServicePhase, ServiceReport, Task},
+    Generation, Message, Reason, ToMessage,
+    apps::sync::{CopyPhase, CopyReport, Order, ServicePhase, ServiceReport, Task},
 };
 use tokio::time::{sleep, timeout};
 

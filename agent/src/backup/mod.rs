@@ -22,8 +22,7 @@ use std::{
 };
 
 use api::{
-    Message, ToMessage as _,
-    apps::sync::Reason,
+    Message, Reason, ToMessage as _,
     backup::{AGE_TYPE, BACKUP_PATH, Header, MAX_HEAD_BYTES, StickReport, UNAVAILABLE_HEADER, Unavailable},
     encoding::versioned::encode,
     message,

@@ -19,8 +19,7 @@ use std::{
 };
 
 use api::{
-    Message, ReplicaId,
-    apps::sync::Reason,
+    Message, Reason, ReplicaId,
     encoding::versioned::decode,
     message,
     runs::{CheckRun, MAX_REQUEST_BYTES, NewRun, NodeRequest, Operation, RunKey, RunLimits, not_found},

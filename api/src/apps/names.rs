@@ -3,7 +3,7 @@
 //! Nothing is stored. Nodes derive the names from their orders, and the API derives the same ones from the state.
 
 use super::{Port, Protocol};
-use crate::{Message, message, settings::file::is_host_name};
+use crate::{Message, message, names::is_host_name};
 
 /// The container ports of common servers that do not speak plain HTTP.
 const NOT_HTTP: [u16; 42] = [

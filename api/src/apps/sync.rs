@@ -18,8 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Model, Port};
 use crate::{
-    Devices, Generation, Message, MessageId, NodeId, ToMessage, encoding::versioned::Versioned,
-    functions::images::ImageFacts,
+    Devices, Generation, NodeId, Reason, encoding::versioned::Versioned, functions::images::ImageFacts,
 };
 
 /// Where the leader takes a [`Report`], and responds with an [`Answer`].
@@ -113,29 +112,6 @@ pub enum CopyPhase {
     Failed,
     /// The copy has been deleted.
     Gone,
-}
-
-/// A translatable message.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Reason {
-    /// The message in English.
-    pub text: String,
-    /// The message id of `text`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub text_i18n: Option<MessageId>,
-}
-
-impl From<Message> for Reason {
-    fn from(message: Message) -> Self {
-        let (text, text_i18n) = message.into_parts();
-        Self { text, text_i18n }
-    }
-}
-
-impl ToMessage for Reason {
-    fn message(&self) -> Message {
-        Message::from_parts(&self.text, self.text_i18n.clone())
-    }
 }
 
 /// The state of one service.

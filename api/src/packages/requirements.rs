@@ -6,12 +6,7 @@ use std::collections::BTreeSet;
 use sha2::{Digest as _, Sha256};
 
 use super::normalised;
-use crate::{
-    Message,
-    functions::source::{Runtime, Source},
-    message,
-    text::hex,
-};
+use crate::{Message, message, text::hex};
 
 /// The file that lists a Python function's packages.
 pub const REQUIREMENTS_FILE: &str = "requirements.txt";
@@ -32,12 +27,6 @@ const ARCHIVES: [&str; 12] = [
 pub struct Requirements(BTreeSet<String>);
 
 impl Requirements {
-    /// Returns the text of the file, if `source` is Python and has one.
-    pub fn text(source: &Source) -> Option<&str> {
-        let text = source.files.get(REQUIREMENTS_FILE)?;
-        (source.runtime == Runtime::Python).then_some(text.as_str())
-    }
-
     /// Parses the text of the file.
     ///
     /// # Errors

@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Denial;
-use crate::{FunctionName, SessionId, Timestamp, encoding::versioned::Versioned, v1::is_token};
+use crate::{FunctionName, SessionId, Timestamp, access::tokens::is_token, encoding::versioned::Versioned};
 
 /// An authenticated caller.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,14 +3,12 @@
 //! Gateways check direct calls, and controllers check queued calls and jobs. Both use [`Policy::check`]
 //! (docs/internals/decisions/0055-protected-functions.md).
 
-mod annotations;
 mod denial;
 mod identity;
 mod policy;
 #[cfg(test)]
 mod tests;
 
-pub use annotations::ANNOTATIONS;
 pub use denial::Denial;
 pub use identity::{CallKey, Identity, KnownToken, NewCallKey, is_credential, token_in};
 pub use policy::Policy;
@@ -27,6 +25,9 @@ pub const ALLOW: &str = "bramble.allow";
 
 /// The annotation that limits callers to some addresses and networks.
 pub const ALLOW_FROM: &str = "bramble.allow-from";
+
+/// The annotations that restrict who may call a function.
+pub const ANNOTATIONS: [&str; 3] = [AUTH, ALLOW, ALLOW_FROM];
 
 /// The header that tells a protected function who called it.
 pub const CALLER_HEADER: &str = "x-bramble-caller";

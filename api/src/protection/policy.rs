@@ -1,11 +1,11 @@
-//! Reads a function's rules from its annotations, and applies them to a caller.
+//! Applies a function's rules to a caller.
 
 use std::{collections::BTreeSet, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ALLOW, ALLOW_FROM, ANONYMOUS, AUTH, Denial, Identity};
-use crate::{FunctionName, FunctionSpec, access::namespaces::Network};
+use super::{ANONYMOUS, Denial, Identity};
+use crate::{FunctionName, access::namespaces::Network};
 
 /// The rules for calling a protected function.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,24 +22,6 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Returns the rules for `spec`, or `None` if anyone may call it. Earlier releases stored annotations without
-    /// validating them, so an invalid value protects the function and admits nobody.
-    pub fn of(spec: &FunctionSpec, namespace_requires_auth: bool) -> Option<Self> {
-        if !namespace_requires_auth && !spec.is_protected() {
-            return None;
-        }
-        let list = |key: &str| spec.annotations.get(key).map(|text| items(text));
-
-        Some(Self {
-            allows_anonymous: !namespace_requires_auth && list(AUTH).is_none() && list(ALLOW).is_none(),
-            grants: spec
-                .grants()
-                .chain([Identity::function(&spec.name).name])
-                .collect(),
-            networks: list(ALLOW_FROM).map(|items| items.filter_map(|text| text.parse().ok()).collect()),
-        })
-    }
-
     /// Checks a call of `function` by `caller`, and returns the name that the function receives.
     ///
     /// # Errors
@@ -108,7 +90,7 @@ pub(crate) fn items(text: &str) -> impl Iterator<Item = &str> {
         .filter(|item| !item.is_empty())
 }
 
-/// Returns the name of the caller in one item of [`ALLOW`]. A function is in `namespace` unless the item names another.
+/// Returns the name of the caller in one item of [`ALLOW`](super::ALLOW). A function is in `namespace` unless the item names another.
 pub(crate) fn grant(text: &str, namespace: &str) -> Option<String> {
     let user =
         |name: &str| (!name.is_empty() && !name.contains([' ', ':', '/'])).then(|| Identity::user(name));

@@ -9,7 +9,8 @@ fn door(annotations: &Value) -> Result<FunctionSpec, SpecError> {
 }
 
 fn status(spec: &FunctionSpec, caller: Option<&Identity>, address: &str) -> u16 {
-    let result = Policy::of(spec, false)
+    let result = spec
+        .call_policy(false)
         .unwrap()
         .check(&spec.name, caller, address.parse().ok());
     result.map_or_else(|denial| denial.status(), |_| 200)
@@ -101,7 +102,7 @@ fn invalid_rules_are_rejected_and_admit_nobody_if_already_stored() {
     ] {
         assert!(door(&json!({key: value})).is_err(), "{key}: {value}");
         let mut stored = door(&json!({})).unwrap();
-        assert_eq!(Policy::of(&stored, false), None);
+        assert_eq!(stored.call_policy(false), None);
         stored.annotations.insert(key.to_owned(), value.to_owned());
         assert_ne!(status(&stored, None, "10.0.0.1"), 200, "{key}: {value}");
     }
@@ -109,14 +110,14 @@ fn invalid_rules_are_rejected_and_admit_nobody_if_already_stored() {
 
 #[test]
 fn a_call_that_was_queued_without_credentials_is_refused_once_they_are_required() {
-    let policy = Policy::of(&door(&json!({})).unwrap(), true).unwrap();
+    let policy = door(&json!({})).unwrap().call_policy(true).unwrap();
     assert!(policy.check_admitted(None).is_err() && policy.check_admitted(Some(ANONYMOUS)).is_err());
     assert_eq!(policy.check_admitted(Some("trigger:mqtt")), Ok("trigger:mqtt"));
 }
 
 #[test]
 fn gateways_accept_a_token_only_while_it_is_valid() {
-    let text = crate::v1::token(&"x".repeat(43));
+    let text = crate::access::tokens::token(&"x".repeat(43));
     assert_eq!(
         token_in(format!("bearer  {text}").as_bytes()),
         Some(SessionId::from_token(&text))

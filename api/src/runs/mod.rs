@@ -9,8 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    FunctionName, Message, ReplicaId,
-    apps::sync::Reason,
+    FunctionName, Message, Reason, ReplicaId,
     encoding::versioned::Versioned,
     message,
     streams::{Exit, TerminalSize},

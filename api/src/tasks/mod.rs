@@ -4,10 +4,10 @@ mod checks;
 
 pub use checks::{Check, checks};
 
-use crate::{FunctionSpec, functions::source::Source};
-
-/// The annotation that makes a function a task, if its value is `true`.
-pub const ANNOTATION: &str = "bramble.task";
+use crate::{
+    FunctionSpec,
+    functions::{source::Source, spec::TASK},
+};
 
 /// The file with the instructions. Its first heading is the task's title.
 pub const INSTRUCTIONS_FILE: &str = "README.md";
@@ -21,7 +21,7 @@ pub const CHECKS_FILE: &str = "teacher/checks.toml";
 /// Whether the function with `spec` is marked as a task.
 pub fn is_task(spec: &FunctionSpec) -> bool {
     spec.annotations
-        .get(ANNOTATION)
+        .get(TASK)
         .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 

@@ -6,10 +6,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Memory,
+    Memory, Reason,
     apps::{
         Build, Port, Project,
-        sync::{Disk, Reason, ServicePhase},
+        sync::{Disk, ServicePhase},
     },
 };
 

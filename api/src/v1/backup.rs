@@ -82,7 +82,7 @@ pub struct Restored {
     pub empty_volumes: Vec<String>,
     /// Warnings about the restored apps, as sentences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<crate::apps::sync::Reason>,
+    pub warnings: Vec<crate::Reason>,
 }
 
 /// Response to GET `/api/v1/backup/settings`.

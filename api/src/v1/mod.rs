@@ -62,7 +62,6 @@ pub use tasks::{FunctionTask, Markup, MarkupElement, Task};
 pub use updates::{NodeVersion, StartedUpdate, UpdateAddress, UpdatePhase, Updates};
 pub use users::{
     CreatedToken, FirstVisit, NewPassword, NewToken, NewUser, OpenSession, Session, Token, User, UserChange,
-    is_token, token,
 };
 
 /// The header that marks a response given while there is no leader. Its value is the age of the data in seconds.

@@ -7,23 +7,6 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{FunctionName, MessageId, ids::SessionId};
 
-/// The prefix that distinguishes a token from a password.
-const TOKEN_PREFIX: &str = "bramble_";
-
-/// The length of a token after the prefix: 32 random bytes in base64.
-const TOKEN_LENGTH: usize = 43;
-
-/// The token with these random characters.
-pub fn token(random: &str) -> String {
-    format!("{TOKEN_PREFIX}{random}")
-}
-
-/// Whether `text` has the form of a token.
-pub fn is_token(text: &str) -> bool {
-    text.strip_prefix(TOKEN_PREFIX)
-        .is_some_and(|random| random.len() == TOKEN_LENGTH)
-}
-
 /// One user in GET `/api/v1/users`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct User {
@@ -194,13 +177,6 @@ pub struct Token {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_token_is_told_from_a_password() {
-        let token = token(&"x".repeat(TOKEN_LENGTH));
-        assert!(is_token(&token) && !is_token(&token[1..]) && !is_token(&token[..50]));
-        assert!(!is_token("bramble_is_a_fine_password"));
-    }
 
     #[test]
     fn a_deployer_of_all_namespaces_is_told_from_one_who_stays_as_they_are() {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use api::{Generation, apps::sync::Reason};
+use api::{Generation, Reason};
 use serde::{Deserialize, Serialize};
 
 use super::{Images, Outline, Place, Step, update::Update};

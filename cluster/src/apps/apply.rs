@@ -6,10 +6,7 @@ use std::{
 };
 
 use api::{
-    Generation, Message, NodeId, ToMessage,
-    apps::{MAX_APPS, sync::Reason},
-    gateway::GatewaySettings,
-    message,
+    Generation, Message, NodeId, Reason, ToMessage, apps::MAX_APPS, gateway::GatewaySettings, message,
     queue::events::EventKind,
 };
 

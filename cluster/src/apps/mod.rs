@@ -35,10 +35,10 @@ use std::{
 };
 
 use api::{
-    Devices, Generation, Memory, NodeId, Platform, Timestamp,
+    Devices, Generation, Memory, NodeId, Platform, Reason, Timestamp,
     apps::{
         Model, Port,
-        sync::{CopyReport, Disk, Reason, Report},
+        sync::{CopyReport, Disk, Report},
     },
     functions::images::{ImageFacts, built_in},
 };

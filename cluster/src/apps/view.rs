@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
-    Message, Timestamp, ToMessage,
-    apps::sync::{CopyPhase, CopyReport, Reason, ServicePhase, Task},
+    Message, Reason, Timestamp, ToMessage,
+    apps::sync::{CopyPhase, CopyReport, ServicePhase, Task},
     message,
     v1::{self, AppPhase},
 };

@@ -15,7 +15,7 @@ use std::{
     sync::Arc,
 };
 
-use api::{FunctionName, FunctionSpec, Revision, tasks, v1};
+use api::{FunctionName, FunctionSpec, Revision, v1};
 use serde::{Deserialize, Serialize};
 
 pub use action::MergeAction;
@@ -172,7 +172,7 @@ fn is_spare(state: &State, copy: &Function, other: &Function, task: Option<&Func
 fn has_settings_of(state: &State, copy: &Function, model: &Function) -> bool {
     let mut spec = FunctionSpec::clone(&model.spec);
     if state.is_task(&spec) {
-        spec.annotations.remove(tasks::ANNOTATION);
+        spec.annotations.remove(api::functions::spec::TASK);
         spec.secrets.clear();
     }
     spec.name = copy.spec.name.clone();

@@ -5,8 +5,7 @@ mod tests;
 
 use api::{
     Message, NodeId, message,
-    names::{LocalName, LocalNameSetting, NameReport},
-    settings::file::is_host_name,
+    names::{LocalName, LocalNameSetting, NameReport, is_host_name},
 };
 
 use crate::{

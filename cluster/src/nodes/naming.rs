@@ -2,7 +2,7 @@
 //!
 //! The proposer applies these rules when it admits or updates a node. A name set by a user takes precedence.
 
-use api::{NodeId, settings::file::is_host_name};
+use api::{NodeId, names::is_host_name};
 
 use crate::state::State;
 

@@ -94,7 +94,7 @@ impl Packages {
 
     /// Returns the lock for the requirements of `source`, with its key.
     pub fn lock_of(&self, source: &Source) -> Option<(&String, &Arc<Lock>)> {
-        let text = Requirements::text(source).filter(|_| !self.locks.is_empty())?;
+        let text = source.requirements().filter(|_| !self.locks.is_empty())?;
         self.locks.get_key_value(&Requirements::parse(text).ok()?.key()?)
     }
 }

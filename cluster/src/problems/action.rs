@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use api::{NodeId, Revision, Timestamp, apps::sync::Reason, message, queue::events::EventKind};
+use api::{NodeId, Reason, Revision, Timestamp, message, queue::events::EventKind};
 use serde::{Deserialize, Serialize};
 
 use super::{

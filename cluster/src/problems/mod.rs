@@ -17,8 +17,7 @@ mod tracker;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
-    FunctionName, Message, MessageId, NodeId, Revision, Timestamp,
-    apps::sync::Reason,
+    FunctionName, Message, MessageId, NodeId, Reason, Revision, Timestamp,
     nodes::sensors::Severity,
     problems::{NotificationFormat, ProblemDetails},
 };

@@ -35,10 +35,9 @@ impl State {
 
     /// Returns the rules for calling `function`, or `None` if it is open or does not exist.
     pub fn policy(&self, function: &FunctionName) -> Option<Policy> {
-        Policy::of(
-            &self.function(function)?.spec,
-            self.requires_auth(function.namespace()),
-        )
+        self.function(function)?
+            .spec
+            .call_policy(self.requires_auth(function.namespace()))
     }
 
     /// Returns the spec for a copy of `original`. It has the original's protection, and keeps any that was added to an

@@ -3,9 +3,8 @@
 use std::{error::Error, fmt};
 
 use api::{
-    Egress, FunctionName, Message, NodeId, Revision, Timestamp, ToMessage, access::namespaces,
-    apps::sync::Reason, encoding::versioned::Versioned, ids::DEFAULT_NAMESPACE, message,
-    nodes::join::BrambleId,
+    Egress, FunctionName, Message, NodeId, Reason, Revision, Timestamp, ToMessage, access::namespaces,
+    encoding::versioned::Versioned, ids::DEFAULT_NAMESPACE, message, nodes::join::BrambleId,
 };
 use serde::{Deserialize, Serialize};
 

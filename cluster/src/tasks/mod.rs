@@ -105,7 +105,7 @@ impl State {
     /// Returns the spec of a pupil's copy.
     fn copy_spec(&self, task: Task<'_>, pupil: &str) -> Arc<FunctionSpec> {
         let mut spec = self.spec_for_copy(task.spec, task.copy_name(pupil));
-        spec.annotations.remove(tasks::ANNOTATION);
+        spec.annotations.remove(api::functions::spec::TASK);
         spec.secrets.clear();
         self.bounded(Arc::new(spec))
     }

@@ -131,7 +131,7 @@ impl Apps {
             return Ok(body);
         }
         let error = to_bytes(body, MAX_ERROR_BYTES).await.unwrap_or_default();
-        let reason = serde_json::from_slice::<api::apps::sync::Reason>(&error).map_err(|_| offline())?;
+        let reason = serde_json::from_slice::<api::Reason>(&error).map_err(|_| offline())?;
         Err(ApiError::conflict(api::Message::join(
             ": ",
             [name.as_str().into(), reason.message()],

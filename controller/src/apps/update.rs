@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use api::{
-    Message,
-    apps::{Model, PullPolicy, sync::Reason},
+    Message, Reason,
+    apps::{Model, PullPolicy},
     functions::images::{ImageFacts, ImageSource},
     message, v1,
 };

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use api::{
-    Message,
-    apps::sync::Reason,
+    Message, Reason,
     backup::{AGE_TYPE, ENDING, Footer, StickReport, UNAVAILABLE_HEADER, Unavailable},
     message,
     text::unhex,

@@ -84,7 +84,7 @@ async fn copy(
             "lessons.copy-reveals-answer",
             "copying {name} would give every pupil its checks or model answer; add the annotation {annotation}=true to hand it out as a task",
             name,
-            annotation = tasks::ANNOTATION
+            annotation = api::functions::spec::TASK
         ))
         .into());
     }

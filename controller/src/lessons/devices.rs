@@ -33,7 +33,9 @@ impl DeviceKey {
     /// Returns the key in a request's cookies, or a new one.
     pub(super) fn of(headers: &HeaderMap) -> Self {
         let mut keys = cookies(headers).filter_map(|cookie| cookie.strip_prefix(COOKIE)?.strip_prefix('='));
-        let key = keys.find(|key| v1::is_token(key) && key.bytes().all(|byte| byte.is_ascii_graphic()));
+        let key = keys.find(|key| {
+            api::access::tokens::is_token(key) && key.bytes().all(|byte| byte.is_ascii_graphic())
+        });
         Self(key.map_or_else(new_token, str::to_owned))
     }
 

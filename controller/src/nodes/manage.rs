@@ -1,8 +1,7 @@
 //! Removes, renames, replaces and cordons nodes, and grants functions access to their devices.
 
 use api::{
-    Device, Devices, NodeId, ToMessage, message, nodes::devices::UnknownDevice, settings::file::is_host_name,
-    v1,
+    Device, Devices, NodeId, ToMessage, message, names::is_host_name, nodes::devices::UnknownDevice, v1,
 };
 use axum::{
     Extension,

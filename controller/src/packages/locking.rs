@@ -67,8 +67,8 @@ impl Packages {
         let current = state
             .function(&spec.name)
             .and_then(|function| function.source.as_ref());
-        let current = current.and_then(|current| Requirements::text(&current.source));
-        let Some(text) = Requirements::text(source).filter(|text| Some(*text) != current) else {
+        let current = current.and_then(|current| current.source.requirements());
+        let Some(text) = source.requirements().filter(|text| Some(*text) != current) else {
             return Ok(());
         };
         permissions::check(&state, user, action)?;
@@ -296,7 +296,7 @@ impl<'a> Completer<'a> {
                 let failed = self.failed.get(&(key.clone(), target.clone()));
                 failed.is_none_or(|(at, _)| *at < self.changed || at.elapsed() >= RETRY)
             })?;
-            let requirements = Requirements::parse(Requirements::text(source)?).ok()?;
+            let requirements = Requirements::parse(source.requirements()?).ok()?;
             Some((name.clone(), requirements, target, python))
         })
     }

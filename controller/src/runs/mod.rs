@@ -12,8 +12,7 @@ use std::{
 
 use ::http::{Request, Response, StatusCode};
 use api::{
-    NodeId, ToMessage as _,
-    apps::sync::Reason,
+    NodeId, Reason, ToMessage as _,
     encoding::versioned::{decode, encode},
     message,
     runs::{self, NODE_PATH, Operation, REPORT_PATH, Report, RunKey, Verdict},

@@ -36,11 +36,8 @@ use api::{
         checksum,
         versioned::{decode, encode_checked},
     },
-    names::LocalName,
-    settings::{
-        file::{DEFAULT_NAME, is_host_name},
-        https::Certificates,
-    },
+    names::{LocalName, is_host_name},
+    settings::{file::DEFAULT_NAME, https::Certificates},
     text::replace,
 };
 use serde::{Deserialize, Serialize};

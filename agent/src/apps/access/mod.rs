@@ -15,8 +15,8 @@ mod view;
 use std::sync::Arc;
 
 use api::{
-    Generation, Message, ToMessage,
-    apps::sync::{Order, Reason, Task},
+    Generation, Message, Reason, ToMessage,
+    apps::sync::{Order, Task},
     message,
 };
 use bytes::Bytes;

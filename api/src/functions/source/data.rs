@@ -7,9 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use sha2::{Digest as _, Sha256};
 
-use crate::{
-    Message, apps::sync::Reason, encoding::versioned::Versioned, ids::FunctionName, message, text::hex,
-};
+use crate::{Message, Reason, encoding::versioned::Versioned, ids::FunctionName, message, text::hex};
 
 /// The maximum total size of a function's data files, in bytes. Nodes hold them in memory.
 pub const MAX_DATA_BYTES: usize = 8 << 20;

@@ -160,6 +160,12 @@ impl ToMessage for SourceError {
 }
 
 impl Source {
+    /// Returns the text of `requirements.txt`, if this is Python and has that file.
+    pub fn requirements(&self) -> Option<&str> {
+        let text = self.files.get(crate::packages::REQUIREMENTS_FILE)?;
+        (self.runtime == Runtime::Python).then_some(text.as_str())
+    }
+
     /// Checks names and sizes.
     ///
     /// # Errors

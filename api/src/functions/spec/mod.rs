@@ -6,6 +6,7 @@ mod constraint;
 mod error;
 mod patch;
 mod probe;
+mod protection;
 mod settings;
 mod triggers;
 
@@ -37,6 +38,9 @@ pub use constraint::{Constraint, ConstraintKey};
 pub use error::SpecError;
 pub use patch::FunctionPatch;
 pub use probe::Probe;
+
+/// The annotation that makes a function a task, if its value is `true`.
+pub const TASK: &str = "bramble.task";
 
 /// The label that allows a function to sleep.
 const ZERO: &str = "com.openfaas.scale.zero";

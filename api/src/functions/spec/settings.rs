@@ -16,7 +16,6 @@ use crate::{
     protection,
     queue::{events, schedule::MISSED_RUNS},
     suggest::nearest,
-    tasks,
 };
 
 /// The expected format of a setting.
@@ -50,7 +49,7 @@ const LABELS: [(&str, Form); 10] = [
 ];
 
 const ANNOTATIONS: [(&str, Form); 8] = [
-    (tasks::ANNOTATION, Form::Switch),
+    (super::TASK, Form::Switch),
     (MISSED_RUNS, Form::MissedRuns),
     (USER, Form::Count),
     (health_check::ANNOTATION, Form::Switch),

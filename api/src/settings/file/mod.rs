@@ -21,6 +21,7 @@ use self::{
 };
 use crate::{
     Message, message,
+    names::is_host_name,
     nodes::{facts::EngineKind, light::LightConfig},
 };
 
@@ -486,15 +487,6 @@ fn name(key: &str, value: &DeValue<'_>) -> Result<String, String> {
             "{key} = \"{text}\" is not a valid host name: use up to 63 letters, digits and hyphens"
         )),
     }
-}
-
-/// Whether `name` is a valid host name: lower case letters, digits, and hyphens within.
-pub fn is_host_name(name: &str) -> bool {
-    let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
-    (1..=63).contains(&name.len())
-        && name.bytes().all(allowed)
-        && !name.starts_with('-')
-        && !name.ends_with('-')
 }
 
 #[cfg(test)]

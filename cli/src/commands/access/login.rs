@@ -74,7 +74,7 @@ pub(crate) async fn login(args: LoginArgs, out: &Out) -> Result<(), Failure> {
     if password.is_empty() {
         return Err(Failure::usage("the password is empty"));
     }
-    let user = match args.username.is_none() && v1::is_token(&password) {
+    let user = match args.username.is_none() && api::access::tokens::is_token(&password) {
         true => owner(&args, &url, &password).await?,
         false => named.to_owned(),
     };

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use api::v1::{NewPassword, NewUser, User, UserChange, is_token};
+use api::{
+    access::tokens::is_token,
+    v1::{NewPassword, NewUser, User, UserChange},
+};
 use clap::{Args, Subcommand};
 use http::Method;
 

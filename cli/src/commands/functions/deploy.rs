@@ -205,7 +205,7 @@ pub(crate) async fn send(
     let requirements = deployment
         .source
         .as_ref()
-        .and_then(api::packages::Requirements::text);
+        .and_then(api::functions::source::Source::requirements);
     // The bramble responds when it has downloaded the packages.
     let extra = Duration::from_secs(if requirements.is_some() { 600 } else { 0 });
     let updated = match how.update && !how.replace {

@@ -2,7 +2,7 @@
 
 use std::mem::replace;
 
-use api::{ToMessage, apps::sync::Reason, message};
+use api::{Reason, ToMessage, message};
 
 use super::{Copying, Earlier, Edition, Incoming, Pending, Retention, Update, plan::check_idle};
 use crate::{

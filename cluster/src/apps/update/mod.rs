@@ -14,7 +14,7 @@ pub(super) mod view;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use api::{Generation, Timestamp, apps::sync::Reason, functions::images::ImageFacts, v1::ImageChange};
+use api::{Generation, Reason, Timestamp, functions::images::ImageFacts, v1::ImageChange};
 use serde::{Deserialize, Serialize};
 
 use super::{App, Images, Location, Outline, Step};

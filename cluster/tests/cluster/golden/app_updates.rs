@@ -1,6 +1,6 @@
 //! Updates and rollbacks of apps.
 
-use api::{NodeId, apps::sync::Reason, message};
+use api::{NodeId, Reason, message};
 use cluster::{
     AppAction, Command, NodeAction, State,
     apps::{

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::{Timestamp, encoding::versioned::Versioned as _, tasks::ANNOTATION};
+use api::{Timestamp, encoding::versioned::Versioned as _, functions::spec::TASK};
 use cluster::{
     Action, Command, FunctionAction, LessonAction, State, TaskAction,
     lessons::{Lesson, Pupil},
@@ -20,7 +20,7 @@ fn tasks_keep_their_stored_form() {
     let mut spec = spec("a");
     let task = Arc::make_mut(&mut spec);
     "bramble/python".clone_into(&mut task.image);
-    task.annotations.insert(ANNOTATION.to_owned(), "true".to_owned());
+    task.annotations.insert(TASK.to_owned(), "true".to_owned());
     let deploy = FunctionAction::DeploySource {
         spec,
         source: source("one"),

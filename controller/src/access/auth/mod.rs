@@ -13,7 +13,7 @@ mod sessions;
 
 use std::{sync::Arc, time::Duration};
 
-use api::{FunctionName, Message, SessionId, ToMessage, message, v1};
+use api::{FunctionName, Message, SessionId, ToMessage, message};
 use cluster::{
     AccessAction, Action, Refusal,
     access::{
@@ -113,7 +113,7 @@ impl ToMessage for AuthError {
 
 /// Generates a token for a program to sign in with.
 pub(crate) fn new_token() -> String {
-    v1::token(&sessions::random())
+    api::access::tokens::token(&sessions::random())
 }
 
 impl AuthError {
@@ -174,7 +174,7 @@ impl Auth {
     /// [`AuthError`] if the credentials identify no user.
     pub async fn identify(&self, method: &Method, headers: &HeaderMap) -> Result<SignedIn, AuthError> {
         match Credentials::read(headers) {
-            Some(Credentials::Basic { user, password }) if v1::is_token(&password) => {
+            Some(Credentials::Basic { user, password }) if api::access::tokens::is_token(&password) => {
                 self.check_token(&password, Some(&user))
             }
             Some(Credentials::Basic { user, password }) => self.check_password(user, password).await,

@@ -5,7 +5,7 @@ mod files;
 
 use std::time::Duration;
 
-use api::{Message, NodeId, ToMessage as _, apps::sync::Reason, message};
+use api::{Message, NodeId, Reason, ToMessage as _, message};
 use axum::body::{Body, to_bytes};
 use cluster::{BackupAction, apps::App, state::versions::Release};
 use http::{HeaderMap, Request, Response, StatusCode};

@@ -90,7 +90,7 @@ pub(super) fn unpack(bytes: &[u8]) -> Result<Unpacked, Message> {
         },
     };
     let annotations = deployment.annotations.get_or_insert_default();
-    annotations.insert(tasks::ANNOTATION.to_owned(), "true".to_owned());
+    annotations.insert(api::functions::spec::TASK.to_owned(), "true".to_owned());
     let mut own = Files::new();
     for (path, contents) in files {
         let inside = path.strip_prefix(&folder).ok_or_else(|| {

@@ -60,7 +60,7 @@ pub(super) fn of(runtime: Runtime, files: &Files) -> Result<(Source, Data), Stri
         return Err(format!("{name} works only in an image"));
     }
     let mut lists = files.clone();
-    if let Some(text) = Requirements::text(&source) {
+    if let Some(text) = source.requirements() {
         Requirements::parse(text)?;
         lists.remove(REQUIREMENTS_FILE);
     }

@@ -51,7 +51,10 @@ fn a_folder_is_read_as_windows_and_macos_zip_it() {
                 .into()
         );
         assert_eq!(data.keys().collect::<Vec<_>>(), ["Größe.png"]);
-        assert_eq!(deployment.annotations.unwrap()[tasks::ANNOTATION], "true");
+        assert_eq!(
+            deployment.annotations.unwrap()[api::functions::spec::TASK],
+            "true"
+        );
     }
 }
 

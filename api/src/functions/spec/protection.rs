@@ -5,16 +5,31 @@
 
 use std::collections::BTreeSet;
 
-use super::{ALLOW, ALLOW_FROM, AUTH, REQUIRED, grant, items};
-use crate::FunctionSpec;
-
-/// The annotations that restrict who may call a function.
-pub const ANNOTATIONS: [&str; 3] = [AUTH, ALLOW, ALLOW_FROM];
+use super::FunctionSpec;
+use crate::protection::{ALLOW, ALLOW_FROM, ANNOTATIONS, AUTH, Identity, Policy, REQUIRED, grant, items};
 
 impl FunctionSpec {
     /// Whether its own annotations restrict who may call it. Its namespace may do so too.
     pub fn is_protected(&self) -> bool {
         ANNOTATIONS.iter().any(|key| self.annotations.contains_key(*key))
+    }
+
+    /// Returns the rules for calling it, or `None` if anyone may call it. Earlier releases stored annotations without
+    /// validating them, so an invalid value protects the function and admits nobody.
+    pub fn call_policy(&self, namespace_requires_auth: bool) -> Option<Policy> {
+        if !namespace_requires_auth && !self.is_protected() {
+            return None;
+        }
+        let list = |key: &str| self.annotations.get(key).map(|text| items(text));
+
+        Some(Policy {
+            allows_anonymous: !namespace_requires_auth && list(AUTH).is_none() && list(ALLOW).is_none(),
+            grants: self
+                .grants()
+                .chain([Identity::function(&self.name).name])
+                .collect(),
+            networks: list(ALLOW_FROM).map(|items| items.filter_map(|text| text.parse().ok()).collect()),
+        })
     }
 
     /// Makes it require credentials.
