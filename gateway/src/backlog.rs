@@ -4,11 +4,12 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
     time::Duration,
 };
 
 use api::FunctionName;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, sleep},
@@ -119,7 +120,7 @@ pub(crate) struct Backlogs(Mutex<HashMap<String, Backlog>>);
 
 impl Backlogs {
     fn lock(&self) -> MutexGuard<'_, HashMap<String, Backlog>> {
-        self.0.lock().expect("no panic while held")
+        self.0.lock()
     }
 
     /// Adds a call that can wait for `limit`, or returns `None` if it should be refused.
@@ -294,6 +295,6 @@ mod tests {
         let admits = |function| backlogs.join(&name(function), LIMIT).is_some();
         assert_eq!(["new.ada", "f0.ada", "new.ben"].map(admits), [false, true, true]);
         drop(waiters);
-        assert!(backlogs.0.lock().unwrap().is_empty());
+        assert!(backlogs.0.lock().is_empty());
     }
 }

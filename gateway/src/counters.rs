@@ -6,7 +6,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, RwLock,
+        Arc,
         atomic::{
             AtomicBool, AtomicU32, AtomicU64,
             Ordering::{Relaxed, SeqCst},
@@ -18,6 +18,7 @@ use std::{
 use api::text::metrics::{BUCKETS, Durations, bucket};
 use api::{FunctionName, Timestamp, leader::sync::FunctionCounters};
 use http::StatusCode;
+use parking_lot::RwLock;
 use tokio::{sync::Notify, time::timeout};
 
 use crate::{
@@ -87,16 +88,16 @@ impl FunctionCounts {
         if status == 200 {
             return self.ok.record(took);
         }
-        if let Some(ended) = self.others.read().expect("no panic while held").get(&status) {
+        if let Some(ended) = self.others.read().get(&status) {
             return ended.record(took);
         }
-        let mut others = self.others.write().expect("no panic while held");
+        let mut others = self.others.write();
         others.entry(status).or_default().record(took);
     }
 
     /// How long the calls took, by status.
     pub(crate) fn durations(&self) -> BTreeMap<u16, Durations> {
-        let others = self.others.read().expect("no panic while held");
+        let others = self.others.read();
         let others = others.iter().map(|(status, ended)| (*status, ended));
         let all = others.chain([(200, &self.ok)]);
         all.map(|(status, ended)| (status, ended.durations()))
@@ -106,7 +107,7 @@ impl FunctionCounts {
 
     /// Returns the number of calls that finished with a status below 400.
     pub(crate) fn succeeded(&self) -> u64 {
-        let others = self.others.read().expect("no panic while held");
+        let others = self.others.read();
         let others = others.range(..400).map(|(_, ended)| ended.count());
         self.ok.count() + others.sum::<u64>()
     }
@@ -129,7 +130,7 @@ impl FunctionCounts {
     /// The counts in the form that is reported, without the replicas.
     pub(crate) fn report(&self, function: &FunctionName, created: Option<Timestamp>) -> FunctionCounters {
         let succeeded = self.succeeded();
-        let others = self.others.read().expect("no panic while held");
+        let others = self.others.read();
         let mut finished: BTreeMap<u16, u64> = others
             .iter()
             .map(|(status, ended)| (*status, ended.count()))

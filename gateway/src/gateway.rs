@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, atomic::AtomicU64},
+    sync::{Arc, atomic::AtomicU64},
     time::Duration,
 };
 
@@ -14,6 +14,7 @@ use api::{
 use arc_swap::ArcSwap;
 use http::HeaderValue;
 use http1::Headers;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{
     sync::{Notify, Semaphore, watch},
     time::Instant,
@@ -176,7 +177,7 @@ impl Gateway {
     }
 
     pub(crate) fn maker(&self) -> MutexGuard<'_, Maker> {
-        self.0.maker.lock().expect("no panic while held")
+        self.0.maker.lock()
     }
 
     /// The present routes.

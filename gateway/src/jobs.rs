@@ -2,10 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{
-        Mutex,
-        atomic::{AtomicU32, Ordering},
-    },
+    sync::atomic::{AtomicU32, Ordering},
     time::Duration,
 };
 
@@ -14,6 +11,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode, uri::PathAndQuery};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use http1::{Headers, name::CONTENT_TYPE};
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::{
@@ -36,7 +34,7 @@ pub(crate) struct JobCallers(Mutex<BTreeMap<FunctionName, Instant>>);
 
 impl JobCallers {
     pub(crate) fn contain(&self, function: &FunctionName) -> bool {
-        let seen = self.0.lock().expect("no panic while held");
+        let seen = self.0.lock();
         seen.get(function).is_some_and(|at| at.elapsed() < AFTER_JOB)
     }
 }
@@ -103,7 +101,7 @@ pub enum NoResponse {
 impl Gateway {
     /// Records the functions that are waiting for jobs. Calls to them do not time out here.
     pub fn note_job_callers(&self, functions: BTreeSet<FunctionName>) {
-        let mut seen = self.0.job_callers.0.lock().expect("no panic while held");
+        let mut seen = self.0.job_callers.0.lock();
         seen.retain(|_, at| at.elapsed() < AFTER_JOB);
         seen.extend(functions.into_iter().map(|function| (function, Instant::now())));
     }

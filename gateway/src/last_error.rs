@@ -4,7 +4,7 @@
 
 use std::{
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll},
     time::SystemTime,
 };
@@ -14,6 +14,7 @@ use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use http1::{Headers, Name};
+use parking_lot::Mutex;
 use transport::BoxError;
 
 use crate::{Body, Gateway, answers::Answer, counters::FunctionCounts, headers::I18N};
@@ -35,12 +36,8 @@ const MAX_ID_BYTES: usize = 512;
 pub(crate) struct LastError(Mutex<Option<(CallError, u64)>>);
 
 impl LastError {
-    fn lock(&self) -> MutexGuard<'_, Option<(CallError, u64)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn record(&self, error: CallError, succeeded: u64) {
-        let mut last = self.lock();
+        let mut last = self.0.lock();
         let run = last.as_ref().filter(|(_, before)| *before == succeeded);
         let in_a_row = run.map_or(0, |(last, _)| last.in_a_row) + 1;
         *last = Some((CallError { in_a_row, ..error }, succeeded));
@@ -48,7 +45,7 @@ impl LastError {
 
     /// Returns the error, unless more calls have succeeded since it occurred.
     pub(crate) fn report(&self, succeeded: u64) -> Option<CallError> {
-        let last = self.lock();
+        let last = self.0.lock();
         let (error, before) = last.as_ref()?;
         (*before == succeeded).then(|| error.clone())
     }

@@ -3,8 +3,9 @@
 //! If a function sets `max_inflight`, each gateway limits its own calls to the sum of the limits of all ready replicas.
 //! Each replica also has a line on its own node, for the calls from all gateways.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 /// The highest limit, which exceeds the number of concurrent calls that any gateway allows.
@@ -39,7 +40,7 @@ impl Line {
     /// Sets the limit on concurrent calls. Calls in flight may finish.
     pub(crate) fn resize(&self, most: usize) {
         let most = most.min(LONGEST);
-        let mut size = self.size.lock().expect("no panic while held");
+        let mut size = self.size.lock();
         let before = std::mem::replace(&mut size.most, most);
         if most >= before {
             let grown = most - before;
@@ -66,7 +67,7 @@ pub(crate) struct Turn(Arc<Line>);
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        let mut size = self.0.size.lock().expect("no panic while held");
+        let mut size = self.0.size.lock();
         match size.excess {
             0 => self.0.turns.add_permits(1),
             _ => size.excess -= 1,

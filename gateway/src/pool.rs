@@ -7,7 +7,7 @@ use std::{
     os::fd::AsFd as _,
     pin::Pin,
     sync::{
-        Arc, Mutex, Weak,
+        Arc, Weak,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll, ready},
@@ -17,6 +17,7 @@ use std::{
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use http1::client::{Connection, Error, HeadLimit, RequestHead, Trust};
+use parking_lot::Mutex;
 use tokio::{
     runtime::{self, Handle},
     time::{Instant, sleep},
@@ -110,7 +111,7 @@ impl Pool {
         let (now, here) = (Instant::now(), Handle::current().id());
         let forsaken = now.checked_sub(FORSAKEN);
         loop {
-            let mut idle = self.idle.lock().expect("no panic while held");
+            let mut idle = self.idle.lock();
             // A server that has one connection may be unable to serve a second one.
             let is_only = Arc::strong_count(&self.all) == 2;
             let may_move = |one: &Idle| is_only || Some(one.since) <= forsaken;
@@ -147,7 +148,7 @@ impl Pool {
     /// Closes the idle connections now, and the others when their calls finish.
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::SeqCst);
-        self.idle.lock().expect("no panic while held").clear();
+        self.idle.lock().clear();
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -157,7 +158,7 @@ impl Pool {
     /// Returns a connection to the pool.
     pub(crate) fn put(self: &Arc<Self>, link: Box<Link>) {
         let since = Instant::now();
-        let mut idle = self.idle.lock().expect("no panic while held");
+        let mut idle = self.idle.lock();
         if self.is_closed() {
             return;
         }
@@ -179,7 +180,7 @@ async fn sweep(pool: Weak<Pool>) {
     loop {
         sleep(IDLE_MANY).await;
         let Some(pool) = pool.upgrade() else { return };
-        let mut idle = pool.idle.lock().expect("no panic while held");
+        let mut idle = pool.idle.lock();
         let many = idle.len().saturating_sub(IDLE_FEW);
         let mut number = 0;
         idle.retain_mut(|Idle { link, since }| {
@@ -263,7 +264,7 @@ mod tests {
             accepted.push(listener.accept().unwrap());
             pool.put(pool.link(Box::new(tokio::net::TcpStream::from_std(stream).unwrap())));
         }
-        let idle = || pool.idle.lock().unwrap().len();
+        let idle = || pool.idle.lock().len();
 
         sleep(IDLE_MANY / 2).await;
         assert_eq!(idle(), 2 * IDLE_FEW);

@@ -3,12 +3,10 @@
 //! Calls never wait for one. If none is idle, they use HTTP/2, and after enough such calls another serial connection is
 //! opened in the background.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use http1::client::{Error, HeadLimit, Trust};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::debug;
 use transport::{Client, Peer};
@@ -99,7 +97,7 @@ impl Remote {
             return None;
         }
         let Some(link) = self.idle.take(IDLE_LIMIT) else {
-            if self.demand().missed(Instant::now()) {
+            if self.demand.lock().missed(Instant::now()) {
                 self.open(client);
             }
             return None;
@@ -119,16 +117,12 @@ impl Remote {
         let (this, client) = (self.clone(), client.clone());
         tokio::spawn(async move {
             let opened = client.serial(this.peer).await;
-            this.demand().tried(opened.is_some(), Instant::now());
+            this.demand.lock().tried(opened.is_some(), Instant::now());
             if let Some(mut stream) = opened {
                 stream.move_here();
                 this.idle.put(this.idle.link(stream));
             }
         });
-    }
-
-    fn demand(&self) -> MutexGuard<'_, Demand> {
-        self.demand.lock().expect("no panic while held")
     }
 }
 

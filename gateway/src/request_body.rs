@@ -9,12 +9,13 @@ use std::{
     fmt,
     future::{pending, poll_fn},
     pin::Pin,
-    sync::{Arc, Mutex},
+    sync::Arc,
     task::{Context, Poll, ready},
 };
 
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
+use parking_lot::Mutex;
 use transport::BoxError;
 
 use crate::drained_body::DrainedBody;
@@ -80,7 +81,7 @@ impl Source {
             Self::Empty => Some(RequestBody(Kind::Empty)),
             Self::Whole(bytes) => Some(RequestBody(Kind::Whole(bytes.clone()))),
             Self::Streamed(state) => {
-                let mut locked = state.lock().expect("no panic while held");
+                let mut locked = state.lock();
                 if locked.settled {
                     return None;
                 }
@@ -97,7 +98,7 @@ impl Source {
     /// Records that the response has started, so there will be no further attempt.
     pub fn settle(&self) {
         if let Self::Streamed(state) = self {
-            state.lock().expect("no panic while held").settled = true;
+            state.lock().settled = true;
         }
     }
 
@@ -115,7 +116,7 @@ impl Source {
         match self {
             Self::Empty | Self::Whole(_) => true,
             Self::Streamed(state) => {
-                let state = state.lock().expect("no panic while held");
+                let state = state.lock();
                 let rest = state.incoming.size_hint().upper();
                 let length = rest.map(|rest| rest.saturating_add(state.remembered_bytes as u64));
                 !state.settled && length.is_some_and(|length| length <= REMEMBERED as u64)
@@ -129,14 +130,14 @@ impl Source {
         let Self::Streamed(state) = self else {
             return pending().await;
         };
-        poll_fn(|context| state.lock().expect("no panic while held").read_ahead(context)).await;
+        poll_fn(|context| state.lock().read_ahead(context)).await;
     }
 
     /// Whether a piece of the body was sent since the last call.
     pub(crate) fn moved(&self) -> bool {
         match self {
             Self::Empty | Self::Whole(_) => false,
-            Self::Streamed(state) => std::mem::take(&mut state.lock().expect("no panic while held").moved),
+            Self::Streamed(state) => std::mem::take(&mut state.lock().moved),
         }
     }
 }
@@ -245,7 +246,7 @@ impl Body for RequestBody {
             }
             Kind::Streamed(reader) => reader,
         };
-        let mut state = reader.state.lock().expect("no panic while held");
+        let mut state = reader.state.lock();
         if state.reader != reader.number {
             return Poll::Ready(Some(Err("the request was retried on another replica".into())));
         }
@@ -256,7 +257,7 @@ impl Body for RequestBody {
         let Kind::Streamed(reader) = &self.0 else {
             return matches!(self.0, Kind::Empty);
         };
-        let state = reader.state.lock().expect("no panic while held");
+        let state = reader.state.lock();
         reader.position >= state.remembered.len() && state.incoming.is_end_stream()
     }
 
@@ -266,7 +267,7 @@ impl Body for RequestBody {
             Kind::Whole(bytes) => return SizeHint::with_exact(bytes.len() as u64),
             Kind::Streamed(reader) => reader,
         };
-        let state = reader.state.lock().expect("no panic while held");
+        let state = reader.state.lock();
         let ahead: usize = state
             .remembered
             .iter()

@@ -8,11 +8,12 @@ use std::{
     io::{BufRead, BufReader},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
-    sync::{Arc, Mutex, mpsc},
+    sync::{Arc, mpsc},
     thread,
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use wait::{Check, Wait};
@@ -217,7 +218,7 @@ fn read_lines(
     let kept = Arc::clone(&lines);
     thread::spawn(move || {
         for line in BufReader::new(output).lines().map_while(Result::ok) {
-            kept.lock().expect("the lock is not poisoned").push(line.clone());
+            kept.lock().push(line.clone());
             // The receiver is dropped once the demo is ready.
             _ = send.send(line);
         }
@@ -238,7 +239,7 @@ impl Demo {
 
     /// All that it has said, and the ends of its nodes' logs.
     pub fn story(&self) -> String {
-        let mut story = self.lines.lock().expect("the lock is not poisoned").join("\n");
+        let mut story = self.lines.lock().join("\n");
         for name in self.node_names() {
             let log = std::fs::read_to_string(self.node_file(&name, "log")).unwrap_or_default();
             let tail: Vec<&str> = log.lines().rev().take(15).collect();

@@ -24,11 +24,12 @@ use std::{
     collections::BTreeSet,
     io::Write,
     net::{Ipv4Addr, TcpListener},
-    sync::{Arc, Mutex},
+    sync::Arc,
     thread::sleep,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use serde_json::Value;
 use wait::{Check, Wait};
 

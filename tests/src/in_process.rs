@@ -364,7 +364,7 @@ impl Nodes {
 
     /// The invocations that replicas have received.
     pub fn received(&self) -> Vec<Invocation> {
-        self.received.lock().unwrap().clone()
+        self.received.lock().clone()
     }
 
     /// Has every invocation take so long from now on.

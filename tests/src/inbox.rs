@@ -2,13 +2,9 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::{
-    io,
-    net::TcpListener,
-    sync::{Arc, Mutex},
-    thread,
-};
+use std::{io, net::TcpListener, sync::Arc, thread};
 
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
@@ -81,7 +77,7 @@ impl Inbox {
     }
 
     fn accept(&self, head: &str, body: &[u8]) -> u16 {
-        let mut received = self.received.lock().unwrap();
+        let mut received = self.received.lock();
         if received.is_failing || !head.contains(SECRET) {
             return 503;
         }
@@ -95,12 +91,12 @@ impl Inbox {
 
     /// Makes the server refuse all requests, or accept them again.
     pub fn set_failing(&self, is_failing: bool) {
-        self.received.lock().unwrap().is_failing = is_failing;
+        self.received.lock().is_failing = is_failing;
     }
 
     /// Returns the number of heartbeats.
     pub fn heartbeats(&self) -> usize {
-        self.received.lock().unwrap().heartbeats
+        self.received.lock().heartbeats
     }
 
     /// Returns each message as its status and its problems' ids, such as `resolved node-lost:pi-1`. It omits problems
@@ -118,7 +114,6 @@ impl Inbox {
         };
         self.received
             .lock()
-            .unwrap()
             .messages
             .iter()
             .filter_map(summarise)

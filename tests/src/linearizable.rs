@@ -1,14 +1,11 @@
 //! Clients of the key-value store, and the check whether what they saw is linearizable: whether each request can have taken effect
 //! at one moment between its beginning and its answer. Porcupine searches for such an order.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use fastrand::Rng;
+use parking_lot::Mutex;
 use porcupine_rs::{CheckResult, Model, Operation, check_operations_timeout};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -129,7 +126,7 @@ impl Requests {
 
     /// How many writes were acknowledged.
     pub fn written(&self) -> usize {
-        let recorded = self.lock();
+        let recorded = self.0.lock();
         let all = recorded.keys.iter().flatten();
         all.filter(|request| request.return_time != NEVER && !matches!(request.op, Request::Get(_)))
             .count()
@@ -138,7 +135,7 @@ impl Requests {
     /// # Errors
     /// The requests for a key that no order explains.
     pub fn check(&self) -> Result<(), String> {
-        for (key, requests) in self.lock().keys.iter().enumerate() {
+        for (key, requests) in self.0.lock().keys.iter().enumerate() {
             let requests = without_unseen(requests);
             let verdict = match check_operations_timeout(&requests, SEARCH) {
                 CheckResult::Ok => continue,
@@ -152,7 +149,7 @@ impl Requests {
     }
 
     fn record(&self, key: usize, call_time: i64, return_time: i64, op: Request) {
-        self.lock().keys[key].push(Operation {
+        self.0.lock().keys[key].push(Operation {
             client_id: None,
             call_time,
             return_time,
@@ -162,13 +159,9 @@ impl Requests {
     }
 
     fn now(&self) -> i64 {
-        let mut recorded = self.lock();
+        let mut recorded = self.0.lock();
         recorded.clock += 1;
         recorded.clock
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Recorded> {
-        self.0.lock().expect("no panic while held")
     }
 }
 

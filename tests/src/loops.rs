@@ -1,11 +1,12 @@
 //! The loops that a class runs in a shell to see replicas appear on other Pis.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::{
     task::{JoinHandle, JoinSet},
@@ -82,7 +83,7 @@ impl Loop {
 impl RunningLoop {
     /// Its calls until now.
     pub fn calls(&self) -> MutexGuard<'_, Calls> {
-        self.calls.lock().expect("the lock is not poisoned")
+        self.calls.lock()
     }
 
     /// Begins no more calls.
@@ -120,7 +121,7 @@ async fn repeat(how: Loop, client: Client, calls: Arc<Mutex<Calls>>, stop: Cance
 }
 
 async fn make_call(client: Client, calls: Arc<Mutex<Calls>>) {
-    let calls = || calls.lock().expect("the lock is not poisoned");
+    let calls = || calls.lock();
     calls().in_flight += 1;
     let began = Instant::now();
     let answer = client

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeSet, HashMap},
     net::SocketAddr,
-    sync::{Arc, RwLock},
+    sync::Arc,
     time::Duration,
 };
 
@@ -12,6 +12,7 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use http::{Request, Response, Uri, uri::Scheme};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use parking_lot::RwLock;
 use tokio::{runtime::Handle, sync::Semaphore, time::timeout};
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tokio_util::sync::CancellationToken;
@@ -220,7 +221,7 @@ impl Client {
     /// Blocks these nodes and unblocks all others: open connections to blocked nodes are cut at once, whatever they
     /// carry, and requests to them fail.
     pub fn block(&self, nodes: &BTreeSet<NodeId>) {
-        let mut pools = self.pools.write().expect("no panic while held");
+        let mut pools = self.pools.write();
         if pools.blocked == *nodes {
             return;
         }
@@ -234,14 +235,14 @@ impl Client {
 
     /// Unblocks this node.
     pub fn unblock(&self, node: NodeId) {
-        let mut pools = self.pools.write().expect("no panic while held");
+        let mut pools = self.pools.write();
         pools.blocked.remove(&node);
     }
 
     /// Tries `node` at these addresses first from now on, and then at the address in the request.
     pub fn seen_at(&self, node: NodeId, addresses: &[SocketAddr]) {
         let addresses = &addresses[..addresses.len().min(MAX_SEEN)];
-        let mut pools = self.pools.write().expect("no panic while held");
+        let mut pools = self.pools.write();
         if let Some(pool) = pools.open.get(&node) {
             pool.set_seen(addresses);
         }
@@ -344,14 +345,14 @@ impl Client {
     /// The connections to `peer`; new ones if its address changed.
     fn pool(&self, peer: Peer) -> Result<Arc<PeerPool>, ClientError> {
         {
-            let pools = self.pools.read().expect("no panic while held");
+            let pools = self.pools.read();
             let placed = pools.placed(peer);
             if let Some(pool) = pools.open.get(&peer.id).filter(|pool| pool.peer == placed) {
                 pool.tell(peer.address);
                 return Ok(pool.clone());
             }
         }
-        let mut pools = self.pools.write().expect("no panic while held");
+        let mut pools = self.pools.write();
         let told = peer.address;
         let peer = pools.placed(peer);
         if pools.blocked.contains(&peer.id) {

@@ -1,13 +1,8 @@
 //! The network as a node sees it.
 
-use std::{
-    collections::BTreeSet,
-    future::pending,
-    io,
-    net::SocketAddr,
-    sync::{Arc, PoisonError, RwLock},
-};
+use std::{collections::BTreeSet, future::pending, io, net::SocketAddr, sync::Arc};
 
+use parking_lot::RwLock;
 use tokio::net::TcpStream;
 
 use crate::reach;
@@ -25,18 +20,13 @@ impl Network {
     /// Loses all that is sent to these addresses or comes from there, and nothing else, from now on.
     pub fn cut_off(&self, addresses: BTreeSet<SocketAddr>) {
         if let Some(lost) = &self.0 {
-            *lost.write().unwrap_or_else(PoisonError::into_inner) = addresses;
+            *lost.write() = addresses;
         }
     }
 
     pub(crate) fn reaches(&self, address: SocketAddr) -> bool {
         let lost = self.0.as_ref();
-        lost.is_none_or(|lost| {
-            !lost
-                .read()
-                .unwrap_or_else(PoisonError::into_inner)
-                .contains(&address)
-        })
+        lost.is_none_or(|lost| !lost.read().contains(&address))
     }
 
     pub(crate) async fn connect(&self, address: SocketAddr) -> io::Result<TcpStream> {

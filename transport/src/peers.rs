@@ -7,7 +7,7 @@
 use std::{
     net::SocketAddr,
     sync::{
-        Arc, Mutex, Weak,
+        Arc, Weak,
         atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
     },
     time::Duration,
@@ -16,6 +16,7 @@ use std::{
 use bytes::Bytes;
 use h2::client::SendRequest;
 use http::{Request, Response, uri::Authority};
+use parking_lot::Mutex;
 use tokio::{
     runtime::Handle,
     sync::{Mutex as AsyncMutex, OwnedSemaphorePermit},
@@ -124,19 +125,19 @@ impl PeerPool {
     /// Stores the address reported by another node.
     pub(crate) fn tell(&self, address: SocketAddr) {
         if address != self.peer.address {
-            *self.told.lock().expect("no panic while held") = Some(address);
+            *self.told.lock() = Some(address);
         }
     }
 
     pub(crate) fn set_seen(&self, addresses: &[SocketAddr]) {
-        *self.seen.lock().expect("no panic while held") = addresses.to_vec();
+        *self.seen.lock() = addresses.to_vec();
     }
 
     /// Returns the other addresses where the peer may be. The reported one comes first, so that forged discoveries cannot
     /// delay it.
     pub(crate) fn alternatives(&self) -> Vec<SocketAddr> {
-        let told = *self.told.lock().expect("no panic while held");
-        let seen = self.seen.lock().expect("no panic while held");
+        let told = *self.told.lock();
+        let seen = self.seen.lock();
         let is_other = |address: &SocketAddr| *address != self.peer.address && Some(*address) != told;
         told.into_iter()
             .chain(seen.iter().copied().filter(is_other))
@@ -254,7 +255,7 @@ impl PeerPool {
             return Ok(connection);
         }
         if slot.attempts.load(Ordering::Acquire) != attempts
-            && let Some(error) = slot.failure.lock().expect("no panic while held").clone()
+            && let Some(error) = slot.failure.lock().clone()
         {
             return Err(error);
         }
@@ -265,10 +266,10 @@ impl PeerPool {
                 peer: self.peer,
                 source: Arc::new(source),
             });
-        *slot.failure.lock().expect("no panic while held") = opened.as_ref().err().cloned();
+        *slot.failure.lock() = opened.as_ref().err().cloned();
         slot.attempts.fetch_add(1, Ordering::Release);
         let connection = opened?;
-        *slot.open.lock().expect("no panic while held") = Some(connection.clone());
+        *slot.open.lock() = Some(connection.clone());
         Ok(connection)
     }
 
@@ -350,7 +351,7 @@ impl PeerPool {
     /// Drops `connection`; the next request opens another.
     fn forget(&self, connection: &Arc<Connection>) {
         for slot in &self.slots {
-            let mut open = slot.open.lock().expect("no panic while held");
+            let mut open = slot.open.lock();
             if open.as_ref().is_some_and(|open| Arc::ptr_eq(open, connection)) {
                 *open = None;
             }
@@ -366,7 +367,7 @@ fn forget_weak(pool: &Weak<PeerPool>, connection: &Weak<Connection>) {
 
 impl Slot {
     fn open(&self) -> Option<Arc<Connection>> {
-        let open = self.open.lock().expect("no panic while held");
+        let open = self.open.lock();
         open.as_ref()
             .filter(|connection| !connection.anchor.has_ended.load(Ordering::Acquire))
             .cloned()

@@ -1,11 +1,8 @@
 //! Limits connections that have not sent anything yet. They cost a file descriptor each, and anyone can open them.
 
-use std::{
-    collections::HashMap,
-    net::IpAddr,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::HashMap, net::IpAddr, sync::Arc};
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Maximum number of such connections; more wait in the kernel's queue. Half of the file descriptors that a service
@@ -49,7 +46,7 @@ impl Pending {
     pub(crate) fn place(&self, room: OwnedSemaphorePermit, from: IpAddr) -> Option<PendingSlot> {
         let counted = (!from.is_loopback()).then_some(from);
         if let Some(from) = counted {
-            let mut by_address = self.by_address.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut by_address = self.by_address.lock();
             let count = by_address.entry(from).or_default();
             if *count >= ONE_ADDRESS {
                 return None;
@@ -67,7 +64,7 @@ impl Pending {
 impl Drop for PendingSlot {
     fn drop(&mut self) {
         let Some(from) = self.from else { return };
-        let mut by_address = self.by_address.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_address = self.by_address.lock();
         if let Some(count) = by_address.get_mut(&from) {
             *count -= 1;
             if *count == 0 {
@@ -98,6 +95,6 @@ mod tests {
         assert!(pending.place(pending.room().await, other).is_some());
         places.clear();
         assert!(pending.place(pending.room().await, one).is_some());
-        assert!(pending.by_address.lock().unwrap().is_empty());
+        assert!(pending.by_address.lock().is_empty());
     }
 }

@@ -5,12 +5,13 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 
 use api::NodeId;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::sync::CancellationToken;
 
@@ -67,7 +68,7 @@ impl Drop for Connected {
 impl ConnectedPeers {
     /// Notes an HTTP/2 connection of `peer`, until the result is dropped.
     pub(crate) fn enter(&self, peer: NodeId) -> Arc<Connected> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.retain(|_, known| known.upgrade().is_some_and(|known| !known.0.is_cancelled()));
         let connected = all.get(&peer).and_then(Weak::upgrade).unwrap_or_default();
         all.insert(peer, Arc::downgrade(&connected));
@@ -77,7 +78,7 @@ impl ConnectedPeers {
     /// Has `host` serve a serial connection as long as its peer has one by HTTP/2.
     pub(crate) async fn serve(&self, mut stream: Box<dyn Stream>, peer: SerialPeer, host: &SerialHost) {
         let gone = {
-            let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let all = self.0.lock();
             all.get(&peer.id).and_then(Weak::upgrade).map(|it| it.0.clone())
         };
         let Some(gone) = gone else {

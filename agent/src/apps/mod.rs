@@ -55,7 +55,7 @@ use std::{
     collections::BTreeMap,
     net::IpAddr,
     ops::Deref,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -65,6 +65,7 @@ use api::{
     message,
 };
 use futures_util::StreamExt as _;
+use parking_lot::Mutex;
 use tokio::{
     sync::watch,
     task::JoinSet,
@@ -144,10 +145,6 @@ impl Deref for Shared {
     fn deref(&self) -> &Pi {
         &self.host
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn forbidden() -> Message {
@@ -274,8 +271,8 @@ impl<H: Host> Shared<H> {
                 let is_ordered = orders.copies.contains_key(copy);
                 if !is_ordered {
                     worker.abort();
-                    lock(&self.copies).remove(copy);
-                    lock(&self.addresses).remove(copy);
+                    self.copies.lock().remove(copy);
+                    self.addresses.lock().remove(copy);
                     self.report.send_modify(|report| _ = report.copies.remove(copy));
                 }
                 is_ordered
@@ -297,7 +294,7 @@ impl<H: Host> Shared<H> {
             for (copy, order) in &orders.copies {
                 running.entry(*copy).or_insert_with(|| {
                     let storage = Arc::new(Storage::new(self.host.clone(), engine.clone(), *copy, order));
-                    lock(&self.copies).insert(*copy, storage.clone());
+                    self.copies.lock().insert(*copy, storage.clone());
                     workers.spawn(worker::run(self.clone(), storage))
                 });
             }

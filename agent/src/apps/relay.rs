@@ -1,16 +1,11 @@
 //! Forwards connections to a service: directly if it runs here, and otherwise through a tunnel to its node.
 
-use std::{
-    collections::BTreeMap,
-    net::SocketAddr,
-    os::fd::AsFd,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, net::SocketAddr, os::fd::AsFd, sync::Arc, time::Duration};
 
 use api::apps::{Protocol, sync::TUNNEL_PREFIX};
 use http::{Request, StatusCode, header};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncWrite, copy_bidirectional_with_sizes},
     net::TcpStream,
@@ -19,7 +14,7 @@ use tokio::{
 };
 use transport::Body;
 
-use super::{Shared, lock, udp};
+use super::{Shared, udp};
 
 /// The name of a tunnel's protocol in the `Upgrade` header.
 pub(super) const TUNNEL: &str = "bramble-tunnel";
@@ -97,7 +92,7 @@ impl Default for Limits {
 impl Limits {
     /// Admits one connection, until the result is dropped.
     pub(super) fn admit(&self, party: Party) -> Option<[OwnedSemaphorePermit; 2]> {
-        let mut shares = lock(&self.shares);
+        let mut shares = self.shares.lock();
         shares.retain(|_, share| Arc::strong_count(share) > 1);
         let size = if matches!(party, Party::Node(_)) {
             2 * CONNECTIONS.1
@@ -163,7 +158,7 @@ impl Shared {
         let orders = self.orders();
         let mut copies = orders.copies.iter().filter(|(_, order)| order.app == target.app);
         let address =
-            copies.find_map(|(copy, _)| lock(&self.addresses).get(copy)?.get(&target.service).copied())?;
+            copies.find_map(|(copy, _)| self.addresses.lock().get(copy)?.get(&target.service).copied())?;
         Some(SocketAddr::new(address, target.port))
     }
 

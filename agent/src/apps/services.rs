@@ -19,7 +19,6 @@ use tokio::time::Instant;
 use super::{
     Shared,
     host::{Containers, Host},
-    lock,
     steps::{History, Step, decide},
     storage::{Storage, fingerprint},
     worker::reason,
@@ -231,7 +230,10 @@ impl Services {
                 let container = current.get(service.network_of.as_deref().unwrap_or(name))?;
                 Some((name.clone(), container.address?))
             };
-            lock(&shared.addresses).insert(storage.copy, model.services.iter().filter_map(address).collect());
+            shared
+                .addresses
+                .lock()
+                .insert(storage.copy, model.services.iter().filter_map(address).collect());
 
             let now = self.began.elapsed();
             let mut decisions = BTreeMap::new();

@@ -11,7 +11,6 @@ use tokio::time::{sleep, timeout};
 use super::{
     RETRY, Shared, URGENT_GRACE, forbidden,
     host::{Containers as _, Host},
-    lock,
     plan::{self, Facts, Obstacle, Role, State, Step},
     services::{self, Services},
     storage::Storage,
@@ -62,7 +61,7 @@ impl<H: Host> Shared<H> {
         allows: impl Fn(&Order) -> bool,
     ) -> Result<(Arc<Storage<H>>, Order), Message> {
         for _ in 0..ORDER_WAIT.0 {
-            let storage = lock(&self.copies).get(&copy).cloned();
+            let storage = self.copies.lock().get(&copy).cloned();
             let order = self
                 .orders()
                 .copies
@@ -245,7 +244,7 @@ impl<H: Host> Worker<'_, H> {
             .map(|container| (container.service.clone(), stopping.clone()))
             .collect();
         shared.update(storage, |report| report.services = stopping);
-        lock(&shared.addresses).remove(&storage.copy);
+        shared.addresses.lock().remove(&storage.copy);
         services::stop(engine, &containers, is_urgent.then_some(URGENT_GRACE)).await?;
         self.services = Services::default();
         if let Some(reserve) = shared.host.reserve()

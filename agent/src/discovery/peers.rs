@@ -246,13 +246,11 @@ impl Discovery for Peers {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{
-        Mutex,
-        atomic::{AtomicU32, Ordering},
-    };
+    use std::sync::atomic::{AtomicU32, Ordering};
 
     use api::{Memory, nodes::join::Standing};
     use futures_util::future::BoxFuture;
+    use parking_lot::Mutex;
     use tokio::net::TcpListener;
     use tokio_util::sync::CancellationToken;
     use transport::join::{Admission, Attempt, Decision, HostSelf, JoinHost, JoinRequest, serve_candidate};
@@ -312,7 +310,7 @@ mod tests {
             move |peer: Peer| {
                 assert_eq!(peer.place, "window.local");
                 asked.fetch_add(1, Ordering::Relaxed);
-                let found = *means.lock().unwrap();
+                let found = *means.lock();
                 std::future::ready(found.map(|at| [at].into()).ok_or(io::ErrorKind::NotFound.into()))
             }
         };
@@ -323,7 +321,7 @@ mod tests {
             asked.load(Ordering::Relaxed) > MISSES
         })
         .await;
-        *means.lock().unwrap() = Some(here);
+        *means.lock() = Some(here);
         let Event::Sighted(sighting) = soon(&mut peers).await else {
             panic!("no node can be lost before it is found");
         };
@@ -332,7 +330,7 @@ mod tests {
             (one, vec![here])
         );
 
-        *means.lock().unwrap() = Some(there);
+        *means.lock() = Some(there);
         stop.cancel();
         assert!(matches!(soon(&mut peers).await, Event::Sighted(it) if it.announcement.node == other));
         assert_eq!(soon(&mut peers).await, Event::Lost(one));

@@ -1,12 +1,10 @@
 //! Records rejected peers until they are reported to the leader, which shows them in the activity list. Entries are
 //! deduplicated and limited in number, so that an attacker cannot flood the list.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use api::leader::sync::RejectedPeer;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The time for which repeats of a rejection are ignored.
@@ -37,7 +35,7 @@ impl RejectedPeers {
     }
 
     fn note_at(&self, rejected_peer: RejectedPeer, now: Instant) -> bool {
-        let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut noted = self.0.lock();
         noted.retain(|noted| noted.reported.is_none() || now.duration_since(noted.at) < AGAIN_AFTER);
         let worth = noted.len() < MOST && noted.iter().all(|noted| noted.rejected_peer != rejected_peer);
         if worth {
@@ -57,7 +55,7 @@ impl RejectedPeers {
     }
 
     fn to_report_at(&self, now: Instant) -> Vec<RejectedPeer> {
-        let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut noted = self.0.lock();
         noted
             .iter_mut()
             .filter_map(|noted| {

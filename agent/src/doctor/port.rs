@@ -1,7 +1,7 @@
 //! Handles other nodes' self-test requests on the node-to-node port.
 
 use std::{
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -17,6 +17,7 @@ use gateway::{Body, message_response, text_response};
 use hardware::doctor::{DockerTest, Facts, LightTest, PeerTest, report};
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use transport::{BoxError, Client, Peer};
 
@@ -94,7 +95,7 @@ impl Doctor {
                     }
                 }
             }
-            Order::Latest => self.latest().as_ref().map(report),
+            Order::Latest => self.latest.lock().as_ref().map(report),
             Order::Light(answer) => self.record_light(answer.blinked),
         };
         match report {
@@ -109,17 +110,13 @@ impl Doctor {
         }
     }
 
-    fn latest(&self) -> MutexGuard<'_, Option<Facts>> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn run(self) -> Result<Report, DoctorError> {
         let facts = self.subject().examine(self.ask_peers()).await?;
-        Ok(report(self.latest().insert(facts)))
+        Ok(report(self.latest.lock().insert(facts)))
     }
 
     fn record_light(&self, blinked: bool) -> Option<Report> {
-        let mut latest = self.latest();
+        let mut latest = self.latest.lock();
         let facts = latest.as_mut()?;
         if let LightTest::Blinked { seen, .. } = &mut facts.light {
             *seen = Some(blinked);

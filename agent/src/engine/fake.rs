@@ -5,12 +5,13 @@
 use std::{
     collections::BTreeMap,
     net::{Ipv4Addr, SocketAddr},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
     time::Duration,
 };
 
 use api::{FunctionName, Memory, ReplicaId, functions::images::HeldImage};
 use futures_util::{StreamExt, stream, stream::BoxStream};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use crate::engine::{
@@ -147,12 +148,12 @@ impl SharedFakeEngine {
 
     /// Locks the engine.
     pub fn lock(&self) -> MutexGuard<'_, FakeEngine> {
-        self.0.engine.lock().expect("the lock is not poisoned")
+        self.0.engine.lock()
     }
 
     /// Sets whether the engine responds.
     pub fn set_reachable(&self, reachable: bool) {
-        *self.0.unreachable.lock().expect("the lock is not poisoned") = !reachable;
+        *self.0.unreachable.lock() = !reachable;
         self.0.changed.notify_one();
     }
 
@@ -162,7 +163,7 @@ impl SharedFakeEngine {
     }
 
     fn reach(&self) -> Result<MutexGuard<'_, FakeEngine>, EngineError> {
-        if *self.0.unreachable.lock().expect("the lock is not poisoned") {
+        if *self.0.unreachable.lock() {
             return Err(EngineError::Unreachable {
                 what: "the fake engine is not responding".into(),
                 source: "simulated outage".into(),

@@ -13,7 +13,7 @@ use std::{
     io,
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, LazyLock},
     time::Duration,
 };
 
@@ -25,6 +25,7 @@ use api::{
 use gateway::Gateway;
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
+use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::{
     io::AsyncWriteExt as _,
@@ -152,10 +153,6 @@ impl Installer {
         }))
     }
 
-    fn memory(&self) -> MutexGuard<'_, Memory> {
-        self.0.memory.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the client for long transfers.
     pub(super) fn bulk(&self) -> &Client {
         &self.0.bulk
@@ -171,7 +168,7 @@ impl Installer {
     /// # Errors
     /// The reason for a failure, or [`installing`].
     pub(super) fn ensure(&self, wheels: &WheelsByTarget) -> Result<(), Message> {
-        let (mut memory, now) = (self.memory(), Instant::now());
+        let (mut memory, now) = (self.0.memory.lock(), Instant::now());
         let mut result = Ok(());
         for (sha256, folder) in folders(wheels)? {
             memory.wanted_at.insert(folder.clone(), now);
@@ -222,7 +219,7 @@ impl Installer {
                 Some((reason, if is_full { SILENCE } else { RETRY_UNPACK }))
             }
         };
-        let mut memory = self.memory();
+        let mut memory = self.0.memory.lock();
         memory.jobs.remove(&folder);
         // Wheels that were never installed have no folder, so `make_room` does not forget them.
         memory.wanted_at.retain(|_, at| at.elapsed() < RECENT);
@@ -271,7 +268,7 @@ impl Installer {
         let used = listed(&self.0.sources);
         for entry in fs::read_dir(home)? {
             let name = entry?.file_name().to_string_lossy().into_owned();
-            let mut memory = self.memory();
+            let mut memory = self.0.memory.lock();
             let wanted_at = memory.wanted_at.get(&name).unwrap_or(&self.0.started);
             if !used.contains(&name) && wanted_at.elapsed() >= RECENT {
                 // Renamed first and under the lock, so that a partly removed wheel never looks installed.

@@ -279,9 +279,8 @@ impl<'a> ProgressReporter<'a> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Mutex;
-
     use futures_util::TryStreamExt;
+    use parking_lot::Mutex;
 
     use super::*;
     use crate::images::export::{ResumeError, resume};
@@ -326,18 +325,13 @@ mod tests {
 
     impl Holders for Fakes {
         fn now(&self) -> Vec<NodeId> {
-            self.scripts
-                .lock()
-                .unwrap()
-                .iter()
-                .map(|(node, _)| *node)
-                .collect()
+            self.scripts.lock().iter().map(|(node, _)| *node).collect()
         }
 
         async fn open(&self, holder: NodeId, offset: u64, prefix: &str) -> Result<ArchivePart, Refused> {
-            self.asked.lock().unwrap().push((holder, offset));
+            self.asked.lock().push((holder, offset));
             let does = {
-                let mut scripts = self.scripts.lock().unwrap();
+                let mut scripts = self.scripts.lock();
                 let (_, script) = scripts.iter_mut().find(|(node, _)| *node == holder).unwrap();
                 if script.len() > 1 {
                     script.remove(0)
@@ -405,7 +399,7 @@ mod tests {
         let fakes = fakes(&[(1, &cuts), (2, &[Does::Gives(10_000)])]);
         let (bytes, _) = copied(&fakes).await.unwrap();
         assert_eq!(bytes, fakes.archive);
-        let asked = fakes.asked.lock().unwrap().clone();
+        let asked = fakes.asked.lock().clone();
         assert_eq!(
             asked,
             [

@@ -6,7 +6,7 @@ use std::{
     hash::{BuildHasher, RandomState},
     io::Write as _,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use api::{
@@ -16,6 +16,7 @@ use api::{
     text::replace,
 };
 use gateway::Gateway;
+use parking_lot::Mutex;
 use tracing::warn;
 
 /// The file in the node's directory that exists between a planned stop and the next start.
@@ -57,12 +58,12 @@ impl Counts {
 
     /// The totals last reported, or saved.
     pub(crate) fn known(&self) -> Totals {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.told.lock().clone()
     }
 
     /// Records the leader's totals that are not in the Raft log yet.
     pub(crate) fn told(&self, totals: Totals) {
-        *self.told.lock().unwrap_or_else(PoisonError::into_inner) = totals;
+        *self.told.lock() = totals;
     }
 
     /// Saves the totals for the next start. Call this at a planned stop, after the last invocation.

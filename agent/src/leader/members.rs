@@ -15,7 +15,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Debug,
     net::SocketAddr,
-    sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
+    sync::Arc,
 };
 
 use api::{
@@ -25,6 +25,7 @@ use api::{
     nodes::join::{BrambleId, Role, Sighting, Standing},
 };
 use gateway::Gateway;
+use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use transport::PeerStatus;
@@ -135,14 +136,6 @@ impl Members {
         self.0.before.members.as_ref()
     }
 
-    fn sighted(&self) -> RwLockReadGuard<'_, BTreeMap<NodeId, (Vec<SocketAddr>, Role)>> {
-        self.0.sighted.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn sighted_mut(&self) -> RwLockWriteGuard<'_, BTreeMap<NodeId, (Vec<SocketAddr>, Role)>> {
-        self.0.sighted.write().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records a discovered node if it is a member of `bramble`.
     pub fn add_sighting(&self, sighting: &Sighting, bramble: BrambleId) {
         let node = sighting.announcement.node;
@@ -150,7 +143,9 @@ impl Members {
             Standing::Member {
                 bramble: of, role, ..
             } if of == bramble && !sighting.addresses.is_empty() => {
-                self.sighted_mut()
+                self.0
+                    .sighted
+                    .write()
                     .insert(node, (sighting.addresses.clone(), role));
             }
             _ => self.remove_sighting(node),
@@ -159,7 +154,7 @@ impl Members {
 
     /// Forgets the address of a node that discovery no longer sees.
     pub fn remove_sighting(&self, node: NodeId) {
-        self.sighted_mut().remove(&node);
+        self.0.sighted.write().remove(&node);
     }
 
     /// Records the leader that the local controller reports, or `None` if it knows no leader or has stopped.
@@ -232,7 +227,7 @@ impl Members {
     /// reported address.
     pub fn seen_at(&self, node: NodeId) -> Vec<SocketAddr> {
         let own = self.own_address(node).map(|address| vec![address]);
-        own.or_else(|| Some(self.sighted().get(&node)?.0.clone()))
+        own.or_else(|| Some(self.0.sighted.read().get(&node)?.0.clone()))
             .unwrap_or_default()
     }
 
@@ -248,7 +243,7 @@ impl Members {
             .or_else(reported)
             .or_else(replicated)
             .or_else(before)
-            .or_else(|| self.sighted().get(&node)?.0.first().copied())
+            .or_else(|| self.0.sighted.read().get(&node)?.0.first().copied())
     }
 
     /// Returns the address to use for `node` when another node reports it at `address`. Other nodes may not know this
@@ -265,7 +260,7 @@ impl Members {
                 Role::Controller => !leads,
                 Role::Node => false,
             };
-            let sighted = self.sighted();
+            let sighted = self.0.sighted.read();
             let found = sighted.iter().filter(|(_, (_, role))| has_role(role));
             found.map(|(id, _)| *id).collect()
         };

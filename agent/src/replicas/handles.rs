@@ -5,13 +5,14 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
 };
 
 use api::{
     FunctionName, Generation, Memory, ReplicaId,
     leader::sync::{DesiredReplica, Phase, ReplicaReport},
 };
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{
     sync::{Notify, watch},
     time::Instant,
@@ -87,7 +88,7 @@ impl SharedReplicas {
 
     /// Locks the replicas. Never hold the guard across an `await`.
     pub(super) fn lock(&self) -> MutexGuard<'_, Replicas> {
-        self.0.replicas.lock().expect("the lock is not poisoned")
+        self.0.replicas.lock()
     }
 
     /// Makes the reconciler run a pass, because orders arrived or a replica went to sleep or woke up.

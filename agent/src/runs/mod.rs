@@ -14,7 +14,7 @@ mod session;
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, Mutex, MutexGuard, OnceLock},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -30,6 +30,7 @@ use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use transport::{Client, frames};
@@ -78,7 +79,7 @@ impl Runs {
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<RunKey, Arc<Run>>> {
-        self.all.lock().expect("the lock is not poisoned")
+        self.all.lock()
     }
 
     /// Handles a controller's [`NodeRequest`].

@@ -91,9 +91,9 @@ async fn the_heartbeat_fires_with_or_without_a_leader() {
 #[tokio::test(start_paused = true)]
 async fn an_idle_node_syncs_about_once_a_second() {
     let world = World::with_r1().await;
-    let before = world.leader.heard.lock().unwrap().len();
+    let before = world.leader.heard.lock().len();
     sleep(Duration::from_millis(2500)).await;
-    let asked = world.leader.heard.lock().unwrap().len() - before;
+    let asked = world.leader.heard.lock().len() - before;
     assert!((2..=4).contains(&asked), "{asked} requests in 2.5 s");
 }
 
@@ -155,12 +155,12 @@ async fn a_crashed_replica_is_reported_and_restarted() {
 async fn older_orders_are_rejected_without_a_request_storm() {
     let world = World::with_r1().await;
     world.leader.order(1, &[]);
-    let before = world.leader.heard.lock().unwrap().len();
+    let before = world.leader.heard.lock().len();
     sleep(Duration::from_millis(1500)).await;
     assert_eq!(world.engine.lock().list().len(), 1);
     let request = world.leader.last().unwrap();
     assert_eq!(request.generation, Some(Generation { epoch: 1, number: 2 }));
-    let asked = world.leader.heard.lock().unwrap().len() - before;
+    let asked = world.leader.heard.lock().len() - before;
     assert!(asked < 10, "{asked} requests");
 }
 
@@ -173,7 +173,7 @@ async fn a_redirect_from_a_follower_is_followed() {
     world.leader.order(1, &[R1]);
     world.start_agent(vec![(follower.id, follower.address)]);
     world.leader.hears_phase(R1, Phase::Ready).await;
-    assert_eq!(follower.heard.lock().unwrap().len(), 1);
+    assert_eq!(follower.heard.lock().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -238,7 +238,7 @@ async fn totals_are_sent_to_the_next_leader_once_and_survive_a_planned_stop() {
 
     world.stop.cancel();
     world.counts.take().unwrap().keep();
-    let known = other.heard.lock().unwrap().len();
+    let known = other.heard.lock().len();
     world.start_agent(vec![(other.id, other.address)]);
     other
         .hears_after(known, "the saved totals are reported", tells)
@@ -300,9 +300,9 @@ async fn a_removed_node_stops_its_replicas_and_stops_syncing() {
     })
     .await;
     world.leader.treats_nodes_as(PeerStatus::Member);
-    let before = world.leader.heard.lock().unwrap().len();
+    let before = world.leader.heard.lock().len();
     sleep(Duration::from_millis(1_500)).await;
-    assert_eq!(world.leader.heard.lock().unwrap().len(), before, "it has left");
+    assert_eq!(world.leader.heard.lock().len(), before, "it has left");
 }
 
 #[tokio::test(start_paused = true)]
@@ -328,7 +328,7 @@ async fn route_changes_are_applied_if_they_fit_and_otherwise_all_routes_are_requ
     let world = World::with_r1().await;
     let revision = |number| Generation { epoch: 1, number };
     for (since, number, then) in [(2, 3, Some(revision(3))), (7, 8, None)] {
-        let known = world.leader.heard.lock().unwrap().len();
+        let known = world.leader.heard.lock().len();
         world.leader.answer.send_modify(|answer| {
             if let SyncAnswer::Orders(orders) = answer {
                 (orders.generation, orders.routes) = (revision(number), None);
@@ -345,7 +345,7 @@ async fn route_changes_are_applied_if_they_fit_and_otherwise_all_routes_are_requ
             .await;
         assert_eq!(world.gateway.routes().revision, revision(3));
     }
-    let heard = world.leader.heard.lock().unwrap();
+    let heard = world.leader.heard.lock();
     assert!(
         heard.iter().all(|(_, request)| !request.brief),
         "this leader does not accept brief requests"

@@ -11,7 +11,7 @@ use std::{
     collections::BTreeSet,
     io,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -26,6 +26,7 @@ use openraft::{
     raft,
     storage::{IOFlushed, RaftLogStorage},
 };
+use parking_lot::Mutex;
 use tokio::{
     sync::watch,
     time::{Instant, sleep},
@@ -99,7 +100,7 @@ impl<M: Machine> Elections<M> {
     /// Gives the election in which this member has just voted time to finish, before it helps to start another. Returns
     /// whether there was such an election.
     pub(crate) async fn let_finish(&self) -> bool {
-        let voted = *self.voted.lock().unwrap_or_else(PoisonError::into_inner);
+        let voted = *self.voted.lock();
         let Some(left) = voted.and_then(|voted| self.grace.checked_sub(voted.elapsed())) else {
             return false;
         };
@@ -174,11 +175,7 @@ impl<M: Machine> RaftLogStorage<Types<M>> for VotingLog<M> {
         }
         let asking = self.elections.ask_ahead(*vote, self.log.memory().last);
         let (saved, ()) = join(self.log.save_vote(vote), asking).await;
-        *self
-            .elections
-            .voted
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.elections.voted.lock() = Some(Instant::now());
         saved
     }
 

@@ -3,10 +3,11 @@
 
 use std::{
     net::{IpAddr, Ipv6Addr},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// How long an attempt counts towards the limit.
@@ -71,7 +72,7 @@ impl CodeRateLimiter {
     }
 
     fn lets(&self, visitor: Visitor, now: Instant, most: usize, right: bool) -> bool {
-        let mut tries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tries = self.0.lock();
         tries.retain(|(tried, _)| now.duration_since(*tried) < WINDOW);
         let own = tries.iter().filter(|(_, tried)| *tried == visitor).count();
         let free = own < most && tries.len() < TRIES_OF_ALL;
@@ -141,7 +142,7 @@ mod tests {
             code_rate_limiter.lets_try(Visitor::at(address), now)
         });
         assert_eq!(tries.count(), TRIES_OF_ALL);
-        assert_eq!(code_rate_limiter.0.lock().unwrap().len(), TRIES_OF_ALL);
+        assert_eq!(code_rate_limiter.0.lock().len(), TRIES_OF_ALL);
         assert!(code_rate_limiter.lets_try(at("192.168.1.9"), now + WINDOW));
     }
 }

@@ -1,9 +1,8 @@
 //! Limits the use of a resource in the leader's memory, per owner and in total.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
+
+use parking_lot::Mutex;
 
 /// Like a semaphore, but each owner (a namespace or a user) can hold only a share of it. Clones share the count.
 #[derive(Clone, Debug)]
@@ -28,7 +27,7 @@ impl Permits {
 
     /// Takes `amount` for `owner`; `None` if that would exceed the owner's `share` or the total.
     pub(crate) fn take(&self, owner: &str, amount: usize, share: usize) -> Option<Permit> {
-        let mut held = self.held();
+        let mut held = self.held.lock();
         let own = held.get(owner).copied().unwrap_or_default();
         if amount > share.saturating_sub(own) || amount > self.total - held.values().sum::<usize>() {
             return None;
@@ -40,10 +39,6 @@ impl Permits {
             amount,
         })
     }
-
-    fn held(&self) -> MutexGuard<'_, BTreeMap<String, usize>> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Permit {
@@ -51,7 +46,7 @@ impl Permit {
     pub(crate) fn shrink_to(&mut self, amount: usize) {
         let returned = self.amount.saturating_sub(amount);
         self.amount -= returned;
-        let mut held = self.permits.held();
+        let mut held = self.permits.held.lock();
         if let Some(own) = held.get_mut(&self.owner) {
             *own -= returned;
         }
@@ -79,6 +74,6 @@ mod tests {
         ada.shrink_to(5);
         assert!(permits.take("cleo", 1, 6).is_some());
         drop((ada, ben));
-        assert!(permits.held().is_empty());
+        assert!(permits.held.lock().is_empty());
     }
 }

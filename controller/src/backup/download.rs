@@ -1,13 +1,9 @@
 //! Tickets with which a browser saves a backup straight to disk. A download cannot send a passphrase or credentials.
 
-use std::{
-    collections::HashMap,
-    fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
 use api::text::hex;
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::{apps::Selection, make::Key};
@@ -41,7 +37,7 @@ impl Tickets {
         let mut ticket = [0; 16];
         getrandom::fill(&mut ticket).map_err(|_| VaultError::Random)?;
         let ticket = hex(&ticket);
-        self.orders().insert(ticket.clone(), order);
+        self.0.lock().insert(ticket.clone(), order);
         let (tickets, expired) = (self.clone(), ticket.clone());
         tokio::spawn(async move {
             sleep(LIFETIME).await;
@@ -52,10 +48,6 @@ impl Tickets {
 
     /// Uses up a ticket.
     pub(super) fn redeem(&self, ticket: &str) -> Option<Order> {
-        self.orders().remove(ticket)
-    }
-
-    fn orders(&self) -> MutexGuard<'_, HashMap<String, Order>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().remove(ticket)
     }
 }

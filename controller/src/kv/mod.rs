@@ -10,10 +10,7 @@
 mod http;
 mod node;
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use ::http::StatusCode;
 use api::{Message, ToMessage, message};
@@ -22,6 +19,7 @@ use cluster::{
     kv::{Allowances, Change, Plan, Refused, Write, plan},
     state::versions::{Release, controllers_before},
 };
+use parking_lot::Mutex;
 use raft::ProposeError;
 use tokio::{
     sync::{mpsc, oneshot},
@@ -150,11 +148,7 @@ impl KeyValueStore {
 
     /// Commits writes as they arrive, until `stop` is cancelled.
     pub(crate) async fn run(&self, stop: &CancellationToken) {
-        let receiver = self
-            .receiver
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let receiver = self.receiver.lock().take();
         if let Some(receiver) = receiver {
             stop.run_until_cancelled(gather(self, receiver)).await;
         }

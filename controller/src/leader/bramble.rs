@@ -1,11 +1,6 @@
 //! [`Bramble`], the handle through which features read and change the replicated state.
 
-use std::{
-    collections::BTreeSet,
-    net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
 
 use api::NodeId;
 use cluster::{
@@ -14,6 +9,7 @@ use cluster::{
     nodes::{Node, standstill::unheard},
     placement::autoscale,
 };
+use parking_lot::{Mutex, MutexGuard};
 use raft::{Leadership, ProposeError, Raft};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -119,7 +115,7 @@ impl Bramble {
 
     /// Locks the leader's memory. Hold the guard briefly, and never across an `await`.
     pub(crate) fn memory(&self) -> MutexGuard<'_, LeaderMemory> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+        self.memory.lock()
     }
 
     /// Returns how long `node` has been silent: since its last response to a probe or, on the leader, its last report.

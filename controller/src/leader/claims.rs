@@ -1,15 +1,13 @@
 //! Enforces namespaces' shares of common resources on the leader. `cluster::access::shares` makes the decisions.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use cluster::{
     Action, State,
     access::shares::Exhausted,
     leader::admission::{Admission, Claim, admit},
 };
+use parking_lot::Mutex;
 
 /// The claims of changes that were admitted but are not applied yet. Without them, concurrent changes could exceed a share together.
 /// Clones share the claims.
@@ -32,7 +30,7 @@ impl PendingClaims {
         state: impl FnOnce() -> Arc<State>,
         action: Action,
     ) -> Result<(Action, Reservation), Exhausted> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         let claims: Vec<_> = all.values().flatten().cloned().collect();
         let Admission { action, claims } = admit(&state(), &claims, action)?;
         let number = all.last_key_value().map_or(0, |(last, _)| last + 1);
@@ -44,7 +42,7 @@ impl PendingClaims {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let mut all = self.pending.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.pending.0.lock();
         all.remove(&self.number);
     }
 }

@@ -1,11 +1,9 @@
 //! Writes pupils' drafts to the cards in batches. `cluster::lessons::drafts` decides what a batch contains.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use cluster::{lessons::drafts::PendingDrafts, state::versions::Release};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -25,7 +23,7 @@ pub(super) struct DraftBuffer {
 impl Bramble {
     /// Locks the drafts that are not written yet. Hold the guard briefly, and never across an `await`.
     pub(crate) fn pending_drafts(&self) -> MutexGuard<'_, PendingDrafts> {
-        self.drafts.pending.lock().unwrap_or_else(PoisonError::into_inner)
+        self.drafts.pending.lock()
     }
 
     /// Writes all accepted drafts now, if there are any. Those that cannot be written wait for the next batch.

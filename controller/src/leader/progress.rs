@@ -1,11 +1,9 @@
 //! Writes pupils' results to the cards in batches. `cluster::lessons::progress` decides what a batch contains.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use cluster::{lessons::progress::UnsavedProgress, state::versions::Release};
+use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
 use super::{Bramble, LeaderTask, run_while_leading};
@@ -21,10 +19,7 @@ pub(super) struct ProgressBuffer {
 impl Bramble {
     /// Locks the results that are not written yet. Hold the guard briefly, and never across an `await`.
     pub(crate) fn unsaved_progress(&self) -> MutexGuard<'_, UnsavedProgress> {
-        self.progress
-            .unsaved
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.progress.unsaved.lock()
     }
 
     /// Writes any new results now. Those that cannot be written wait for the next batch.

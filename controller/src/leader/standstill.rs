@@ -2,17 +2,14 @@
 //!
 //! The loops that detect a standstill are in `nodes::standstill`.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use api::{NodeId, leader::sync::SILENCE};
 use cluster::{
     Moment,
     nodes::standstill::{Standstill, UNHEARD},
 };
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -87,23 +84,23 @@ impl StandstillMonitor {
 
     /// Records that there is a leader, because it sent something or is this controller.
     pub(crate) fn heard_leader(&self, now: Moment) {
-        *self.0.leader_heard.lock().unwrap_or_else(PoisonError::into_inner) = now;
+        *self.0.leader_heard.lock() = now;
     }
 
     /// Records a message from another node that is the leader.
     pub(crate) fn follows(&self, leader: NodeId, now: Moment) {
         self.heard_leader(now);
-        let mut followed = self.0.followed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut followed = self.0.followed.lock();
         let before = followed.replace((leader, now));
         if before.is_some_and(|(node, heard)| node != leader && now.since(heard) > HANDOVER) {
-            *self.0.lost.lock().unwrap_or_else(PoisonError::into_inner) = before;
+            *self.0.lost.lock() = before;
         }
     }
 
     /// Returns the leader that fell silent, from the moment users should see that until its successor has decided on
     /// its status.
     pub(crate) fn lost_leader(&self, now: Moment) -> Option<NodeId> {
-        let (node, heard) = (*self.0.lost.lock().unwrap_or_else(PoisonError::into_inner))?;
+        let (node, heard) = (*self.0.lost.lock())?;
         (UNHEARD..UNHEARD + SILENCE)
             .contains(&now.since(heard))
             .then_some(node)
@@ -111,7 +108,7 @@ impl StandstillMonitor {
 
     /// Returns the last other node that was the leader, and when this controller last heard from it in that role.
     pub(crate) fn followed(&self) -> Option<(NodeId, Moment)> {
-        *self.0.followed.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.followed.lock()
     }
 
     /// Publishes the result of a check, and logs when a standstill starts or ends.
@@ -131,18 +128,18 @@ impl StandstillMonitor {
 
     /// Records that `node` responded to a probe.
     pub(crate) fn record_answer(&self, node: NodeId, now: Moment) {
-        let mut answered = self.0.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut answered = self.0.answered.lock();
         answered.insert(node, now);
     }
 
     /// Returns how long `node` has not responded. This is only meaningful while this controller is probing.
     pub(crate) fn silence(&self, node: NodeId, now: Moment) -> Duration {
-        let answered = self.0.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        let answered = self.0.answered.lock();
         now.since(answered.get(&node).copied().unwrap_or_default())
     }
 
     /// Returns how long this controller has not heard from a leader.
     pub(crate) fn leader_silence(&self, now: Moment) -> Duration {
-        now.since(*self.0.leader_heard.lock().unwrap_or_else(PoisonError::into_inner))
+        now.since(*self.0.leader_heard.lock())
     }
 }

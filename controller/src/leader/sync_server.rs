@@ -3,16 +3,14 @@
 //! The decisions are made by `cluster::leader::sync`; this module does the waiting. A request is held until there is news for
 //! its node, at most [`MAX_WAIT`].
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use api::{
     NodeId,
     leader::sync::{BRIEF_WAIT, MAX_WAIT, Orders, SyncAnswer, SyncRequest},
 };
 use cluster::{Action, NodeAction, PlacementAction, State, leader::sync};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout_at};
 
 use super::Bramble;
@@ -26,7 +24,7 @@ pub(super) struct PendingPhases(Arc<Mutex<Vec<Action>>>);
 
 impl PendingPhases {
     fn lock(&self) -> MutexGuard<'_, Vec<Action>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -4,7 +4,7 @@
 //! derives from its node key, which never leaves its card. This protects against a leaked backup or a removed node, but not
 //! against theft of a controller's card (docs/internals/decisions/0014-secrets.md).
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use api::{
     Message, NodeId, ToMessage,
@@ -13,6 +13,7 @@ use api::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
 use cluster::{Action, FunctionAction, NodeAction, State, functions::secrets::SecretName, sealed::Sealed};
+use parking_lot::Mutex;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use transport::Authority;
 use zeroize::Zeroizing;
@@ -175,7 +176,7 @@ impl Vault {
 
     fn key(&self, state: &State) -> Result<Arc<LessSafeKey>, VaultError> {
         let keyring = state.keyring();
-        let mut opened = self.opened.lock().expect("no panic while held");
+        let mut opened = self.opened.lock();
         if let Some((id, key)) = &*opened
             && *id == keyring.id
         {

@@ -2,7 +2,7 @@
 //!
 //! A device holds a random key in a cookie, and each pupil who may use it has the key's hash.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use api::{SessionId, v1};
 use axum::{
@@ -12,6 +12,7 @@ use axum::{
 };
 use cluster::{LessonAction, access::permissions::Permission::Teach, lessons::requests::Requests};
 use http::{HeaderMap, StatusCode};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{Lessons, http::no_such_lesson};
 use crate::{
@@ -58,7 +59,7 @@ pub(crate) struct Waiting(Arc<Mutex<Requests>>);
 
 impl Waiting {
     pub(super) fn requests(&self) -> MutexGuard<'_, Requests> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

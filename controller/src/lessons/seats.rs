@@ -2,12 +2,10 @@
 //!
 //! A whole class joins within seconds, so the assignment also considers joins that are not in the state yet.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use cluster::{State, lessons::Pupil};
+use parking_lot::Mutex;
 
 use super::names::{in_address, is_same};
 
@@ -41,14 +39,10 @@ pub(super) struct Kept {
 }
 
 impl Joins {
-    fn under_way(&self) -> MutexGuard<'_, BTreeMap<String, Pupil>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the seat of the pupil `name` in the lesson `code`. A new seat is reserved until the second value is
     /// dropped.
     pub(super) fn seat(&self, state: &State, code: &str, name: &str) -> (Seat, Option<Kept>) {
-        let mut under_way = self.under_way();
+        let mut under_way = self.0.lock();
         let seat = seat(state, &under_way, code, name);
         let kept = match &seat {
             Seat::Free { namespace, pupil } => {
@@ -66,7 +60,7 @@ impl Joins {
 
 impl Drop for Kept {
     fn drop(&mut self) {
-        self.joins.under_way().remove(&self.namespace);
+        self.joins.0.lock().remove(&self.namespace);
     }
 }
 

@@ -1,11 +1,7 @@
 //! Records rejected peers in the activity list. Repeats are suppressed and the rate is limited, because every entry is written to
 //! the controllers' cards.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use api::{
     Message, NodeId,
@@ -13,6 +9,7 @@ use api::{
     message,
 };
 use cluster::{Action, NodeAction};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::info;
 
@@ -92,7 +89,7 @@ impl RejectedPeers {
             state.is_removed(*node) || state.is_refused(*node)
         });
         let text = {
-            let mut recorded = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut recorded = self.0.lock();
             // Removed nodes keep retrying, so record each one only once.
             if let Some(node) = excluded
                 && (recorded.excluded.len() >= MAX_WAITING || !recorded.excluded.insert(node))

@@ -3,7 +3,7 @@
 //! The `node` crate discovers and verifies them, and `cluster::nodes::bootstrap::meet` decides what happens. Brambles that need a
 //! user's decision are held only in memory, because each new leader discovers them again.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use api::{message, nodes::join::BrambleId, v1};
 use axum::{Extension, Json, body::Bytes, extract::State};
@@ -12,6 +12,7 @@ use cluster::{
     access::permissions::Permission::{ChangeNodes, ViewNodes},
 };
 use http::StatusCode;
+use parking_lot::Mutex;
 
 use super::Nodes;
 use crate::{
@@ -37,18 +38,14 @@ pub(super) fn routes() -> Vec<Route<Nodes>> {
 }
 
 impl Meetings {
-    fn lock(&self) -> MutexGuard<'_, Vec<v1::Meeting>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Replaces the list.
     pub(crate) fn replace(&self, others: Vec<v1::Meeting>) {
-        *self.lock() = others;
+        *self.0.lock() = others;
     }
 
     /// Returns the list.
     pub(crate) fn list(&self) -> Vec<v1::Meeting> {
-        self.lock().clone()
+        self.0.lock().clone()
     }
 }
 

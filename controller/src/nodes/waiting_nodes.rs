@@ -3,15 +3,11 @@
 //! The list exists only in the leader's memory. Nodes repeat their request to a new leader within seconds, and a flood of unknown
 //! nodes never causes writes to a card. Only users' decisions are replicated.
 
-use std::{
-    collections::BTreeMap,
-    net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use api::{NodeFacts, NodeId, message, v1};
 use cluster::State;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use transport::join::JoinRequest;
 
@@ -49,13 +45,9 @@ pub(super) fn not_waiting() -> ApiError {
 }
 
 impl WaitingNodes {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Waiting>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn wait(&self, request: &JoinRequest, facts: NodeFacts, removed: bool) {
         let now = Instant::now();
-        let mut nodes = self.lock();
+        let mut nodes = self.0.lock();
         nodes.retain(|_, waiting| now.duration_since(waiting.join_requested) < SHOWN);
         if nodes.len() >= MAX_WAITING && !nodes.contains_key(&request.node) {
             return;
@@ -77,18 +69,18 @@ impl WaitingNodes {
 
     /// Returns when a waiting node stops blinking its light, or `None` if it is not blinking.
     pub(super) fn identify_until(&self, node: NodeId) -> Option<Instant> {
-        let nodes = self.lock();
+        let nodes = self.0.lock();
         let until = nodes.get(&node)?.identify_until;
         until.filter(|until| Instant::now() < *until)
     }
 
     pub(super) fn facts(&self, node: NodeId) -> Option<NodeFacts> {
-        self.lock().get(&node).map(|waiting| waiting.facts.clone())
+        self.0.lock().get(&node).map(|waiting| waiting.facts.clone())
     }
 
     /// Makes a waiting node blink its light for `duration`.
     pub(crate) fn identify(&self, node: NodeId, duration: Duration) -> Result<(), ApiError> {
-        let mut nodes = self.lock();
+        let mut nodes = self.0.lock();
         match nodes.get_mut(&node) {
             None => Err(not_waiting()),
             // It sends a join request now and then, and is rejected each time.
@@ -105,13 +97,13 @@ impl WaitingNodes {
 
     /// Takes `node` off the list.
     pub(crate) fn forget(&self, node: NodeId) {
-        self.lock().remove(&node);
+        self.0.lock().remove(&node);
     }
 
     /// All waiting nodes, longest first.
     pub(crate) fn list(&self, state: &State) -> Vec<v1::WaitingNode> {
         let now = Instant::now();
-        let mut nodes = self.lock();
+        let mut nodes = self.0.lock();
         nodes.retain(|id, waiting| {
             now.duration_since(waiting.join_requested) < SHOWN
                 && state.node(*id).is_none()

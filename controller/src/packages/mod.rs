@@ -16,15 +16,13 @@ mod locking;
 mod pip;
 mod store;
 
-use std::{
-    path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{path::Path, sync::Arc};
 
 use api::{
     functions::source::{DATA_PREFIX, RUN_FILES_PATH},
     packages::WHEELS_PREFIX,
 };
+use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 use transport::Client;
 
@@ -100,6 +98,6 @@ impl Packages {
 
     /// Never hold the guard across an `await`.
     fn memory(&self) -> MutexGuard<'_, locking::Memory> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+        self.memory.lock()
     }
 }

@@ -7,7 +7,7 @@ use std::{
     pin::pin,
     process::Stdio,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -21,6 +21,7 @@ use api::{
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use http::StatusCode;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 use tokio::{
@@ -135,15 +136,12 @@ impl Store {
 
     /// Protects a file that the state is about to list from being removed as unneeded.
     pub(super) fn renew(&self, sha256: &str) {
-        self.renewed
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(sha256.to_owned());
+        self.renewed.lock().insert(sha256.to_owned());
     }
 
     /// Returns the files that were renewed since the last call.
     pub(super) fn take_renewed(&self) -> BTreeSet<String> {
-        std::mem::take(&mut *self.renewed.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.renewed.lock())
     }
 
     /// Returns an unused path, if the card has room.

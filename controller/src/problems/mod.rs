@@ -13,7 +13,7 @@ mod send;
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -24,6 +24,7 @@ use cluster::{
     state::versions::{Release, nodes_before},
     views::problems::{Evidence, current},
 };
+use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 use transport::{Client, https::describe};
 
@@ -86,7 +87,7 @@ impl Problems {
     }
 
     fn local(&self) -> MutexGuard<'_, Local> {
-        self.local.lock().unwrap_or_else(PoisonError::into_inner)
+        self.local.lock()
     }
 
     fn survey(&self, state: &State, memory: &LeaderMemory) -> Survey {

@@ -6,7 +6,7 @@ use std::{
     io::{self, Write as _},
     path::PathBuf,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -17,6 +17,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt, Limited};
+use parking_lot::Mutex;
 use tokio::{task::spawn_blocking, time::timeout};
 use tracing::warn;
 use transport::Peer;
@@ -115,7 +116,7 @@ impl Queue {
     /// The request at `place` of a file; `None` if no controller has the file any more.
     pub(super) async fn queued_request(&self, name: &str, place: usize) -> Option<StoredRequest> {
         let files = &self.files;
-        let decoded = || files.decoded.lock().unwrap_or_else(PoisonError::into_inner);
+        let decoded = || files.decoded.lock();
         let found = decoded().iter().find(|(file, _)| file == name).cloned();
         let requests = match found {
             Some((_, requests)) => requests,

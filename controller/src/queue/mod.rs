@@ -28,14 +28,11 @@ mod requests;
 mod results;
 mod schedules;
 
-use std::{
-    path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use cluster::queue::{Dispatcher, triggers};
 use gateway::Gateway;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{sync::Notify, time::sleep};
 use tokio_util::sync::CancellationToken;
 use transport::Client;
@@ -149,10 +146,10 @@ impl Queue {
     }
 
     pub(crate) fn dispatcher(&self) -> MutexGuard<'_, Dispatcher> {
-        self.dispatcher.lock().unwrap_or_else(PoisonError::into_inner)
+        self.dispatcher.lock()
     }
 
     pub(crate) fn triggers(&self) -> MutexGuard<'_, triggers::Memory> {
-        self.triggers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.triggers.lock()
     }
 }

@@ -5,10 +5,7 @@ mod http;
 mod observe;
 mod start;
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use ::http::{Request, Response, StatusCode};
 use api::{
@@ -20,6 +17,7 @@ use api::{
 use axum::body::{Body, Bytes, to_bytes};
 use cluster::{nodes::NodePhase, runs::ActiveRuns};
 use gateway::Gateway;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::sleep;
 use transport::{Answer, Client, Peer, frames};
 
@@ -64,7 +62,7 @@ impl Runs {
     }
 
     fn active(&self) -> MutexGuard<'_, ActiveRuns> {
-        self.active.lock().expect("the lock is not poisoned")
+        self.active.lock()
     }
 
     /// Completes once `node` is down.

@@ -1,10 +1,10 @@
 //! The runtimes' end of the frames in which the watchdog sends calls (functions/watchdog/src/mode/source/frame.rs has their form).
 
+use parking_lot::Mutex;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
 use std::os::fd::AsFd;
 use std::process;
-use std::sync::{Mutex, PoisonError};
 
 /// The watchdog wants the code to be loaded; the answer has no content.
 pub(super) const LOAD: u32 = 0;
@@ -104,7 +104,7 @@ impl Outbox {
         let length = |bytes: &[u8]| u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         let numbers = [kind, call, length(head.as_bytes()), length(body)];
         let start = [numbers.map(u32::to_ne_bytes).as_flattened(), head.as_bytes()].concat();
-        let mut socket = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut socket = self.0.lock();
         // If the watchdog has exited, `Inbox::receive` detects it.
         _ = socket.write_all(&start).and_then(|()| socket.write_all(body));
     }

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 use std::thread;
 
 use percent_encoding::percent_decode_str;
@@ -131,11 +133,11 @@ pub fn store() -> (String, Stored) {
                 let Some((head, body)) = read_request(&mut stream) else {
                     return;
                 };
-                if let Some(answer) = helper_answer(&mut content.lock().unwrap(), &head, &body) {
+                if let Some(answer) = helper_answer(&mut content.lock(), &head, &body) {
                     _ = stream.get_mut().write_all(&answer);
                     return;
                 }
-                let (status, answer) = stored_answer(&mut content.lock().unwrap(), &head, body);
+                let (status, answer) = stored_answer(&mut content.lock(), &head, body);
                 let length = answer.len();
                 let answer = format!(
                     "HTTP/1.1 {status} Told\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{answer}"

@@ -12,7 +12,9 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io::IoSlice;
 use std::os::fd::BorrowedFd;
-use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
+
+use parking_lot::{Condvar, Mutex};
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -94,14 +96,14 @@ fn tagged(lines: &[u8]) -> Cow<'_, [u8]> {
 /// Writes a line, its end included, now or later. One whose stream is gone is dropped: the program still has work to
 /// do.
 pub(crate) fn write(stream: Stream, text: &[u8]) {
-    let mut state = OUTLET.state();
+    let mut state = OUTLET.state.lock();
     state.write_batch();
     state.write(stream, text);
 }
 
 /// Writes the line that `append` appends to standard error, once the tasks that are ready now have run.
 pub(crate) fn batch(append: impl FnOnce(&mut String)) {
-    let mut state = OUTLET.state();
+    let mut state = OUTLET.state.lock();
     let before = state.batch.len();
     append(&mut state.batch);
     if state.batch.len() > BATCH {
@@ -117,7 +119,7 @@ pub(crate) fn batch(append: impl FnOnce(&mut String)) {
 /// The task that writes batches.
 pub(crate) async fn write_batches() {
     poll_fn(|context| {
-        let mut state = OUTLET.state();
+        let mut state = OUTLET.state.lock();
         state.write_batch();
         state.batch_writer = Some(context.waker().clone());
         Poll::Pending
@@ -128,9 +130,9 @@ pub(crate) async fn write_batches() {
 /// Returns when the queue has room for a burst, or when there is clearly no reader.
 pub(crate) async fn room() {
     let until = Instant::now() + PATIENCE;
-    while OUTLET.state().queue.is_tight() {
+    while OUTLET.state.lock().queue.is_tight() {
         if Instant::now() >= until {
-            OUTLET.state().queue.is_unread = true;
+            OUTLET.state.lock().queue.is_unread = true;
             return;
         }
         tokio::time::sleep(LOOK).await;
@@ -139,11 +141,10 @@ pub(crate) async fn room() {
 
 /// Before the end: waits until everything is written, but not for an absent reader.
 pub(crate) fn finish() {
-    OUTLET.state().write_batch();
-    let waited = OUTLET
+    OUTLET.state.lock().write_batch();
+    OUTLET
         .done
-        .wait_timeout_while(OUTLET.state(), LAST_LINES, |state| state.is_busy);
-    drop(waited);
+        .wait_while_for(&mut OUTLET.state.lock(), |state| state.is_busy, LAST_LINES);
 }
 
 struct LogSink {
@@ -153,11 +154,7 @@ struct LogSink {
     done: Condvar,
 }
 
-impl LogSink {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl LogSink {}
 
 struct State {
     /// Lines for standard error that come before any further one, and the task that writes them, while it sleeps.
@@ -230,17 +227,16 @@ impl State {
 
 /// The thread.
 fn write_on() {
-    let mut state = OUTLET.state();
+    let mut state = OUTLET.state.lock();
     loop {
         if let Some(line) = state.queue.next() {
             drop(state);
             write_all(&line);
-            state = OUTLET.state();
+            state = OUTLET.state.lock();
         } else {
             state.is_busy = false;
             OUTLET.done.notify_all();
-            let woken = OUTLET.more.wait(state);
-            state = woken.unwrap_or_else(PoisonError::into_inner);
+            OUTLET.more.wait(&mut state);
         }
     }
 }

@@ -9,15 +9,12 @@ mod context;
 mod recording;
 mod span;
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use api::FunctionName;
 use http::{HeaderMap, StatusCode};
 use http1::{Headers, Name};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use self::{
@@ -46,7 +43,7 @@ pub(crate) struct OpenTraces(Arc<Mutex<HashMap<SpanId, Arc<Recorder>>>>);
 
 impl OpenTraces {
     fn lock(&self) -> MutexGuard<'_, HashMap<SpanId, Arc<Recorder>>> {
-        self.0.lock().expect("no panic while held")
+        self.0.lock()
     }
 
     /// Starts a step within the call `parent`, if that is in progress here and has room.
@@ -66,7 +63,7 @@ struct Recorder {
 
 impl Recorder {
     fn record<T>(&self, change: impl FnOnce(&mut Recording, Duration) -> T) -> T {
-        let mut recording = self.recording.lock().expect("no panic while held");
+        let mut recording = self.recording.lock();
         change(&mut recording, self.began.elapsed())
     }
 }

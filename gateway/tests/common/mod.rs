@@ -464,12 +464,12 @@ pub(crate) fn full(text: impl Into<Bytes>) -> UnsyncBoxBody<Bytes, BoxError> {
 }
 
 /// A body that is fed by a channel.
-pub(crate) struct Fed(pub(crate) std::sync::Mutex<tokio::sync::mpsc::Receiver<Bytes>>);
+pub(crate) struct Fed(pub(crate) parking_lot::Mutex<tokio::sync::mpsc::Receiver<Bytes>>);
 
 impl Fed {
     pub(crate) fn new() -> (tokio::sync::mpsc::Sender<Bytes>, Self) {
         let (feed, fed) = tokio::sync::mpsc::channel(1);
-        (feed, Self(std::sync::Mutex::new(fed)))
+        (feed, Self(parking_lot::Mutex::new(fed)))
     }
 }
 
@@ -481,7 +481,7 @@ impl http_body::Body for Fed {
         self: std::pin::Pin<&mut Self>,
         context: &mut std::task::Context<'_>,
     ) -> std::task::Poll<Option<Result<http_body::Frame<Bytes>, BoxError>>> {
-        let next = self.0.lock().unwrap().poll_recv(context);
+        let next = self.0.lock().poll_recv(context);
         next.map(|bytes| bytes.map(|bytes| Ok(http_body::Frame::data(bytes))))
     }
 }

@@ -1,13 +1,11 @@
 //! Tests the limits on concurrent calls, per replica and per function.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use gateway::GatewayConfig;
 use http::{Request, StatusCode};
+use parking_lot::Mutex;
 use tokio::{
     io::AsyncWriteExt as _,
     net::TcpStream,
@@ -48,7 +46,7 @@ async fn a_replica_gets_as_many_calls_at_once_as_it_takes_and_the_others_follow_
             let (order, next) = (order.clone(), call(&bramble, 0, "/function/env/slow"));
             calls.push(tokio::spawn(async move {
                 assert_eq!(next.await.unwrap().text(), "r1");
-                order.lock().unwrap().push(number);
+                order.lock().push(number);
             }));
             under_way(&bramble, 0, number + 2).await;
         }
@@ -58,7 +56,7 @@ async fn a_replica_gets_as_many_calls_at_once_as_it_takes_and_the_others_follow_
         for call in calls {
             call.await.unwrap();
         }
-        assert_eq!(*order.lock().unwrap(), [0, 1, 2, 3, 4]);
+        assert_eq!(*order.lock(), [0, 1, 2, 3, 4]);
         assert_eq!(bramble.counters(0, "env").unwrap().in_flight, 0);
     }
 }

@@ -6,12 +6,13 @@
 use std::{
     io,
     path::PathBuf,
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 
 use api::nodes::light::{Light, LightSignal};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::{
     Frame, LightConfig, LightError, changes_in,
@@ -121,7 +122,7 @@ impl Drop for Player {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, Inbox> {
-        self.inbox.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inbox.lock()
     }
 
     fn play(&self, mut keeper: OpenLamp, complain: &dyn Fn(LightError)) {
@@ -147,11 +148,8 @@ impl Shared {
                 inbox.problem = None;
             }
             let wait = wait.saturating_sub(took);
-            inbox = self
-                .wake
-                .wait_timeout_while(inbox, wait, |inbox| !inbox.unread && !inbox.stop)
-                .unwrap_or_else(PoisonError::into_inner)
-                .0;
+            self.wake
+                .wait_while_for(&mut inbox, |inbox| !inbox.unread && !inbox.stop, wait);
         }
     }
 }

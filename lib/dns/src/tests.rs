@@ -3,7 +3,9 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 use std::thread;
 
 use simple_dns::rdata::{A, AAAA, CNAME, RData};
@@ -76,7 +78,7 @@ impl Server {
     }
 
     fn asked(&self) -> Vec<String> {
-        self.asked.lock().unwrap().clone()
+        self.asked.lock().clone()
     }
 }
 
@@ -91,7 +93,7 @@ fn answers(
         query.questions[0].qname.to_string(),
         query.questions[0].qtype == QTYPE::TYPE(TYPE::AAAA),
     );
-    log.lock().unwrap().push(format!(
+    log.lock().push(format!(
         "{name} {}{}",
         if is_v6 { "AAAA" } else { "A" },
         if by_tcp { " by TCP" } else { "" }

@@ -8,7 +8,7 @@ use std::{
     net::{IpAddr, Ipv6Addr},
     pin::Pin,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
     },
     task::{Context, Poll},
@@ -23,6 +23,7 @@ use hyper::{
     body::{Body as HttpBody, Frame, SizeHint},
     header::{CONNECTION, HeaderValue},
 };
+use parking_lot::Mutex;
 use tokio::{
     io::AsyncRead,
     sync::{Notify, Semaphore},
@@ -134,14 +135,10 @@ impl Connections {
         }
     }
 
-    fn open(&self) -> MutexGuard<'_, Open> {
-        self.0.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Admits a connection from `address`. Returns `None` if too many connections cannot be closed immediately.
     pub(crate) fn admit(&self, address: IpAddr) -> Option<Place> {
         let from = origin(address);
-        let mut open = self.open();
+        let mut open = self.0.open.lock();
         let count = self.0.count.load(Relaxed);
         if count >= MOST {
             open.make_room();
@@ -165,7 +162,7 @@ impl Connections {
 
     /// Closes a connection to free a file descriptor.
     pub(crate) fn make_room(&self) {
-        self.open().make_room();
+        self.0.open.lock().make_room();
     }
 
     /// Marks every further response as the last one on its connection.
@@ -179,7 +176,7 @@ impl Connections {
 
     /// Closes all connections after their current requests.
     pub(crate) fn end(&self) {
-        let staying = std::mem::take(&mut self.open().staying);
+        let staying = std::mem::take(&mut self.0.open.lock().staying);
         let all = staying.values().flat_map(BTreeMap::values);
         all.for_each(|connection| connection.end.notify_one());
     }
@@ -249,7 +246,7 @@ impl Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut open = self.connections.open();
+        let mut open = self.connections.0.open.lock();
         self.connections.0.count.fetch_sub(1, Relaxed);
         if let Some(its) = open.staying.get_mut(&self.from) {
             its.remove(&self.number);
@@ -410,7 +407,7 @@ mod tests {
         many.clear();
         assert!(connections.admit(address(3)).is_some());
         drop((quiet, other));
-        assert!(connections.open().staying.is_empty());
+        assert!(connections.0.open.lock().staying.is_empty());
         assert_eq!(connections.0.count.load(Relaxed), 0);
     }
 

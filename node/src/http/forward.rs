@@ -1,10 +1,6 @@
 //! Forwards management API and portal requests to a controller, over the node-to-node port.
 
-use std::{
-    net::IpAddr,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use agent::{LeaderNotice, Members};
 use api::{NodeId, message, nodes::sensors::Warning};
@@ -13,6 +9,7 @@ use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use gateway::{Body, DrainedBody, RequestBody, RequestSource, message_response};
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, Uri, request::Parts, uri::PathAndQuery};
 use hyper::upgrade::OnUpgrade;
+use parking_lot::Mutex;
 use tokio::{sync::watch, time::sleep};
 use transport::{Client, ClientError, Peer, frames};
 use web::meanwhile::Meanwhile;
@@ -84,7 +81,7 @@ impl Forwarder {
         let mut all = self.members.controllers();
         all.retain(|(id, _)| *id != me);
         if self.leader().is_none() {
-            let last = *self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+            let last = *self.answered.lock();
             all.sort_by_key(|(id, _)| Some(*id) != last);
         }
         all.into_iter()
@@ -254,7 +251,7 @@ impl Forwarder {
         if answer.status() == NO_CONTROLLER {
             return Ok(None);
         }
-        *self.answered.lock().unwrap_or_else(PoisonError::into_inner) = Some(peer.id);
+        *self.answered.lock() = Some(peer.id);
         Ok(Some(answer.map(Body::from)))
     }
 

@@ -1,12 +1,7 @@
 //! Serves the key-value store at `http://gateway:8080/kv/…`: identifies the calling function, and forwards its request
 //! to the leader. `helpers` shares both steps.
 
-use std::{
-    collections::BTreeMap,
-    net::IpAddr,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 
 use agent::{Callers, Members, engine::CallerIdentity};
 use api::{FunctionName, message};
@@ -16,6 +11,7 @@ use controller::{KV_ANSWER, KV_PREFIX};
 use gateway::{Body, DrainedBody, line_response};
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode, header, request::Parts};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
+use parking_lot::Mutex;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, sleep, timeout},
@@ -160,7 +156,7 @@ impl KeyValueRequests {
     /// Waits until `function` may have another request in progress.
     pub(super) async fn turn(&self, function: &FunctionName) -> OwnedSemaphorePermit {
         let turns = {
-            let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut turns = self.turns.lock();
             if !turns.contains_key(function) {
                 // Requests hold a reference, so this drops the entries of idle and removed functions.
                 turns.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);

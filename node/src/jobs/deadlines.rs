@@ -1,15 +1,11 @@
 //! Applies a call's deadline to the inner calls and jobs that it starts on this node.
 
-use std::{
-    collections::BTreeMap,
-    fs,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fs, sync::Arc, time::Duration};
 
 use api::{FunctionName, Message, leader::sync::Routes};
 use cluster::helpers::deadline::{DEADLINE, Stamp};
 use http::HeaderMap;
+use parking_lot::Mutex;
 
 /// When each function last started a job here. Clones share the list.
 #[derive(Clone, Debug, Default)]
@@ -17,7 +13,7 @@ pub(crate) struct Deadlines(Arc<Mutex<BTreeMap<FunctionName, u64>>>);
 
 impl Deadlines {
     pub(crate) fn note_job(&self, caller: &FunctionName, routes: &Routes) {
-        let mut jobs = self.0.lock().expect("no panic while held");
+        let mut jobs = self.0.lock();
         jobs.retain(|function, _| routes.functions.contains_key(function));
         jobs.extend(uptime_ms().map(|now| (caller.clone(), now)));
     }
@@ -27,7 +23,7 @@ impl Deadlines {
         let stamp = headers
             .get(DEADLINE)
             .and_then(|stamp| Stamp::parse(stamp.to_str().ok()?));
-        let last_job = self.0.lock().expect("no panic while held").get(caller).copied();
+        let last_job = self.0.lock().get(caller).copied();
         stamp
             .and_then(|stamp| Some(stamp.left(uptime_ms()?, last_job)))
             .transpose()

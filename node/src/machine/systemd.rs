@@ -4,11 +4,11 @@
 use std::{
     fs,
     path::Path,
-    sync::Mutex,
     time::{Duration, Instant},
 };
 
 use agent::Heartbeat;
+use parking_lot::Mutex;
 use sd_notify::NotifyState;
 use tracing::warn;
 
@@ -66,7 +66,7 @@ impl RateLimit {
 
     fn is_due(&self, now: Instant) -> bool {
         // Another thread is already reporting.
-        let Ok(mut last) = self.last.try_lock() else {
+        let Some(mut last) = self.last.try_lock() else {
             return false;
         };
         let due = last.is_none_or(|last| now.duration_since(last) >= self.pause);

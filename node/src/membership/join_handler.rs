@@ -1,6 +1,6 @@
 //! Handles the join requests that a member receives, by passing them to the leader.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use agent::{Members, RejectedPeers};
 use api::NodeId;
@@ -36,11 +36,7 @@ impl MemberJoinHandler {
 impl Admission for MemberJoinHandler {
     fn host(&self) -> HostSelf {
         HostSelf {
-            announcement: self
-                .announced
-                .read()
-                .unwrap_or_else(PoisonError::into_inner)
-                .clone(),
+            announcement: self.announced.read().clone(),
             authority: Some(self.authority.clone()),
             secret: self.secret.clone(),
         }

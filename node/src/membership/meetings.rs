@@ -8,7 +8,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -22,6 +22,7 @@ use cluster::nodes::bootstrap::{
 };
 use controller::Controller;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 use transport::{
@@ -106,7 +107,7 @@ impl Meetings {
         let mut look = JoinSet::new();
         look.spawn(async move {
             let (mut asks, mut asked) = (Vec::new(), 0);
-            let last = *lock(&asked_last);
+            let last = *asked_last.lock();
             for (bramble, sightings) in in_turn(brambles, last) {
                 let claims = sightings.iter().map(|one| &one.announcement.standing);
                 // Some of its nodes may not know yet that a user has changed it, and only its leader knows its age.
@@ -126,7 +127,7 @@ impl Meetings {
                     break;
                 }
                 asked += 1;
-                *lock(&asked_last) = Some(bramble);
+                *asked_last.lock() = Some(bramble);
                 let confirms = |standing: &Standing| match meeting {
                     Some(Meeting::Dissolve) => justifies_dissolving(own.bramble, theirs, standing),
                     _ => SeenBramble::of(standing).is_some_and(|now| now.bramble == bramble),
@@ -156,10 +157,6 @@ impl Meetings {
         });
         look
     }
-}
-
-fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
-    of.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns all brambles, starting after `last`.

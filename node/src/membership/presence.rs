@@ -1,10 +1,7 @@
 //! Maintains a member's presence on the network: announces this node, tracks the others, follows the bramble's name,
 //! and detects when the bramble is dissolved.
 
-use std::{
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use agent::{LeaderNotice, LeaveHandle, Members, discovery::Event};
 use api::{
@@ -143,7 +140,7 @@ impl Presence {
 
     /// Prevents other brambles from dissolving into this one after it has ended.
     fn stop_claiming_leadership(&self) {
-        let mut announced = self.announced.write().unwrap_or_else(PoisonError::into_inner);
+        let mut announced = self.announced.write();
         if let Standing::Member { role, .. } = &mut announced.standing {
             *role = Role::Node;
         }
@@ -252,7 +249,7 @@ impl Presence {
             }
             if standing != before.standing {
                 let now = Announcement { standing, ..before };
-                *self.announced.write().unwrap_or_else(PoisonError::into_inner) = now.clone();
+                *self.announced.write() = now.clone();
                 looking.announce(&now);
                 meet.reset_at(met + MEET_SOON);
             }
@@ -272,9 +269,6 @@ impl Presence {
     }
 
     fn announcement(&self) -> Announcement {
-        self.announced
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.announced.read().clone()
     }
 }

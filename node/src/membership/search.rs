@@ -1,13 +1,11 @@
 //! Reports a candidate's progress in finding its bramble: on the Pi's screen, in the log and on its web page.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use agent::ScreenMessage;
 use api::{Message, NodeId, ToMessage, message, nodes::join::Announcement};
 use cluster::nodes::bootstrap::{BootstrapTimings, MAX_IN_SIGHT};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::info;
 use transport::join::Refusal;
@@ -51,13 +49,9 @@ impl Search {
         &self.bramble
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn tell(&self, message: Message) {
         self.screen_message.say(Some(&message));
-        let mut known = self.known();
+        let mut known = self.known.lock();
         // Logged once, since logs are written to the card.
         if known.message.as_ref() != Some(&message) {
             info!("{message}");
@@ -66,30 +60,30 @@ impl Search {
     }
 
     pub(crate) fn link(&self, is_up: bool) {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         known.link_since = is_up.then(|| known.link_since.unwrap_or_else(Instant::now));
     }
 
     pub(crate) fn found(&self, seen: &Announcement) {
-        let pis = &mut self.known().pis;
+        let pis = &mut self.known.lock().pis;
         if pis.len() < MAX_IN_SIGHT && pis.iter().all(|(node, _)| *node != seen.node) {
             pis.push((seen.node, seen.board.clone()));
         }
     }
 
     pub(crate) fn lost(&self, node: NodeId) {
-        self.known().pis.retain(|(other, _)| *other != node);
+        self.known.lock().pis.retain(|(other, _)| *other != node);
     }
 
     pub(crate) fn removed_from(&self, bramble: &str) {
-        self.known().was_removed = true;
+        self.known.lock().was_removed = true;
         self.tell(message!("joining.node-removed", "This Pi was removed from the bramble {bramble}. Admit it again in the portal, or reflash its card.", bramble));
     }
 
     /// Reports that a discovered bramble does not accept this node's key, which may mean that one key is mistyped.
     /// `has_key` is whether that bramble has a key.
     pub(crate) fn saw_other_key(&self, has_key: bool) {
-        self.known().saw_other_key = true;
+        self.known.lock().saw_other_key = true;
         self.tell(match has_key {
             true => message!(
                 "joining.found-other-key",
@@ -110,7 +104,7 @@ impl Search {
             "This Pi is waiting to be admitted. Check that the portal shows the same code: {fingerprint}",
             fingerprint
         ));
-        self.known().answer = Some((at, Step::Waiting { fingerprint }));
+        self.known.lock().answer = Some((at, Step::Waiting { fingerprint }));
     }
 
     pub(crate) fn refused(&self, by: NodeId, reason: Refusal) {
@@ -124,17 +118,17 @@ impl Search {
             return;
         }
         let reason = reason.message().sentence();
-        self.known().answer = Some((by, Step::Refused { reason }));
+        self.known.lock().answer = Some((by, Step::Refused { reason }));
     }
 
     /// Discards the earlier response from `node`.
     pub(crate) fn unreachable(&self, node: NodeId) {
-        self.known().answer.take_if(|(by, _)| *by == node);
+        self.known.lock().answer.take_if(|(by, _)| *by == node);
     }
 
     /// Returns the page's contents, and the message for programs.
     pub(crate) fn shown(&self) -> (Joining, Message) {
-        let known = self.known();
+        let known = self.known.lock();
         let step = match (known.link_since, &known.answer) {
             (None, _) => Step::Offline,
             (_, Some((_, step))) => step.clone(),

@@ -16,10 +16,7 @@ mod conflicts;
 mod publisher;
 mod rank;
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, RwLock},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use agent::{
     Members, NameStatus, ScreenMessage,
@@ -33,6 +30,7 @@ use api::{
         sensors::{Severity, Warning},
     },
 };
+use parking_lot::RwLock;
 use tokio::{sync::watch, task::JoinSet, time::Instant};
 use tracing::{info, warn};
 use transport::Identity;

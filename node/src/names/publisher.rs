@@ -4,7 +4,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
-    sync::{Arc, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -159,10 +159,7 @@ impl Publisher {
     }
 
     fn standing(&self) -> Standing {
-        self.announced
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .standing
+        self.announced.read().standing
     }
 
     /// Asks the superiors, and starts or stops publishing. Returns whether a name was announced.

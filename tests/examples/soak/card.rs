@@ -9,10 +9,11 @@ use std::{
     os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     process::Command,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
 };
 
 use fastrand::Rng;
+use parking_lot::Mutex;
 
 const SECTOR: usize = 512;
 const SIZE: &str = "size=8g";
@@ -68,11 +69,11 @@ impl Card {
 
     /// Syncs a file or a folder, if the power lasts.
     pub(crate) fn sync(&self, path: &Path) -> bool {
-        if !matches!(self.lock().power, Power::On) {
+        if !matches!(self.state.lock().power, Power::On) {
             self.cut_power();
             return false;
         }
-        let (mut state, file) = (self.lock(), path.metadata().unwrap());
+        let (mut state, file) = (self.state.lock(), path.metadata().unwrap());
         match file.is_dir() {
             true => state.synced_names = names(&self.folder),
             false => _ = state.synced_bytes.insert(file.ino(), fs::read(path).unwrap()),
@@ -82,12 +83,12 @@ impl Card {
 
     pub(crate) fn cut_power_in_next_sync(&self) {
         if !self.has_lost_power() {
-            self.lock().power = Power::Failing;
+            self.state.lock().power = Power::Failing;
         }
     }
 
     pub(crate) fn has_lost_power(&self) -> bool {
-        matches!(self.lock().power, Power::Off(_))
+        matches!(self.state.lock().power, Power::Off(_))
     }
 
     /// Nothing that is written from now on counts.
@@ -95,7 +96,7 @@ impl Card {
         if self.has_lost_power() {
             return;
         }
-        let state = &mut *self.lock();
+        let state = &mut *self.state.lock();
         let now = names(&self.folder);
         let kept = if state.random.bool() {
             &now
@@ -117,12 +118,12 @@ impl Card {
 
     /// After a power cut, leaves only what outlasted it.
     pub(crate) fn power_on(&self) {
-        let Power::Off(image) = std::mem::replace(&mut self.lock().power, Power::On) else {
+        let Power::Off(image) = std::mem::replace(&mut self.state.lock().power, Power::On) else {
             return;
         };
         // An empty one, over the old one.
         self.mount(SIZE);
-        self.lock().synced_bytes.clear();
+        self.state.lock().synced_bytes.clear();
         for (path, content) in image {
             match content {
                 Some(bytes) => fs::write(&path, bytes).unwrap(),
@@ -135,7 +136,7 @@ impl Card {
 
     /// The next start finds it empty.
     pub(crate) fn flash(&self) {
-        self.lock().power = Power::Off(Image::new());
+        self.state.lock().power = Power::Off(Image::new());
     }
 
     pub(crate) fn set_full(&self, is_full: bool) {
@@ -155,10 +156,6 @@ impl Card {
             .args(["-n", "-t", "tmpfs", "-o", options, "card"])
             .arg(&self.folder);
         assert!(mount.status().unwrap().success(), "{mount:?}");
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap()
     }
 }
 

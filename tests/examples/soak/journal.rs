@@ -5,10 +5,11 @@ use std::{
     collections::BTreeMap,
     fmt::{self, Write},
     hash::{DefaultHasher, Hash, Hasher},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
     time::Duration,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use tracing::{Event, Subscriber, field::Field};
 use tracing_subscriber::{
     Layer,
@@ -50,7 +51,7 @@ impl Journal {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Seen> {
-        self.0.lock().unwrap()
+        self.0.lock()
     }
 }
 

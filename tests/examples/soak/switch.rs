@@ -6,11 +6,12 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, Ipv4Addr},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
     time::Duration,
 };
 
 use api::settings::file::NODE_PORT;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{
@@ -43,7 +44,7 @@ pub(crate) struct Switch(Arc<Mutex<Links>>);
 
 impl Switch {
     pub(crate) fn links(&self) -> MutexGuard<'_, Links> {
-        self.0.lock().unwrap()
+        self.0.lock()
     }
 
     pub(crate) async fn run(self) {

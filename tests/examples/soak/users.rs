@@ -3,10 +3,11 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, Ipv4Addr, SocketAddr},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tests::{
     http_client::{Answer, Client},
@@ -145,8 +146,8 @@ impl Users {
         });
         let answer = ask(self.any_node(), method, "/system/functions", deployment).await;
         match answer {
-            Some(_) => _ = self.promises().deployed.insert(name, number),
-            None => _ = self.promises().in_doubt.insert(number),
+            Some(_) => _ = self.promises.lock().deployed.insert(name, number),
+            None => _ = self.promises.lock().in_doubt.insert(number),
         }
         answer.is_some()
     }
@@ -158,7 +159,7 @@ impl Users {
             .await
             .is_some()
         {
-            self.promises().secrets.insert(name);
+            self.promises.lock().secrets.insert(name);
         }
     }
 
@@ -178,7 +179,8 @@ impl Users {
         let path = format!("/call-{}", self.next_number());
         let address = format!("/async-function/{function}{path}");
         if let Some(answer) = ask(self.any_node(), "POST", &address, Value::Null).await {
-            self.promises()
+            self.promises
+                .lock()
                 .calls
                 .insert(answer.header("x-call-id").to_owned(), path);
         }
@@ -214,7 +216,7 @@ impl Users {
 
     fn find_secrets(&self, listed: &[Value]) -> Result<(), String> {
         let is_lost = |name: &&String| listed.iter().all(|secret| secret["name"] != **name);
-        match self.promises().secrets.iter().find(is_lost) {
+        match self.promises.lock().secrets.iter().find(is_lost) {
             Some(name) => Err(format!("{name} was acknowledged, and is lost")),
             None => Ok(()),
         }
@@ -222,8 +224,8 @@ impl Users {
 
     /// Each has reached a replica.
     fn find_calls(&self, listed: &[Value]) -> Result<(), String> {
-        let received = self.received.lock().unwrap();
-        for (id, path) in &self.promises().calls {
+        let received = self.received.lock();
+        for (id, path) in &self.promises.lock().calls {
             if received.iter().all(|call| call.path != *path) {
                 return Err(match listed.iter().find(|call| call["id"] == *id) {
                     Some(call) => format!("{path} was acknowledged, and has not run: {call}"),
@@ -235,7 +237,7 @@ impl Users {
     }
 
     fn find_functions(&self, listed: &[Value]) -> Result<BTreeMap<String, usize>, String> {
-        let promises = self.promises();
+        let promises = self.promises.lock();
         let find = |(name, last): (&&str, &u64)| {
             let lost = || format!("deployment {last} of {name} was acknowledged, and is lost");
             let function = listed
@@ -260,12 +262,8 @@ impl Users {
     }
 
     fn next_number(&self) -> u64 {
-        let mut promises = self.promises();
+        let mut promises = self.promises.lock();
         promises.last_number += 1;
         promises.last_number
-    }
-
-    fn promises(&self) -> MutexGuard<'_, Promises> {
-        self.promises.lock().unwrap()
     }
 }

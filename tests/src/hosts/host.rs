@@ -6,11 +6,12 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::{Child, Stdio},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     thread,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use transport::NodeKey;
@@ -128,7 +129,7 @@ impl Host {
         let log = Arc::clone(&self.log);
         thread::spawn(move || {
             for line in lines.map_while(Result::ok) {
-                let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut log = log.lock();
                 log.push_str(&line);
                 log.push('\n');
             }
@@ -212,7 +213,7 @@ impl Host {
 
     /// The address that it was lent.
     pub fn address(&self) -> Ipv4Addr {
-        *self.lease.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.lease.lock()
     }
 
     /// Changes its address and leaves the old one unused.
@@ -221,7 +222,7 @@ impl Host {
         self.run(&format!(
             "ip -4 addr flush dev {uplink} && ip addr add {address}/24 brd + dev {uplink}"
         ));
-        *self.lease.lock().unwrap_or_else(PoisonError::into_inner) = address;
+        *self.lease.lock() = address;
     }
 
     /// Plugs its cable into a bridge of its own, which has the address from now on.
@@ -237,7 +238,7 @@ impl Host {
 
     /// All that its node has said since the beginning.
     pub fn log(&self) -> String {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.log.lock().clone()
     }
 
     /// Its node's name, as its log says it.

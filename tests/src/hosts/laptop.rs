@@ -4,11 +4,12 @@
 use std::{
     collections::BTreeSet,
     net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket},
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 
+use parking_lot::Mutex;
 use simple_dns::{CLASS, Name, Packet, QTYPE, Question, TYPE, rdata::RData};
 use tokio::{
     net::TcpStream,
@@ -49,7 +50,7 @@ impl Destination {
     async fn connect(self) -> Option<TcpStream> {
         let resolver = match self {
             Self::Host(lease) => {
-                let address = IpAddr::from(*lease.lock().unwrap_or_else(PoisonError::into_inner));
+                let address = IpAddr::from(*lease.lock());
                 return TcpStream::connect((address, HTTP_PORT)).await.ok();
             }
             Self::Name(resolver) => resolver,

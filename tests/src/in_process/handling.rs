@@ -86,7 +86,7 @@ impl Nodes {
     pub fn flash(&mut self, node: usize) {
         self.unplug(node);
         fs::remove_dir_all(&self.nodes[node].folder).unwrap();
-        self.nodes[node].log.0.lock().unwrap().clear();
+        self.nodes[node].log.0.lock().clear();
     }
 
     /// Flips a bit of what a node's controller wrote first.
@@ -120,7 +120,7 @@ impl Nodes {
 
     /// Returns a node's log.
     pub fn log(&self, node: usize) -> String {
-        String::from_utf8_lossy(&self.nodes[node].log.0.lock().unwrap()).into_owned()
+        String::from_utf8_lossy(&self.nodes[node].log.0.lock()).into_owned()
     }
 
     /// The message on a node's screen; empty if there is none.

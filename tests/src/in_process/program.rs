@@ -3,7 +3,7 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
@@ -15,6 +15,7 @@ use agent::{
 use api::{functions::store::Catalogue, nodes::power::PowerAction, settings::file, updates::Version};
 use hardware::light::LightConfig;
 use node::{End, Network, NodeConfig, VirtualBoard};
+use parking_lot::Mutex;
 use tokio::{
     runtime::{Builder, Runtime},
     time::sleep,
@@ -42,7 +43,7 @@ impl Log {
 
 impl io::Write for Log {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        io::Write::write(&mut *self.0.lock().unwrap(), bytes)
+        io::Write::write(&mut *self.0.lock(), bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -186,7 +187,7 @@ impl Node {
     }
 
     pub(super) fn last_lines(&self) -> String {
-        let log = self.log.0.lock().unwrap();
+        let log = self.log.0.lock();
         let log = String::from_utf8_lossy(&log);
         let lines: Vec<_> = log.lines().rev().take(15).collect();
         let lines = lines.into_iter().rev().flat_map(|line| ["\n", line]);

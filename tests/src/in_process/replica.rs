@@ -3,7 +3,7 @@
 use std::{
     convert::Infallible,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -14,6 +14,7 @@ use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::{net::TcpListener, time::sleep};
 
 /// An invocation that a replica received.
@@ -46,7 +47,7 @@ pub async fn answer_as_replica(listener: TcpListener, takes: Arc<AtomicU64>, rec
             let mut answer = Response::new(Full::new(Bytes::from_static(b"hello")));
             if !is_probe {
                 let path = parts.uri.to_string();
-                let mut received = received.lock().unwrap();
+                let mut received = received.lock();
                 if path == "/busy" && received.iter().all(|earlier| earlier.path != path) {
                     *answer.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
                 }

@@ -2,12 +2,13 @@
 
 use std::{
     net::{IpAddr, SocketAddr},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use api::{Message, NodeId, ToMessage, message, nodes::join::Announcement};
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use rustls::ServerConfig;
 use rustls_pki_types::CertificateDer;
 use tokio::{
@@ -192,10 +193,7 @@ impl JoinHost {
 
     fn limits<T>(&self, with: impl FnOnce(&mut Limits, Duration) -> T) -> T {
         let now = self.0.began.elapsed();
-        with(
-            &mut self.0.limits.lock().unwrap_or_else(PoisonError::into_inner),
-            now,
-        )
+        with(&mut self.0.limits.lock(), now)
     }
 
     /// Handles a connection that began a handshake for the join protocol. Checks the limits before the costly part.

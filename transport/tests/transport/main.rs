@@ -13,7 +13,7 @@ mod streams;
 use std::{
     net::SocketAddr,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -24,6 +24,7 @@ use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Either, Full};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpListener,
@@ -141,7 +142,7 @@ impl http_body::Body for Fed {
         self: std::pin::Pin<&mut Self>,
         context: &mut std::task::Context<'_>,
     ) -> std::task::Poll<Option<Result<http_body::Frame<Bytes>, BoxError>>> {
-        let next = self.0.lock().unwrap().poll_recv(context);
+        let next = self.0.lock().poll_recv(context);
         next.map(|bytes| bytes.map(|bytes| Ok(http_body::Frame::data(bytes))))
     }
 }

@@ -1,11 +1,10 @@
 //! Tests long-lived traffic: upgraded connections, requests in progress at a shutdown, bodies that do not fit in
 //! memory.
 
-use std::sync::Mutex;
-
 use bytes::Bytes;
 use http::Request;
 use http_body_util::BodyExt as _;
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use transport::{Authority, Body, Client};
 

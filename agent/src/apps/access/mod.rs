@@ -23,7 +23,7 @@ use bytes::Bytes;
 use gateway::Body;
 use http::{Response, StatusCode};
 
-use super::{Shared, lock, storage::Storage};
+use super::{Shared, storage::Storage};
 use crate::engine::{EngineError, docker::apps::AppContainer};
 pub(super) use exec::exec;
 pub(super) use files::files;
@@ -65,7 +65,7 @@ impl Refusal {
 /// Returns a complete copy, and its order.
 fn find(shared: &Shared, copy: &str) -> Result<(Arc<Storage>, Order), Message> {
     let found = copy.parse().ok().and_then(|copy: Generation| {
-        let storage = lock(&shared.copies).get(&copy).cloned()?;
+        let storage = shared.copies.lock().get(&copy).cloned()?;
         Some((storage, shared.orders().copies.get(&copy)?.clone()))
     });
     let complete = found.filter(|(_, order)| matches!(order.task, Task::Keep | Task::Run { .. }));

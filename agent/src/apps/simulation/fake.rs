@@ -5,7 +5,7 @@ use std::{
     ffi::OsString,
     io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 
@@ -17,6 +17,7 @@ use api::{
 use bytes::Bytes;
 use fastrand::Rng;
 use futures_util::{StreamExt as _, future::BoxFuture};
+use parking_lot::{Mutex, MutexGuard};
 use sha2::{Digest as _, Sha256};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -34,7 +35,6 @@ use crate::{
         file_ops::{Entries, Entry, Operation},
         host::{Archive, Containers, Host, Io, Kind, Network},
         layout::{DiskOperation, FOLDERS},
-        lock,
         reserve::Reserve,
         storage::{Storage, io_failed},
         transfer::{self, interrupted, send_piece},
@@ -70,7 +70,7 @@ pub(super) struct Fake {
 impl Fake {
     /// Fails once the process has ended, because a task that it spawned may outlive it here.
     fn machine(&self) -> Result<MutexGuard<'_, Machine>, EngineError> {
-        let machine = lock(&self.machine);
+        let machine = self.machine.lock();
         (machine.process == self.process)
             .then_some(machine)
             .ok_or_else(interrupted)
@@ -155,7 +155,7 @@ impl Host for Fake {
 
     fn mount_point(&self, disk: Option<&str>) -> Option<PathBuf> {
         match disk {
-            Some(_) => lock(&self.machine).has_usb.then(|| USB.into()),
+            Some(_) => self.machine.lock().has_usb.then(|| USB.into()),
             None => Some(CARD.into()),
         }
     }
@@ -168,14 +168,14 @@ impl Host for Fake {
         if self.world.bug == Some(Bug::UncheckedVolume) && path.parent()?.ends_with("volumes") {
             return Some(Kind::Folder);
         }
-        lock(&self.machine).disk(path).get(path).map(|item| match item {
+        self.machine.lock().disk(path).get(path).map(|item| match item {
             Item::Folder => Kind::Folder,
             Item::File { .. } => Kind::File,
         })
     }
 
     fn list(&self, folder: &Path) -> Vec<OsString> {
-        let paths = lock(&self.machine).disk(folder).children(folder);
+        let paths = self.machine.lock().disk(folder).children(folder);
         paths
             .iter()
             .map(|path| path.file_name().unwrap().to_owned())
@@ -183,7 +183,7 @@ impl Host for Fake {
     }
 
     fn read(&self, file: &Path) -> io::Result<String> {
-        let text = lock(&self.machine).disk(file).read(file).map(str::to_owned);
+        let text = self.machine.lock().disk(file).read(file).map(str::to_owned);
         text.ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
@@ -392,7 +392,7 @@ impl Network for Fake {
 
     fn ask(&self, report: Report) -> BoxFuture<'_, Option<Answer>> {
         let (reply, answer) = oneshot::channel();
-        lock(&self.machine).request = Some((report, reply));
+        self.machine.lock().request = Some((report, reply));
         Box::pin(async move { answer.await.ok() })
     }
 
@@ -410,7 +410,7 @@ async fn download(
 ) -> Result<Archive, EngineError> {
     host.delay(QUICK).await;
     let (id, sender) = {
-        let processes = lock(&host.world.processes);
+        let processes = host.world.processes.lock();
         let is_own = |shared: Arc<Shared<Fake>>| Arc::ptr_eq(&shared.host.machine, &host.machine);
         let own = processes
             .iter()

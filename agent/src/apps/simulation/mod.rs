@@ -12,11 +12,7 @@ mod machine;
 mod nodes;
 mod updates;
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use api::{
     NodeId,
@@ -27,6 +23,7 @@ use cluster::{
     updates::UpdateStep, views,
 };
 use fastrand::Rng;
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 

@@ -1,6 +1,6 @@
 //! Starts and ends the processes of the Pis, and carries their messages.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use api::{
     NodeFacts, NodeId,
@@ -13,6 +13,7 @@ use cluster::{
     leader::sync::receive,
     nodes::NodePhase,
 };
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{sync::oneshot, task::AbortHandle};
 
 use super::{
@@ -21,7 +22,7 @@ use super::{
     leader::model,
     machine::Machine,
 };
-use crate::apps::{Shared, lock, sync};
+use crate::apps::{Shared, sync};
 
 /// The id of each Pi's USB disk.
 pub(super) const DISK: &str = "usb";
@@ -89,7 +90,7 @@ impl Node {
     }
 
     pub(super) fn machine(&self) -> MutexGuard<'_, Machine> {
-        lock(&self.machine)
+        self.machine.lock()
     }
 
     /// Runs the same loops as `Apps::run`, without the ports.
@@ -100,7 +101,7 @@ impl Node {
             process: self.machine().process,
         }));
         _ = shared.engine.set(shared.host.clone());
-        lock(&world.processes).insert(id, Arc::downgrade(&shared));
+        world.processes.lock().insert(id, Arc::downgrade(&shared));
         let task = tokio::spawn(run(shared.clone(), self.has_left)).abort_handle();
         self.process = Some(Process {
             incarnation: now,

@@ -3,14 +3,13 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, Weak,
+        Arc, Weak,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
 
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
-
-use crate::apps::lock;
 
 pub(super) const MAX_PER_APP: usize = 256;
 const MAX_PER_NODE: usize = 1024;
@@ -45,7 +44,7 @@ impl Clients {
             evicted: CancellationToken::new(),
         });
         slot.touch();
-        let mut by_app = lock(&self.by_app);
+        let mut by_app = self.by_app.lock();
         by_app
             .entry(app.to_owned())
             .or_default()

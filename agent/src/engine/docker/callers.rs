@@ -6,11 +6,11 @@
 use std::{
     collections::{BTreeMap, HashMap},
     net::IpAddr,
-    sync::Mutex,
     time::Instant,
 };
 
 use api::{FunctionName, ReplicaId};
+use parking_lot::Mutex;
 
 use super::usage::{self, Cgroups};
 use crate::engine::{Seen, State};
@@ -58,7 +58,7 @@ impl Callers {
         });
         let containers: HashMap<_, _> = containers.collect();
         let has_group = |(_, id): &(_, String)| usage::has_group(&self.cgroups, id);
-        let mut known = self.known.lock().expect("the lock is not poisoned");
+        let mut known = self.known.lock();
         known.finds_groups |= containers.values().any(has_group);
         known.recycled.retain(|address, recycled| {
             containers.contains_key(address) || usage::has_group(&self.cgroups, &recycled.container)
@@ -74,13 +74,13 @@ impl Callers {
 
     /// Adds a container that no listing has shown yet.
     pub(super) fn add(&self, address: IpAddr, function: FunctionName, id: String) {
-        let mut known = self.known.lock().expect("the lock is not poisoned");
+        let mut known = self.known.lock();
         known.containers.insert(address, (function, id));
     }
 
     /// Sets the function in a recycled sandbox, or `None` while it is vacant.
     pub(super) fn set_occupant(&self, address: IpAddr, occupant: Option<FunctionName>, container: String) {
-        let mut known = self.known.lock().expect("the lock is not poisoned");
+        let mut known = self.known.lock();
         let since = Instant::now();
         known.recycled.insert(
             address,
@@ -94,13 +94,13 @@ impl Callers {
 
     /// Returns when the occupant of a sandbox with this address last changed.
     pub(super) fn reused_at(&self, address: IpAddr) -> Option<Instant> {
-        let known = self.known.lock().expect("the lock is not poisoned");
+        let known = self.known.lock();
         Some(known.recycled.get(&address)?.since)
     }
 
     /// The function whose container has this address.
     pub(super) fn at(&self, address: IpAddr) -> Option<FunctionName> {
-        let known = self.known.lock().expect("the lock is not poisoned");
+        let known = self.known.lock();
         if let Some(recycled) = known.recycled.get(&address)
             && usage::has_group(&self.cgroups, &recycled.container)
         {

@@ -137,10 +137,7 @@ impl DockerEngine {
         replica: ReplicaId,
         grace: Duration,
     ) -> Result<(), EngineError> {
-        self.frozen
-            .lock()
-            .expect("the lock is not poisoned")
-            .remove(&replica);
+        self.frozen.lock().remove(&replica);
         if self.recycle(open, replica).await? {
             return Ok(());
         }

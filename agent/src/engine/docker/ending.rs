@@ -1,6 +1,6 @@
 //! Determines why a container exited. The result never changes, so Docker is asked once per container.
 
-use std::{collections::HashMap, sync::Mutex};
+use std::collections::HashMap;
 
 use api::Memory;
 use bollard::{
@@ -10,6 +10,7 @@ use bollard::{
     query_parameters::InspectContainerOptions,
 };
 use futures_util::StreamExt;
+use parking_lot::Mutex;
 
 use super::logs;
 use crate::engine::{Ending, LogsWanted, last_output};
@@ -27,15 +28,12 @@ impl Endings {
                 .iter()
                 .any(|c| c.id.as_ref() == Some(id) && is_at_rest(c))
         };
-        self.0
-            .lock()
-            .expect("the lock is not poisoned")
-            .retain(|id, _| ended(id));
+        self.0.lock().retain(|id, _| ended(id));
     }
 
     /// Returns how the container exited.
     pub(super) async fn of(&self, docker: &Docker, id: &str, tag: Option<&str>) -> Result<Ending, Error> {
-        if let Some(known) = self.0.lock().expect("the lock is not poisoned").get(id) {
+        if let Some(known) = self.0.lock().get(id) {
             return Ok(known.clone());
         }
         let found = docker
@@ -55,10 +53,7 @@ impl Endings {
             memory_limit: limit.map(Memory::from_bytes),
             last_output,
         };
-        self.0
-            .lock()
-            .expect("the lock is not poisoned")
-            .insert(id.to_owned(), ending.clone());
+        self.0.lock().insert(id.to_owned(), ending.clone());
         Ok(ending)
     }
 }

@@ -3,13 +3,9 @@
 //! `docker pause` and `docker unpause` write the same files, but start a process to do so, which would delay calls.
 //! Docker still reports a container that is frozen this way as running.
 
-use std::{
-    collections::HashMap,
-    fs, io,
-    path::PathBuf,
-    sync::{Mutex, MutexGuard},
-};
+use std::{collections::HashMap, fs, io, path::PathBuf};
 
+use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 
 use super::usage::Cgroups;
@@ -33,20 +29,17 @@ impl Freezer {
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, HashMap<String, bool>> {
-        self.known.lock().expect("the lock is not poisoned")
-    }
-
     /// Like [`Self::is_frozen`], but notices other programs' changes only after [`Self::forget`].
     pub(super) fn was_frozen(&self, id: &str) -> bool {
         *self
-            .known()
+            .known
+            .lock()
             .entry(id.to_owned())
             .or_insert_with(|| self.is_frozen(id))
     }
 
     pub(super) fn forget(&self) {
-        self.known().clear();
+        self.known.lock().clear();
     }
 
     /// Returns the file that freezes the container `id`.
@@ -80,7 +73,7 @@ impl Freezer {
         let (file, states) = self.file(id).ok_or(io::ErrorKind::NotFound)?;
         // The kernel changes one control group at a time, and may be starting a container.
         let written = spawn_blocking(move || fs::write(file, states[usize::from(freeze)])).await;
-        self.known().remove(id);
+        self.known.lock().remove(id);
         written?
     }
 }

@@ -1,11 +1,9 @@
 //! Remembers Docker's last listing. Recycling a sandbox changes nothing in Docker, and takes less time than listing.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use bollard::models::ContainerSummary;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The age at which a listing expires, in case an event was missed.
@@ -31,17 +29,13 @@ impl Drop for Change<'_> {
 }
 
 impl Listing {
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().expect("the lock is not poisoned")
-    }
-
     pub(super) fn get(&self) -> Option<Arc<[ContainerSummary]>> {
-        let (at, containers) = self.lock().containers.clone()?;
+        let (at, containers) = self.0.lock().containers.clone()?;
         (at.elapsed() < MAX_AGE).then_some(containers)
     }
 
     pub(super) fn version(&self) -> u64 {
-        self.lock().version
+        self.0.lock().version
     }
 
     /// Stores a listing that was requested at `version`, unless something has changed since.
@@ -51,14 +45,14 @@ impl Listing {
             mounts: None,
             ..container.clone()
         };
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         if inner.version == version {
             inner.containers = Some((Instant::now(), containers.iter().map(trimmed).collect()));
         }
     }
 
     pub(super) fn invalidate(&self) {
-        let mut inner = self.lock();
+        let mut inner = self.0.lock();
         inner.version += 1;
         inner.containers = None;
     }

@@ -6,7 +6,7 @@
 
 use std::{
     collections::{HashMap, HashSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -21,6 +21,7 @@ use bollard::{
     query_parameters::AttachContainerOptionsBuilder,
 };
 use futures_util::StreamExt;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -90,10 +91,6 @@ pub(super) struct LogShares {
     readers: Mutex<HashMap<String, Option<AbortOnDropHandle<()>>>>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Returns the namespace of a container and its share, if it has one.
 fn share_of(container: &ContainerSummary) -> Option<(String, u64)> {
     let labels = container.labels.as_ref()?;
@@ -114,7 +111,7 @@ impl LogShares {
             .filter_map(|it| Some((it, it.id.as_ref()?, share_of(it)?)))
             .collect();
         limited.sort_by_key(|(container, ..)| container.created);
-        let (mut readers, mut ledger) = (lock(&self.readers), lock(&self.ledger));
+        let (mut readers, mut ledger) = (self.readers.lock(), self.ledger.lock());
         let ids: HashSet<_> = limited.iter().map(|(_, id, _)| *id).collect();
         readers
             .retain(|id, reader| ids.contains(id) && reader.as_ref().is_none_or(|task| !task.is_finished()));
@@ -134,18 +131,18 @@ impl LogShares {
 
     /// Detaches from a container that is about to be stopped: Docker would wait until its output has been read.
     pub(super) fn detach(&self, id: &str) {
-        lock(&self.readers).insert(id.to_owned(), None);
+        self.readers.lock().insert(id.to_owned(), None);
     }
 
     /// Forgets a container that has been stopped, so that it is watched again if it starts again.
     pub(super) fn forget(&self, id: &str) {
-        lock(&self.readers).remove(id);
+        self.readers.lock().remove(id);
     }
 
     /// Returns a line for the log of `container` if its namespace has been slowed down lately.
     pub(super) fn notice(&self, container: &ContainerSummary) -> Option<Written> {
         let (namespace, _) = share_of(container)?;
-        let ledger = lock(&self.ledger);
+        let ledger = self.ledger.lock();
         let account = ledger.namespaces.get(&namespace)?;
         account.paused_at.filter(|at| at.elapsed() < NOTICE_FOR)?;
         Some(Written {
@@ -172,7 +169,9 @@ async fn read(docker: Docker, id: String, namespace: String, ledger: Arc<Mutex<L
     while let Some(Ok(output)) = attached.output.next().await {
         let output = output.into_bytes();
         let lines = output.iter().filter(|byte| **byte == b'\n').count() as u64;
-        let pause = lock(&ledger).charge(&namespace, output.len() as u64 + lines * PER_LINE, Instant::now());
+        let pause = ledger
+            .lock()
+            .charge(&namespace, output.len() as u64 + lines * PER_LINE, Instant::now());
         if !pause.is_zero() {
             sleep(pause).await;
         }

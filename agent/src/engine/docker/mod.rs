@@ -50,7 +50,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Instant,
 };
 
@@ -63,6 +63,7 @@ use bollard::{
     query_parameters::ContainerArchiveInfoOptionsBuilder,
 };
 use futures_util::{StreamExt, stream, stream::BoxStream};
+use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, Notify};
 use tokio_util::sync::CancellationToken;
 
@@ -193,7 +194,7 @@ impl DockerEngine {
     }
 
     fn opened(&self) -> Result<Open, EngineError> {
-        let open = self.open.lock().expect("the lock is not poisoned").clone();
+        let open = self.open.lock().clone();
         let place = || client::place(self.config.place.as_deref());
         open.ok_or_else(|| unreachable(&place(), Error::SocketNotFoundError(place())))
     }
@@ -201,7 +202,7 @@ impl DockerEngine {
     /// Converts a Docker error, and drops the connection if it was lost.
     fn failed(&self, what: Message, error: Error) -> EngineError {
         if is_gone(&error) {
-            *self.open.lock().expect("the lock is not poisoned") = None;
+            *self.open.lock() = None;
             return unreachable(&client::place(self.config.place.as_deref()), error);
         }
         EngineError::Failed {
@@ -274,7 +275,7 @@ impl Engine for DockerEngine {
             self.changed.clone(),
             self.images_changed.clone(),
         );
-        *self.open.lock().expect("the lock is not poisoned") = Some(Open {
+        *self.open.lock() = Some(Open {
             docker,
             can: Arc::new(can),
             platform: platform.to_string().into(),

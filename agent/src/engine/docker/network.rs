@@ -8,7 +8,7 @@
 use std::{
     collections::{BTreeMap, HashMap},
     net::IpAddr,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
@@ -19,6 +19,7 @@ use bollard::{
     models::{Ipam, Network, NetworkCreateRequest},
     query_parameters::ListNetworksOptionsBuilder,
 };
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -157,7 +158,7 @@ impl ClosedInterfaces {
     /// treated as closed.
     pub(super) fn contain(&self, address: IpAddr) -> bool {
         let networks = Surroundings::look(None).networks;
-        let closed = self.0.lock().expect("the lock is not poisoned");
+        let closed = self.0.lock();
         networks.iter().any(|(interface, network)| {
             let is_closed = closed
                 .as_ref()
@@ -262,8 +263,7 @@ impl Networks {
     /// Returns the cause of the failure and its fix.
     pub(super) async fn enforce(&mut self) -> Result<(), Message> {
         self.checked_at = Instant::now();
-        *self.published.0.lock().expect("the lock is not poisoned") =
-            Some(self.closed.keys().cloned().collect());
+        *self.published.0.lock() = Some(self.closed.keys().cloned().collect());
         let surroundings = Surroundings::look(self.gateway());
         if !self.closed.is_empty() {
             surroundings.check(self.closed.keys())?;

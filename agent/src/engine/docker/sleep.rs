@@ -40,7 +40,7 @@ impl DockerEngine {
                         )
                     })?;
                 }
-                let mut frozen = self.frozen.lock().expect("the lock is not poisoned");
+                let mut frozen = self.frozen.lock();
                 frozen.insert(replica, id);
             }
         }
@@ -53,11 +53,7 @@ impl DockerEngine {
         open: Result<Open, EngineError>,
         replica: ReplicaId,
     ) -> Result<(), EngineError> {
-        let known = self
-            .frozen
-            .lock()
-            .expect("the lock is not poisoned")
-            .remove(&replica);
+        let known = self.frozen.lock().remove(&replica);
         if let Some(id) = &known
             && self.freezer.set(id, false).await.is_ok()
         {
@@ -99,10 +95,7 @@ impl DockerEngine {
     /// Stops a replica's container without removing it.
     pub(super) async fn unload(&self, open: &Open, replica: ReplicaId) -> Result<(), EngineError> {
         self.sandboxes.forbid_recycling(replica);
-        self.frozen
-            .lock()
-            .expect("the lock is not poisoned")
-            .remove(&replica);
+        self.frozen.lock().remove(&replica);
         for container in self.containers(&open.docker, Some(replica)).await? {
             if matches!(container.state, Some(Shown::RUNNING | Shown::PAUSED)) {
                 // Renames first, so that the exit is not mistaken for a crash.

@@ -20,7 +20,7 @@ use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::Command,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
@@ -29,6 +29,7 @@ use api::{
     functions::images::HeldImage, leader::sync::DesiredReplica, message, text::hex,
 };
 use futures_util::{StreamExt, stream, stream::BoxStream};
+use parking_lot::Mutex;
 use rustix::{
     process::Signal,
     rand::{GetRandomFlags, getrandom},
@@ -117,7 +118,7 @@ impl ProcessEngine {
     }
 
     fn opened(&self) -> Result<Open, EngineError> {
-        let open = self.open.lock().expect("the lock is not poisoned").clone();
+        let open = self.open.lock().clone();
         open.ok_or_else(|| {
             EngineError::Refused(message!(
                 "engine.built-ins-not-loaded",
@@ -322,10 +323,7 @@ impl ProcessEngine {
             token,
             cpu_time: Duration::ZERO,
         };
-        self.replicas
-            .lock()
-            .expect("the lock is not poisoned")
-            .insert(replica, entry);
+        self.replicas.lock().insert(replica, entry);
         Ok(())
     }
 
@@ -344,7 +342,7 @@ impl ProcessEngine {
     }
 
     fn is_running(&self, replica: ReplicaId, version: u64) -> bool {
-        let replicas = self.replicas.lock().expect("the lock is not poisoned");
+        let replicas = self.replicas.lock();
         replicas.get(&replica).is_some_and(|entry| {
             let is_at_rest = entry.frozen || entry.unloaded;
             entry.seen.version == version && !is_at_rest && entry.running.code().is_none()
@@ -353,15 +351,12 @@ impl ProcessEngine {
 
     async fn stop(&self, replica: ReplicaId, grace: Duration) {
         let end = {
-            let replicas = self.replicas.lock().expect("the lock is not poisoned");
+            let replicas = self.replicas.lock();
             replicas.get(&replica).map(|entry| entry.running.end())
         };
         if let Some(end) = end {
             end.bring_about(grace).await;
-            self.replicas
-                .lock()
-                .expect("the lock is not poisoned")
-                .remove(&replica);
+            self.replicas.lock().remove(&replica);
             self.files.remove_tmp(replica);
         }
     }
@@ -369,7 +364,7 @@ impl ProcessEngine {
     /// Stops a replica's process but retains its entry. The next start replaces both.
     async fn unload(&self, replica: ReplicaId) {
         let end = {
-            let mut replicas = self.replicas.lock().expect("the lock is not poisoned");
+            let mut replicas = self.replicas.lock();
             replicas.get_mut(&replica).map(|entry| {
                 entry.unloaded = true;
                 entry.running.end()
@@ -381,12 +376,7 @@ impl ProcessEngine {
     }
 
     fn freeze(&self, replica: ReplicaId, freeze: bool) {
-        if let Some(entry) = self
-            .replicas
-            .lock()
-            .expect("the lock is not poisoned")
-            .get_mut(&replica)
-        {
+        if let Some(entry) = self.replicas.lock().get_mut(&replica) {
             entry
                 .running
                 .signal(if freeze { Signal::STOP } else { Signal::CONT });
@@ -479,7 +469,7 @@ impl Engine for ProcessEngine {
             ),
         };
         let platform = builtins.platform.clone();
-        *self.open.lock().expect("the lock is not poisoned") = Some(Open {
+        *self.open.lock() = Some(Open {
             builtins,
             isolates: isolation.is_ok(),
             // Without a separate root, another user could not access the program.
@@ -494,7 +484,7 @@ impl Engine for ProcessEngine {
     }
 
     async fn list(&self) -> Result<BTreeMap<ReplicaId, Seen>, EngineError> {
-        let replicas = self.replicas.lock().expect("the lock is not poisoned");
+        let replicas = self.replicas.lock();
         Ok(replicas
             .iter()
             .map(|(replica, entry)| (*replica, entry.seen()))
@@ -529,7 +519,7 @@ impl Engine for ProcessEngine {
         replica: ReplicaId,
         wanted: LogsWanted,
     ) -> Result<BoxStream<'static, Written>, EngineError> {
-        let replicas = self.replicas.lock().expect("the lock is not poisoned");
+        let replicas = self.replicas.lock();
         let lines = replicas
             .get(&replica)
             .map(|replica| replica.running.output().read(wanted));
@@ -548,7 +538,7 @@ impl Engine for ProcessEngine {
         let CallerIdentity::Token(token) = identity else {
             return None;
         };
-        let replicas = self.replicas.lock().expect("the lock is not poisoned");
+        let replicas = self.replicas.lock();
         let mut found = replicas.values().filter(|replica| replica.token == token);
         Some(found.next()?.seen.function.clone())
     }
@@ -558,7 +548,7 @@ impl Engine for ProcessEngine {
             .iter()
             .filter_map(|(replica, run)| Some((run.parse().ok()?, *replica)));
         let mut measured = usage::of(Path::new("/proc"), &leaders.collect());
-        let mut replicas = self.replicas.lock().expect("the lock is not poisoned");
+        let mut replicas = self.replicas.lock();
         for (replica, measured) in &mut measured {
             if let Some(entry) = replicas.get_mut(replica) {
                 // The CPU time of a process that was never reaped disappears from the total.

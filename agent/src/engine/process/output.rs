@@ -1,13 +1,10 @@
 //! Buffers a child's most recent output in memory, and streams it to readers.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex},
-    time::SystemTime,
-};
+use std::{collections::VecDeque, sync::Arc, time::SystemTime};
 
 use api::{Timestamp, functions::logs::MAX_LINE_BYTES};
 use futures_util::{StreamExt, stream, stream::BoxStream};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::engine::{LogsWanted, Written};
@@ -75,7 +72,7 @@ impl Output {
     /// Appends output.
     pub(super) fn write(&self, mut bytes: &[u8]) {
         let at = now();
-        let mut lines = self.0.lines.lock().expect("the lock is not poisoned");
+        let mut lines = self.0.lines.lock();
         while !bytes.is_empty() {
             let room = MAX_LINE_BYTES - lines.open.len();
             let end = bytes.iter().take(room).position(|byte| *byte == b'\n');
@@ -95,7 +92,7 @@ impl Output {
 
     /// Marks the end of the output.
     pub(super) fn end(&self) {
-        let mut lines = self.0.lines.lock().expect("the lock is not poisoned");
+        let mut lines = self.0.lines.lock();
         if !lines.open.is_empty() {
             let line = std::mem::take(&mut lines.open);
             lines.push(&line, now());
@@ -105,7 +102,7 @@ impl Output {
 
     /// Returns the most recent output, unmodified.
     pub(super) fn tail(&self) -> Vec<u8> {
-        let lines = self.0.lines.lock().expect("the lock is not poisoned");
+        let lines = self.0.lines.lock();
         let last = lines.kept.iter().rev().take(8).rev();
         let mut text: Vec<u8> = last
             .flat_map(|(_, text)| [text.as_bytes(), b"\n"].concat())
@@ -117,7 +114,7 @@ impl Output {
     /// Streams the requested lines.
     pub(super) fn read(&self, wanted: LogsWanted) -> BoxStream<'static, Written> {
         let first = {
-            let lines = self.0.lines.lock().expect("the lock is not poisoned");
+            let lines = self.0.lines.lock();
             let before = |(at, _): &&(Timestamp, String)| wanted.since.is_some_and(|since| *at < since);
             let too_old = u64::try_from(lines.kept.iter().take_while(before).count()).unwrap_or(0);
             let tail = wanted
@@ -131,7 +128,7 @@ impl Output {
             loop {
                 let ended = *news.borrow_and_update() == u64::MAX;
                 let (lines, next) = {
-                    let lines = output.0.lines.lock().expect("the lock is not poisoned");
+                    let lines = output.0.lines.lock();
                     (lines.from(from), lines.next)
                 };
                 if ended || !wanted.follow {
@@ -180,7 +177,7 @@ mod tests {
             output.write(format!("line {number}\n").as_bytes());
         }
         output.write(&[b'x'; 1 << 20]);
-        assert!(output.0.lines.lock().unwrap().bytes <= KEPT);
+        assert!(output.0.lines.lock().bytes <= KEPT);
         output.write(b"\nlast\n");
         let lines = texts(output.read(LogsWanted::default()).collect().await);
         assert_eq!(lines.last().unwrap(), "last");

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     convert::Infallible,
     net::SocketAddr,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -19,6 +19,7 @@ use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::{body::Incoming, service::service_fn};
+use parking_lot::Mutex;
 use tokio::{net::TcpListener, sync::watch, time::timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use transport::{Authority, Identity, PeerId, PeerStatus};
@@ -61,7 +62,7 @@ impl Leader {
                 let body = request.into_body().collect().await.unwrap().to_bytes();
                 let request: SyncRequest = versioned::decode(&body).unwrap();
                 assert_ne!(peer.0, NodeId::default());
-                heard.lock().unwrap().push((Instant::now(), request.clone()));
+                heard.lock().push((Instant::now(), request.clone()));
                 // Holds the request open until something changes for this node.
                 let is_news = |answer: &SyncAnswer| match answer {
                     SyncAnswer::Orders(orders) => request.generation != Some(orders.generation),
@@ -80,13 +81,13 @@ impl Leader {
             }
         });
         let status = leader.status.clone();
-        let admitted = move |_| *status.lock().unwrap();
+        let admitted = move |_| *status.lock();
         tokio::spawn(transport::serve(listener, identity, admitted, service, stop));
         leader
     }
 
     pub(super) fn treats_nodes_as(&self, status: PeerStatus) {
-        *self.status.lock().unwrap() = status;
+        *self.status.lock() = status;
     }
 
     /// Makes it respond that it is not the leader and knows no leader.
@@ -148,11 +149,7 @@ impl Leader {
     }
 
     pub(super) fn last(&self) -> Option<SyncRequest> {
-        self.heard
-            .lock()
-            .unwrap()
-            .last()
-            .map(|(_, request)| request.clone())
+        self.heard.lock().last().map(|(_, request)| request.clone())
     }
 
     /// Waits for a request for which `is_it` holds.
@@ -168,7 +165,7 @@ impl Leader {
     /// Waits for a request after the first `known` that satisfies `is_it`. Later requests may contain less.
     pub(super) async fn hears_after(&self, known: usize, what: &str, is_it: impl Fn(&SyncRequest) -> bool) {
         let is_heard = async || {
-            let heard = self.heard.lock().unwrap();
+            let heard = self.heard.lock();
             heard[known..].iter().any(|(_, request)| is_it(request))
         };
         WAIT.until_async(&format!("a request in which {what}"), is_heard)

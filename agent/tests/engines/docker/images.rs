@@ -198,7 +198,7 @@ fn a_copy_runs_and_is_removed_when_the_disk_is_low_and_nothing_uses_it() {
         let replica = wanted(world, &content);
         world.run(start(R1, replica)).await;
         world.ready(R1).await;
-        let told = world.progress_log.lock().unwrap().join("\n");
+        let told = world.progress_log.lock().join("\n");
         assert!(told.contains("copying team/copied:1 from pi-other: "), "{told}");
         let copy = copy_of(world, &content).await.unwrap();
         assert_eq!(copy.brought, Some(ImageOrigin::Copied));

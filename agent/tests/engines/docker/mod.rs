@@ -305,7 +305,6 @@ fn an_unavailable_image_is_reported_with_the_reason() {
             world
                 .progress_log
                 .lock()
-                .unwrap()
                 .contains(&"pulling the image".to_owned())
         );
         assert!(world.list().await.is_empty());
@@ -320,14 +319,13 @@ fn an_image_is_pulled_once_and_then_reused() {
         world.images.push(image.clone());
         world.run(start(R1, desired("env", &image, ""))).await;
         world.ready(R1).await;
-        assert_eq!(world.progress_log.lock().unwrap()[0], "pulling the image");
-        world.progress_log.lock().unwrap().clear();
+        assert_eq!(world.progress_log.lock()[0], "pulling the image");
+        world.progress_log.lock().clear();
         world.run(start(R2, desired("env", &image, ""))).await;
         assert!(
             !world
                 .progress_log
                 .lock()
-                .unwrap()
                 .iter()
                 .any(|line| line.contains("pulling"))
         );
@@ -363,19 +361,12 @@ fn built_in_images_are_created_once() {
             .unwrap()
             .hash;
         assert_eq!(label, hash);
-        world.progress_log.lock().unwrap().clear();
+        world.progress_log.lock().clear();
         world.restart_agent().await;
         world
             .run(start(R2, desired("shasum", "bramble/shasum", "")))
             .await;
-        assert!(
-            !world
-                .progress_log
-                .lock()
-                .unwrap()
-                .iter()
-                .any(|w| w.contains("creating"))
-        );
+        assert!(!world.progress_log.lock().iter().any(|w| w.contains("creating")));
         let held = world.engine.images().await.unwrap();
         let env = held
             .iter()

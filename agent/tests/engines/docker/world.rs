@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, HashMap},
     io::Write,
     panic::AssertUnwindSafe,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
@@ -30,6 +30,7 @@ use bollard::{
 };
 pub(crate) use fixtures::programs::builtin_dir;
 use futures_util::FutureExt;
+use parking_lot::Mutex;
 
 pub(crate) const R1: ReplicaId = ReplicaId(1);
 pub(crate) const R2: ReplicaId = ReplicaId(2);
@@ -141,7 +142,7 @@ impl World {
 
     pub(crate) async fn try_run(&self, step: Step) -> Result<(), EngineError> {
         let log = self.progress_log.clone();
-        let progress: Progress = Arc::new(move |text| log.lock().unwrap().push(text.into()));
+        let progress: Progress = Arc::new(move |text| log.lock().push(text.into()));
         self.engine.run(&step, &progress).await
     }
 

@@ -3,12 +3,9 @@
 //! Like a real disk, it may keep any combination of unsynced writes or parts of them. Directory changes are kept in order up to
 //! an arbitrary point, as in a journalling file system.
 
-use std::{
-    collections::BTreeMap,
-    io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::disk::{Disk, DiskFile};
 
@@ -124,7 +121,7 @@ impl SimDisk {
     /// `seed`. From now on, this disk and all its open files return errors.
     pub fn crash(&self, seed: u64) -> Self {
         let mut rng = Rng(seed);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.power_off = true;
         let mut names = state.safe_names.clone();
         let kept = rng.below(state.renamings.len() + 1);
@@ -157,34 +154,34 @@ impl SimDisk {
 
     /// Plants a bug: from now on syncs do nothing and report success.
     pub fn skip_syncs(&self) {
-        self.lock().skip_syncs = true;
+        self.state.lock().skip_syncs = true;
     }
 
     /// Lets `syncs` more syncs succeed, and fails all later ones.
     pub fn fail_after(&self, syncs: u64) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.fail_from_sync = Some(state.counts.syncs + syncs);
     }
 
     /// Simulates a full disk. Files cannot grow, but existing data can be overwritten.
     pub fn set_full(&self, full: bool) {
-        self.lock().full = full;
+        self.state.lock().full = full;
     }
 
     /// Makes the disk slow, by tokio's clock; `seed` chooses which batches stall. Call it before a log is opened on
     /// it; the pace can still be changed later.
     pub fn slow(&self, pace: Pace, seed: u64) {
-        self.lock().pace = Some((pace, Rng(seed)));
+        self.state.lock().pace = Some((pace, Rng(seed)));
     }
 
     /// Counts of operations on this disk so far.
     pub fn counts(&self) -> Counts {
-        self.lock().counts
+        self.state.lock().counts
     }
 
     /// Total size of all files, in bytes.
     pub fn size(&self) -> usize {
-        let state = self.lock();
+        let state = self.state.lock();
         state
             .names
             .values()
@@ -197,7 +194,7 @@ impl SimDisk {
     /// # Panics
     /// If there is no such file.
     pub fn damage(&self, name: &str, damage: impl FnOnce(&mut Vec<u8>)) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let file = state.names[name];
         let file = &mut state.files[file];
         damage(&mut file.now);
@@ -205,13 +202,9 @@ impl SimDisk {
         file.changes.clear();
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The state, unless the power is off.
     fn running(&self) -> io::Result<MutexGuard<'_, State>> {
-        let state = self.lock();
+        let state = self.state.lock();
         if state.power_off {
             Err(io::Error::other("the power is off"))
         } else {
@@ -338,7 +331,7 @@ impl Disk for SimDisk {
     }
 
     fn has_room(&self, _: u64) -> bool {
-        !self.lock().full
+        !self.state.lock().full
     }
 
     fn stalls(&self) -> bool {
@@ -346,7 +339,7 @@ impl Disk for SimDisk {
     }
 
     fn simulated_delay(&self) -> Option<Duration> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let (pace, rng) = state.pace.as_mut()?;
         let stalls = pace.stall_one_in > 0 && rng.next().is_multiple_of(pace.stall_one_in.into());
         let percent = 80 + u32::try_from(rng.below(41)).expect("at most 40");

@@ -7,7 +7,7 @@ use std::{
     collections::BTreeMap,
     fmt, io,
     ops::{Bound, RangeBounds},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -18,6 +18,7 @@ use openraft::{
     storage::{IOFlushed, RaftLogStorage},
     vote::RaftVote,
 };
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{
     disk::Disk,
@@ -200,10 +201,7 @@ impl<C: RaftTypeConfig<Entry: Clone>> LogStore<C> {
 
     fn contents(&self) -> MutexGuard<'_, Contents<C>> {
         // No code in here panics half-way through a change.
-        self.shared
-            .contents
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.shared.contents.lock()
     }
 
     /// Queues the records returned by `change` for the disk, in the order in which it changed the entries.

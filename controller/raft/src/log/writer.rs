@@ -4,11 +4,12 @@
 
 use std::{
     fmt, io, iter,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use openraft::{RaftTypeConfig, storage::IOFlushed};
+use parking_lot::Mutex;
 use tokio::{
     sync::{
         mpsc::{self, UnboundedReceiver, UnboundedSender},
@@ -179,7 +180,7 @@ impl<C: RaftTypeConfig> Writer<C> {
 
     /// Returns how long the current batch has been running.
     pub(crate) fn busy_for(&self) -> Duration {
-        let since = *self.since.lock().unwrap_or_else(PoisonError::into_inner);
+        let since = *self.since.lock();
         since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
@@ -189,7 +190,7 @@ impl<C: RaftTypeConfig> Writer<C> {
         match &self.backend {
             Backend::Queue(jobs) => jobs.send(Job::Write(records, done)).map_err(|_| stopped()),
             Backend::Here(log_files) => {
-                let mut log_files = log_files.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut log_files = log_files.lock();
                 let result = log_files.as_mut().ok_or_else(stopped)?.write(records);
                 done.call(result.map_err(io::Error::other));
                 Ok(())
@@ -203,7 +204,7 @@ impl<C: RaftTypeConfig> Writer<C> {
         let asked = match &self.backend {
             Backend::Queue(jobs) => jobs.send(Job::Close(closed)).is_ok(),
             Backend::Here(log_files) => {
-                *log_files.lock().unwrap_or_else(PoisonError::into_inner) = None;
+                *log_files.lock() = None;
                 false
             }
         };
@@ -221,7 +222,7 @@ async fn run<C: RaftTypeConfig>(
     disk: Arc<dyn Disk>,
     since: Since,
 ) {
-    let note = |now| *since.lock().unwrap_or_else(PoisonError::into_inner) = now;
+    let note = |now| *since.lock() = now;
     while let Some(first) = queue.recv().await {
         let batch = WriteBatch::gather(first, &mut queue);
         note(Some(Instant::now()));

@@ -10,7 +10,7 @@
 
 use std::{
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -18,6 +18,7 @@ use std::{
 
 use api::encoding::versioned::{self, Versioned};
 use openraft::{RaftTypeConfig, alias::SnapshotMetaOf};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::{sync::Notify, time::Instant};
 
@@ -157,21 +158,17 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
 
     /// The newest snapshot, without touching the disk.
     pub(crate) fn newest(&self) -> Option<Newest<M, N>> {
-        self.lock_newest().clone()
-    }
-
-    fn lock_newest(&self) -> MutexGuard<'_, Option<Newest<M, N>>> {
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.newest.lock().clone()
     }
 
     fn set_newest(&self, meta: &SnapshotMetaOf<Types<M, N>>, bytes: u64) {
         let (meta, sent) = (meta.clone(), None);
-        *self.lock_newest() = Some(Newest { meta, bytes, sent });
+        *self.newest.lock() = Some(Newest { meta, bytes, sent });
     }
 
     /// Records that another member has read a piece of the newest snapshot and needs more.
     pub(crate) fn note_sending(&self) {
-        if let Some(newest) = &mut *self.lock_newest() {
+        if let Some(newest) = &mut *self.newest.lock() {
             newest.sent = Some(Instant::now());
         }
     }
@@ -220,7 +217,7 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         from: &str,
         write: impl FnOnce() -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _saving = self.saving.lock();
         let next = next_index::<Types<M, N>>(meta);
         if self.list()?.first() > Some(&next) {
             return Ok(());

@@ -6,14 +6,11 @@
 //!
 //! The receiving side is `handle::receiving`.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use api::{NodeId, encoding::versioned};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{
@@ -74,11 +71,11 @@ struct Progress {
 impl Transfers {
     /// A number that grows whenever a transfer to `peer` makes progress.
     pub(crate) fn pieces(&self, peer: NodeId) -> u64 {
-        self.lock().get(&peer).map_or(0, |progress| progress.pieces)
+        self.0.lock().get(&peer).map_or(0, |progress| progress.pieces)
     }
 
     fn note(&self, peer: NodeId, total: u64, offset: u64) {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         let progress = all.entry(peer).or_default();
         if total != progress.total || offset > progress.furthest {
             (progress.total, progress.furthest) = (total, offset);
@@ -88,11 +85,7 @@ impl Transfers {
 
     /// Resets the progress for the next transfer to `peer`.
     fn reset(&self, peer: NodeId) {
-        self.lock().entry(peer).or_default().furthest = 0;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Progress>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().entry(peer).or_default().furthest = 0;
     }
 }
 

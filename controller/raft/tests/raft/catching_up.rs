@@ -106,7 +106,7 @@ async fn a_large_state_arrives_over_a_slow_link_in_small_pieces_and_is_kept() {
 
     case.catches_up().await;
     assert_eq!(*leader.leadership().borrow(), leadership);
-    let calls = case.bramble.link(case.late).calls.lock().unwrap().clone();
+    let calls = case.bramble.link(case.late).calls.lock().clone();
     assert!(calls.iter().all(|(_, bytes)| *bytes < 65 * KIB));
     assert!(case.received(call::PIECE) < 2 * STATE);
     case.bramble.kill(case.late);
@@ -157,7 +157,7 @@ async fn an_append_carries_a_limited_number_of_bytes() {
     }
     case.bramble.start(case.late).await;
     case.catches_up().await;
-    let calls = case.bramble.link(case.late).calls.lock().unwrap().clone();
+    let calls = case.bramble.link(case.late).calls.lock().clone();
     assert!(calls.iter().all(|(_, bytes)| *bytes < 520 * KIB));
 }
 

@@ -3,7 +3,7 @@
 use std::{
     io,
     sync::{
-        Arc, Condvar, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -17,6 +17,7 @@ use openraft::{
     type_config::TypeConfigExt,
     vote::RaftLeaderId,
 };
+use parking_lot::{Condvar, Mutex};
 use raft::{
     Enveloped,
     log::{
@@ -97,7 +98,7 @@ impl Gated {
     }
 
     fn set_open(&self, open: bool) {
-        *self.gate.0.lock().unwrap() = open;
+        *self.gate.0.lock() = open;
         self.gate.1.notify_all();
     }
 }
@@ -113,8 +114,10 @@ impl DiskFile for GatedFile {
     }
     fn sync(&mut self) -> io::Result<()> {
         self.disk.syncs.fetch_add(1, Ordering::SeqCst);
-        let open = self.disk.gate.0.lock().unwrap();
-        drop(self.disk.gate.1.wait_while(open, |open| !*open).unwrap());
+        self.disk
+            .gate
+            .1
+            .wait_while(&mut self.disk.gate.0.lock(), |open| !*open);
         self.file.sync()
     }
 }

@@ -6,7 +6,7 @@ use std::{
     future::pending,
     io,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -14,6 +14,7 @@ use std::{
 
 use api::NodeId;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use raft::{
     BoxFuture, Leadership, Peers, RaftHandle, Timings, call,
     log::sim::{Pace, SimDisk},
@@ -66,7 +67,7 @@ impl Link {
 
     /// The bytes that have arrived in calls named `rpc`.
     pub(crate) fn bytes_of(&self, rpc: &str) -> usize {
-        let calls = self.calls.lock().unwrap();
+        let calls = self.calls.lock();
         calls.iter().filter(|call| call.0 == rpc).map(|call| call.1).sum()
     }
 }
@@ -80,12 +81,12 @@ struct Port {
 
 impl Lan {
     async fn travel(&self) {
-        let share = self.rng.lock().unwrap().u32(10..=100);
+        let share = self.rng.lock().u32(10..=100);
         sleep(LATENCY * share / 100).await;
     }
 
     fn is_cut(&self, one: NodeId, other: NodeId) -> bool {
-        let cut = self.cut.lock().unwrap();
+        let cut = self.cut.lock();
         cut.contains(&one) || cut.contains(&other)
     }
 }
@@ -109,10 +110,10 @@ impl Peers for Port {
             let link = &self.lan.links[&to];
             link.carry(body.len()).await;
             self.way(to).await;
-            let peer = self.lan.running.lock().unwrap().get(&to).cloned();
-            let peer = peer.filter(|_| !self.lan.barred.lock().unwrap().contains(&(self.me, to)));
+            let peer = self.lan.running.lock().get(&to).cloned();
+            let peer = peer.filter(|_| !self.lan.barred.lock().contains(&(self.me, to)));
             let peer = peer.ok_or(io::ErrorKind::ConnectionRefused)?;
-            link.calls.lock().unwrap().push((rpc, body.len()));
+            link.calls.lock().push((rpc, body.len()));
             if rpc == call::PIECE && link.is_old.load(Ordering::SeqCst) {
                 return Err(io::Error::other(
                     "this controller knows no call `piece`: update it",
@@ -120,7 +121,7 @@ impl Peers for Port {
             }
             let answer = peer.handle(self.me, rpc, body).await.map_err(io::Error::other);
             self.way(to).await;
-            if !self.lan.running.lock().unwrap().contains_key(&to) {
+            if !self.lan.running.lock().contains_key(&to) {
                 return Err(io::ErrorKind::ConnectionReset.into());
             }
             answer
@@ -191,7 +192,7 @@ impl Bramble {
     }
 
     pub(crate) fn at(&self, id: NodeId) -> RaftHandle<Numbers> {
-        self.lan.running.lock().unwrap()[&id].clone()
+        self.lan.running.lock()[&id].clone()
     }
 
     pub(crate) fn link(&self, to: NodeId) -> &Link {
@@ -219,7 +220,7 @@ impl Bramble {
 
     /// The leadership as seen by each running member.
     pub(crate) fn leaderships(&self) -> Vec<Leadership> {
-        let running = self.lan.running.lock().unwrap();
+        let running = self.lan.running.lock();
         running.values().map(|raft| *raft.leadership().borrow()).collect()
     }
 
@@ -235,29 +236,29 @@ impl Bramble {
         let raft = RaftHandle::open_on(disk, id, self.timings, Arc::new(port))
             .await
             .unwrap();
-        self.lan.running.lock().unwrap().insert(id, raft);
+        self.lan.running.lock().insert(id, raft);
     }
 
     /// Kills a member's process; what it had not synced is lost.
     pub(crate) fn kill(&mut self, id: NodeId) {
         self.powered[&id].store(false, Ordering::SeqCst);
-        let raft = self.lan.running.lock().unwrap().remove(&id).unwrap();
+        let raft = self.lan.running.lock().remove(&id).unwrap();
         let disk = self.disks[&id].crash(self.rng.u64(..));
         self.disks.insert(id, disk);
         tokio::spawn(async move { raft.shutdown().await });
     }
 
     pub(crate) fn cut(&self, id: NodeId) {
-        self.lan.cut.lock().unwrap().insert(id);
+        self.lan.cut.lock().insert(id);
     }
 
     /// Makes only these two members refuse each other's connections, as a firewall might.
     pub(crate) fn bar(&self, one: NodeId, other: NodeId) {
-        *self.lan.barred.lock().unwrap() = [(one, other), (other, one)].into();
+        *self.lan.barred.lock() = [(one, other), (other, one)].into();
     }
 
     pub(crate) fn mend(&self, id: NodeId) {
-        self.lan.cut.lock().unwrap().remove(&id);
+        self.lan.cut.lock().remove(&id);
     }
 
     /// Waits until there is a leader that all follow and that all have caught up with; returns it.

@@ -4,13 +4,11 @@
 //! After a successful check, the MAC of user, password and hash is cached under a key generated at startup. Changing the password
 //! changes the hash, which invalidates the MAC.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::HashMap, sync::Arc};
 
 use cluster::access::users::MAX_USERS;
 use hmac::{Hmac, KeyInit, Mac};
+use parking_lot::Mutex;
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -71,14 +69,14 @@ impl PasswordCheck {
 
     /// Returns whether credentials with this MAC have already been verified.
     fn knows(&self, user: &str, mac: Option<&[u8; 32]>) -> bool {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.lock();
         mac.zip(known.get(user))
             .is_some_and(|(mac, kept)| bool::from(mac.ct_eq(kept)))
     }
 
     /// Caches verified credentials. The cache is cleared once removed users have made it too large.
     fn remember(&self, user: String, mac: [u8; 32]) {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         if known.len() > MAX_USERS {
             known.clear();
         }
@@ -190,7 +188,7 @@ mod tests {
             check.remember(user.to_string(), [1; 32]);
             assert!(check.knows(&user.to_string(), Some(&[1; 32])));
         }
-        assert!(check.known.lock().unwrap().len() <= MAX_USERS + 1);
+        assert!(check.known.lock().len() <= MAX_USERS + 1);
     }
 
     #[tokio::test]

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use api::SessionId;
@@ -13,6 +13,7 @@ use cluster::{
     state::versions::{Release, controllers_before},
 };
 use http::HeaderMap;
+use parking_lot::Mutex;
 use raft::ProposeError;
 
 use super::{AuthError, client, key};
@@ -87,15 +88,11 @@ impl Sessions {
         Ok(outcome.into_result().map(|_| token))
     }
 
-    fn provisional(&self) -> MutexGuard<'_, BTreeMap<SessionId, (Moment, String)>> {
-        self.provisional.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Opens a session that lasts until the current standstill ends. Returns `None` if there is no standstill.
     pub(super) fn open_provisional(&self, user: String, headers: &HeaderMap) -> Option<SessionToken> {
         let began = self.bramble.standstill.noticed()?.since;
         let token = SessionToken(key::bind(random(), headers));
-        let mut provisional = self.provisional();
+        let mut provisional = self.provisional.lock();
         provisional.retain(|_, (its, _)| *its == began);
         if provisional.len() >= MAX_PROVISIONAL {
             provisional.pop_first();
@@ -125,7 +122,7 @@ impl Sessions {
         }
         match self.bramble.standstill.noticed() {
             Some(noticed) => {
-                let provisional = self.provisional();
+                let provisional = self.provisional.lock();
                 let found = provisional.get(&id).filter(|(began, _)| *began == noticed.since);
                 found.map(|(_, user)| user.clone()).ok_or(AuthError::Invalid)
             }
@@ -137,7 +134,7 @@ impl Sessions {
     /// Ends the session with this token.
     pub(super) async fn end(&self, token: &str) -> Result<(), ProposeError> {
         let id = SessionId::from_token(token);
-        self.provisional().remove(&id);
+        self.provisional.lock().remove(&id);
         if !self.bramble.state().sessions().contains_key(&id) {
             return Ok(());
         }

@@ -5,12 +5,13 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 
 use api::message;
 use http::StatusCode;
+use parking_lot::Mutex;
 use tokio::{
     sync::{Mutex as Line, OwnedMutexGuard},
     time::timeout,
@@ -80,7 +81,7 @@ impl BuildTurns {
     }
 
     fn line_of(&self, user: &str) -> Arc<Line<()>> {
-        let mut users = self.users.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut users = self.users.lock();
         users.retain(|_, line| line.strong_count() > 0);
         let line = users.get(user).and_then(Weak::upgrade).unwrap_or_default();
         users.insert(user.to_owned(), Arc::downgrade(&line));

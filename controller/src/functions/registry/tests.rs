@@ -1,9 +1,6 @@
 //! Tests against a registry on loopback that speaks the real protocol: tokens, lists, redirects.
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex},
-};
+use std::{net::SocketAddr, sync::Arc};
 
 use axum::{
     Json, Router,
@@ -12,6 +9,7 @@ use axum::{
     response::{IntoResponse, Redirect, Response},
     routing::get,
 };
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio::net::TcpListener;
 
@@ -134,7 +132,7 @@ async fn v2(State(registry): State<Arc<Registry>>, request: Request) -> Response
     };
     if let Some(which) = path.strip_prefix("/v2/team/hello/manifests/") {
         let asked = format!("{} {which}", request.method());
-        registry.asked.lock().unwrap().push(asked);
+        registry.asked.lock().push(asked);
     }
     if is("manifests/busy") {
         return (StatusCode::TOO_MANY_REQUESTS, [(header::RETRY_AFTER, "900")]).into_response();
@@ -181,7 +179,7 @@ async fn a_list_provides_all_platforms_and_is_the_only_manifest_requested() {
     assert_eq!(platforms, ["linux/arm64", "linux/s390x"]);
     let arm64 = &facts.variants[&"linux/arm64".parse().unwrap()];
     assert_eq!(arm64.ids, [sha256(&registry.image)].into());
-    assert_eq!(*registry.asked.lock().unwrap(), ["GET 1"]);
+    assert_eq!(*registry.asked.lock(), ["GET 1"]);
 }
 
 #[tokio::test]
@@ -189,17 +187,10 @@ async fn a_known_image_is_checked_without_a_download() {
     let registry = registry(Door::Token).await;
     let password = Some("lovelace");
     let known = [Arc::new(ask(&registry, ":1", password).await.unwrap())];
-    registry.asked.lock().unwrap().clear();
+    registry.asked.lock().clear();
     let again = ask_knowing(&registry, ":1", &known, password).await.unwrap();
     assert_eq!(again, *known[0]);
-    assert!(
-        registry
-            .asked
-            .lock()
-            .unwrap()
-            .iter()
-            .all(|asked| asked == "HEAD 1")
-    );
+    assert!(registry.asked.lock().iter().all(|asked| asked == "HEAD 1"));
     let other = ask_knowing(&registry, ":single", &known, password).await.unwrap();
     assert_eq!(other.digest, sha256(&registry.image));
     let refused = ask_knowing(&registry, ":1", &known, None).await.unwrap_err();

@@ -6,10 +6,7 @@
 pub(super) mod http;
 pub(super) mod node;
 
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeSet;
 
 use ::http::StatusCode;
 use api::{FunctionName, message};
@@ -22,6 +19,7 @@ use cluster::{
     },
     state::versions::Release,
 };
+use parking_lot::Mutex;
 use tokio::{sync::Semaphore, time::Instant};
 
 use super::{Incoming, Packages, copies::GRACE};
@@ -59,7 +57,7 @@ impl Default for Limits {
 
 impl Limits {
     fn count_write(&self, namespace: &str, bytes: u64) -> Result<(), ApiError> {
-        let mut recent = self.recent_writes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent_writes.lock();
         recent.retain(|(since, _)| since.elapsed() < GRACE);
         let permit = self.writes.take(
             namespace,

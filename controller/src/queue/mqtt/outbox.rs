@@ -3,15 +3,13 @@
 //! It opens a second connection while there are messages. The subscriber's connection is not read while its inbox is full,
 //! and a broker may close a connection over a single message.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use api::{Message, message};
 use bytes::Bytes;
 use cluster::{helpers::publish::Published, queue::topics};
 use http::StatusCode;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
@@ -49,7 +47,7 @@ impl std::fmt::Debug for Outbox {
 
 impl Outbox {
     pub(super) fn published(&self) -> MutexGuard<'_, Published> {
-        self.published.lock().unwrap_or_else(PoisonError::into_inner)
+        self.published.lock()
     }
 
     /// Closes the connection whenever it is idle. Never returns.

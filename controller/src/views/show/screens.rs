@@ -1,15 +1,12 @@
 //! Renders one scene for each class that is being projected, however many pages show it.
 
-use std::{
-    collections::BTreeMap,
-    env,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, env};
 
 use cluster::{
     LeaderMemory, Moment, State,
     views::{self, Audience, Scene},
 };
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use crate::views::live::{Shown, show};
@@ -40,7 +37,7 @@ impl Screens {
 
     /// Drops the scenes without listeners, so that a new listener never gets a stale one, and returns the rest.
     fn watched(&self) -> MutexGuard<'_, BTreeMap<Audience, watch::Sender<Shown>>> {
-        let mut scenes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut scenes = self.0.lock();
         scenes.retain(|_, shown| !shown.is_closed());
         scenes
     }

@@ -1,9 +1,9 @@
 //! Lends working folders to calls. A folder that a call leaves unchanged is used again, so reading costs no further copies.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 use std::{fs, io, thread};
 
@@ -27,12 +27,8 @@ pub(super) struct Folder {
 }
 
 impl Folders {
-    fn spare(&self) -> MutexGuard<'_, Vec<Folder>> {
-        self.spare.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn lend(&self) -> io::Result<Folder> {
-        let spare = self.spare().pop();
+        let spare = self.spare.lock().pop();
         // The temporary folder may have been cleared in the meantime.
         if let Some(folder) = spare.filter(Folder::is_unchanged) {
             return Ok(folder);
@@ -52,7 +48,7 @@ impl Folders {
             });
         } else if folder.is_unchanged() {
             let size: u64 = folder.original.values().map(|(_, size, _)| size).sum();
-            let mut spare = self.spare();
+            let mut spare = self.spare.lock();
             if size * (spare.len() as u64) < SPARE_BYTES {
                 spare.push(folder);
             }

@@ -70,7 +70,7 @@ fn python_and_javascript_have_the_same_helpers() {
             answer.text()
         );
         assert_eq!(
-            function.stored.lock().unwrap()["a/grün &"].replace(": ", ":"),
+            function.stored.lock()["a/grün &"].replace(": ", ":"),
             r#"{"on":true} 3"#
         );
         for (path, text, id) in [
@@ -158,7 +158,7 @@ fn the_shell_has_commands_for_the_helpers() {
         function.running.post("/", b"request").text(),
         "request\nPOST Zoë/dice application/json none\n1\n-2\nAda\nnone\na/b\nmissing\npublish: not allowed\n"
     );
-    assert_eq!(function.stored.lock().unwrap()["garden/pump"], "turn on none");
+    assert_eq!(function.stored.lock()["garden/pump"], "turn on none");
 }
 
 #[test]

@@ -93,15 +93,12 @@ impl Written {
     /// Waits until the function remembers this key.
     fn remembers(&self, key: &str) {
         wait::until(&format!("{key} to be stored"), || {
-            self.stored.lock().unwrap().contains_key(key)
+            self.stored.lock().contains_key(key)
         });
     }
 
     fn remember(&self, key: &str, value: &str) {
-        self.stored
-            .lock()
-            .unwrap()
-            .insert(key.to_owned(), value.to_owned());
+        self.stored.lock().insert(key.to_owned(), value.to_owned());
     }
 }
 

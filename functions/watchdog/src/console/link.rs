@@ -1,8 +1,8 @@
 //! The supervisor's connection to the node, which carries the frames of `api::streams`.
 
+use parking_lot::Mutex;
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
-use std::sync::{Mutex, PoisonError};
 
 pub(super) const INPUT: u8 = 0;
 pub(super) const OUTPUT: u8 = 1;
@@ -41,7 +41,7 @@ impl Link {
     pub(super) fn send(&self, kind: u8, payload: &[u8]) -> io::Result<()> {
         let length = u32::try_from(payload.len()).map_err(io::Error::other)?;
         let frame = [&[kind][..], &length.to_be_bytes(), payload].concat();
-        let _sending = self.sending.lock().unwrap_or_else(PoisonError::into_inner);
+        let _sending = self.sending.lock();
         (&self.stream).write_all(&frame)
     }
 

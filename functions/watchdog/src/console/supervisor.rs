@@ -7,7 +7,9 @@ use std::os::fd::AsFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::process;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak, mpsc};
+use std::sync::{Arc, Weak, mpsc};
+
+use parking_lot::{Condvar, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -40,10 +42,6 @@ struct Supervisor {
     has_exited: Mutex<bool>,
     exit: Condvar,
     connections: Mutex<Vec<Weak<UnixStream>>>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// `fwatchdog -console SOURCE PROGRAM ARGUMENT…`, with the node's connection as standard input.
@@ -116,7 +114,7 @@ impl Supervisor {
         readers.push(self.spawn(move |this| this.accept(&listener))?);
 
         let code = program::wait(pid)?;
-        *lock(&self.has_exited) = true;
+        *self.has_exited.lock() = true;
         self.exit.notify_all();
         program::kill_descendants(pid);
         // Connections that are already waiting are still accepted.
@@ -139,10 +137,10 @@ impl Supervisor {
 
     /// Waits up to `time` for the program to exit, and returns whether it has.
     fn exits_within(&self, time: Duration) -> bool {
-        let waited = self
-            .exit
-            .wait_timeout_while(lock(&self.has_exited), time, |has_exited| !*has_exited);
-        *waited.unwrap_or_else(PoisonError::into_inner).0
+        let mut has_exited = self.has_exited.lock();
+        self.exit
+            .wait_while_for(&mut has_exited, |has_exited| !*has_exited, time);
+        *has_exited
     }
 
     fn send_paced(&self, kind: u8, payload: &[u8], rate: f64) {
@@ -164,7 +162,7 @@ impl Supervisor {
             readers.retain(|reader| !reader.is_finished());
             // Events for a program that does not read them are dropped.
             if readers.len() < MAX_CONNECTIONS && connection.set_write_timeout(Some(MIN_PAUSE)).is_ok() {
-                let (connection, mut all) = (Arc::new(connection), lock(&self.connections));
+                let (connection, mut all) = (Arc::new(connection), self.connections.lock());
                 all.retain(|other| other.strong_count() > 0);
                 all.push(Arc::downgrade(&connection));
                 readers.extend(self.spawn(move |this| this.send_events(&connection)));
@@ -209,7 +207,7 @@ impl Supervisor {
                 INPUT_END => _ = input.send(None),
                 EVENT => {
                     payload.push(b'\n');
-                    for connection in lock(&self.connections).iter().filter_map(Weak::upgrade) {
+                    for connection in self.connections.lock().iter().filter_map(Weak::upgrade) {
                         _ = connection.as_ref().write_all(&payload);
                     }
                 }

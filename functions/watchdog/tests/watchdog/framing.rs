@@ -1,8 +1,8 @@
 //! Tests a function in http mode that breaks HTTP's framing, and requests that are at the edge of its syntax.
 
+use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::io::Write;
-use std::sync::Mutex;
 
 use crate::support::{Response, Upstream, Watchdog, respond};
 
@@ -14,7 +14,7 @@ fn sloppy() -> (Watchdog, Upstream) {
     let owes_surplus = Mutex::new(HashSet::new());
     let upstream = Upstream::start(move |request, stream| {
         let peer = stream.peer_addr().unwrap();
-        if owes_surplus.lock().unwrap().remove(&peer) {
+        if owes_surplus.lock().remove(&peer) {
             _ = stream.write_all(FORGED.as_bytes());
         }
         let Some(response) = request.header("x-send") else {
@@ -23,7 +23,7 @@ fn sloppy() -> (Watchdog, Upstream) {
         let mut response = format!("HTTP/1.1 {}", response.replace('|', "\r\n"));
         match request.header("x-surplus") {
             Some("now") => response.push_str(FORGED),
-            Some(_) => _ = owes_surplus.lock().unwrap().insert(peer),
+            Some(_) => _ = owes_surplus.lock().insert(peer),
             None => {}
         }
         _ = stream.write_all(response.as_bytes());

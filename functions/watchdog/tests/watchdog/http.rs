@@ -3,7 +3,9 @@
 
 use std::io::{BufReader, Read, Write};
 use std::net::TcpStream;
-use std::sync::{Mutex, mpsc};
+use std::sync::mpsc;
+
+use parking_lot::Mutex;
 use std::thread;
 use std::time::Duration;
 
@@ -271,7 +273,7 @@ fn a_stream_of_events_is_passed_on_event_by_event_and_outlives_the_limit() {
         for _ in 0..5 {
             stream.write_all(b"9\r\ndata: 1\n\n\r\n").unwrap();
             // The second one follows when the first has reached the other end.
-            () = may_go_on.lock().unwrap().recv().unwrap();
+            () = may_go_on.lock().recv().unwrap();
             thread::sleep(Duration::from_millis(700));
         }
         stream.write_all(b"0\r\n\r\n").unwrap();

@@ -4,8 +4,10 @@
 use std::collections::HashSet;
 use std::io::Write;
 use std::net::Shutdown;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+
+use parking_lot::Mutex;
 
 use crate::support::{Upstream, Watchdog, respond};
 
@@ -33,7 +35,7 @@ fn tired(last_words: &'static [u8]) -> (Watchdog, Arc<Asked>) {
     let known = Mutex::new(HashSet::new());
     let upstream = Upstream::start(move |request, stream| {
         counted.in_all.fetch_add(1, Ordering::SeqCst);
-        let is_first = known.lock().unwrap().insert(stream.peer_addr().unwrap());
+        let is_first = known.lock().insert(stream.peer_addr().unwrap());
         if !is_first {
             counted.again.fetch_add(1, Ordering::SeqCst);
         }

@@ -1,6 +1,8 @@
 //! A lamp that only records its frames, for tests and simulations.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::{Lamp, LightError};
 use crate::light::Frame;
@@ -12,13 +14,13 @@ pub struct Memory(Arc<Mutex<Vec<Frame>>>);
 impl Memory {
     /// The frames since the last call.
     pub fn taken(&self) -> Vec<Frame> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.0.lock())
     }
 }
 
 impl Lamp for Memory {
     fn show(&mut self, frame: &Frame) -> Result<(), LightError> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(*frame);
+        self.0.lock().push(*frame);
         Ok(())
     }
 }

@@ -145,14 +145,14 @@ mod tests {
             ("rgb:17,27,22", Some("17,27,22")),
             ("blinkt", Some("23,24")),
         ] {
-            let asked = std::sync::Mutex::new(String::new());
+            let asked = parking_lot::Mutex::new(String::new());
             let opened = open_with(&text.parse().unwrap(), root.path(), &|_, pins, _| {
-                *asked.lock().unwrap() = pins::listed(pins);
+                *asked.lock() = pins::listed(pins);
                 Ok(Box::new(pins::tests::Recorder::default()))
             });
             let lamp = opened.unwrap();
             assert_eq!(lamp.is_some(), wanted.is_some(), "{text}");
-            assert_eq!(asked.into_inner().unwrap(), wanted.unwrap_or_default(), "{text}");
+            assert_eq!(asked.into_inner(), wanted.unwrap_or_default(), "{text}");
             if let Some(mut lamp) = lamp {
                 lamp.show(&Frame {
                     level: 255,

@@ -174,10 +174,9 @@ fn trouble(pins: &[u8], error: gpiocdev::Error) -> LightError {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use std::{
-        io,
-        sync::{Arc, Mutex},
-    };
+    use std::{io, sync::Arc};
+
+    use parking_lot::Mutex;
 
     use super::*;
     use crate::board::tests::tree;
@@ -189,13 +188,13 @@ pub(super) mod tests {
     impl Recorder {
         /// All levels since the last call.
         pub(in crate::light::lamp) fn taken(&self) -> Vec<Vec<bool>> {
-            std::mem::take(&mut self.0.lock().unwrap())
+            std::mem::take(&mut self.0.lock())
         }
     }
 
     impl Pins for Recorder {
         fn set(&mut self, levels: &[bool]) -> Result<(), LightError> {
-            self.0.lock().unwrap().push(levels.to_vec());
+            self.0.lock().push(levels.to_vec());
             Ok(())
         }
     }

@@ -1,10 +1,11 @@
 //! Assembles the parts that announce a member on the network and admit other nodes.
 
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 
 use agent::{Agent, AgentConfig};
 use anyhow::Result;
 use api::nodes::join::{Announcement, Role, Standing};
+use parking_lot::RwLock;
 use transport::join::JoinHost;
 
 use super::Member;

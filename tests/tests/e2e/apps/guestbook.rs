@@ -3,11 +3,12 @@
 use std::{
     collections::BTreeSet,
     fs,
-    sync::{Arc, Mutex, mpsc},
+    sync::{Arc, mpsc},
     thread::{self, JoinHandle},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use serde_json::Value;
 use tests::{
     apps::{Bramble, test_images},
@@ -45,7 +46,7 @@ impl Guests {
                     let entry = format!("Grüße from guest {guest}, number {count}");
                     let answer = client.try_send("POST", FUNCTION, entry.clone());
                     if answer.is_some_and(|answer| answer.status == 201) {
-                        acknowledged.lock().unwrap().insert(entry);
+                        acknowledged.lock().insert(entry);
                     }
                 }
             });
@@ -59,7 +60,7 @@ impl Guests {
     }
 
     fn acknowledged(&self) -> BTreeSet<String> {
-        self.acknowledged.lock().unwrap().clone()
+        self.acknowledged.lock().clone()
     }
 
     /// Waits until every guest has signed again, and checks that no entry is lost and that one server runs.

@@ -7,7 +7,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     convert::Infallible,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     thread::{sleep, spawn},
@@ -19,6 +19,7 @@ use http::{Request, Response};
 use http_body_util::{BodyExt, Full};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use serde_json::json;
 use tests::{
     demo::{Client, PATIENCE, wait_for},
@@ -67,7 +68,7 @@ impl Receiver {
 
     /// Returns how many of `calls` have not run yet.
     fn missing(&self, calls: &BTreeSet<u64>) -> usize {
-        let made = self.made.lock().unwrap();
+        let made = self.made.lock();
         calls.iter().filter(|call| !made.contains_key(call)).count()
     }
 }
@@ -79,7 +80,7 @@ async fn receive(listener: TcpListener, made: Made) {
             let header = |name: &str| result.headers()[name].to_str().unwrap().to_owned();
             if header("x-function-status") == "200" {
                 let call = header("x-call-id").parse().unwrap();
-                *made.lock().unwrap().entry(call).or_default() += 1;
+                *made.lock().entry(call).or_default() += 1;
             }
             _ = result.into_body().collect().await;
             Ok::<_, Infallible>(Response::new(Full::new(Bytes::new())))
@@ -132,7 +133,7 @@ struct Sent {
 
 impl Sent {
     fn accepted(&self) -> usize {
-        self.accepted.lock().unwrap().len()
+        self.accepted.lock().len()
     }
 
     /// Sends calls in sequence until this many are accepted, switching to the next of `clients` if one gets no response.
@@ -143,7 +144,7 @@ impl Sent {
             let call = self.next.fetch_add(1, Relaxed);
             let sent = client.clone().with("x-call-id", &call.to_string());
             match sent.try_send("POST", "/async-function/echo", "") {
-                Some(answer) if answer.status == 202 => _ = self.accepted.lock().unwrap().insert(call),
+                Some(answer) if answer.status == 202 => _ = self.accepted.lock().insert(call),
                 // The queue is full, or there is no leader.
                 Some(_) => sleep(Duration::from_millis(200)),
                 None => client = clients.next().unwrap(),
@@ -189,7 +190,7 @@ fn no_accepted_call_is_lost_while_leaders_are_killed() {
     }
     sending.into_iter().for_each(|thread| thread.join().unwrap());
 
-    let accepted = sent.accepted.lock().unwrap();
+    let accepted = sent.accepted.lock();
     let given_up = || {
         format!(
             "given up: {}",
@@ -206,7 +207,7 @@ fn no_accepted_call_is_lost_while_leaders_are_killed() {
             given_up,
         );
     }
-    let made = receiver.made.lock().unwrap();
+    let made = receiver.made.lock();
     println!(
         "{} queued calls, {killed} leaders killed: {} repeated, {:.0} calls per second",
         accepted.len(),

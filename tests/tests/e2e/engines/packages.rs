@@ -5,11 +5,12 @@ use std::{
     io::{BufRead as _, BufReader, Write as _},
     net::TcpListener,
     process::Command,
-    sync::{Arc, Mutex},
+    sync::Arc,
     thread,
 };
 
 use api::text::hex;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tests::{
@@ -104,7 +105,7 @@ fn index() -> (String, Arc<Mutex<Vec<String>>>) {
                 .first()
                 .and_then(|line| line.split(' ').nth(1))
                 .unwrap_or_default();
-            log.lock().unwrap().push(path.to_owned());
+            log.lock().push(path.to_owned());
             let (status, body) = match files.get(path) {
                 _ if !head.iter().any(|line| line.ends_with("Basic YW5uYTpzZWNyZXQ=")) => (401, &[][..]),
                 Some(body) => (200, &body[..]),
@@ -187,21 +188,15 @@ fn packages_are_downloaded_once_and_failures_leave_the_running_version_alone() {
     // The kit has requests.
     let expected =
         ["dice", "pips"].map(|name| [format!("/simple/{name}/"), format!("/files/{}", file(name))]);
-    assert_eq!(*asked.lock().unwrap(), expected.concat());
+    assert_eq!(*asked.lock(), expected.concat());
     for requirements in ["dice", "pips==1.0\nrequests"] {
         assert_eq!(save(&demo, "pips", requirements).status, 200);
         responds(&demo, 2, "pips");
     }
-    assert_eq!(asked.lock().unwrap().len(), 4);
+    assert_eq!(asked.lock().len(), 4);
     let saved = save(&demo, "pips", "pips\ntokens");
     assert_eq!(saved.status, 200, "{}", saved.text());
-    let wheels = Vec::from_iter(
-        asked
-            .lock()
-            .unwrap()
-            .drain(4..)
-            .filter(|path| path.ends_with(".whl")),
-    );
+    let wheels = Vec::from_iter(asked.lock().drain(4..).filter(|path| path.ends_with(".whl")));
     assert_eq!(wheels, [format!("/files/{}", file("tokens"))]);
 
     let version = demo.function("game")["source"]["version"].clone();

@@ -108,7 +108,7 @@ async fn a_waiting_node_hears_for_how_long_it_is_to_show_which_board_it_is_and_t
     };
     let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
     let decided = tokio::spawn(line.decided(move |long| tell.send(long).unwrap()));
-    let ask = |until| *door.office.identify_until.lock().unwrap() = until;
+    let ask = |until| *door.office.identify_until.lock() = until;
     let began = Instant::now();
     ask(Some(began + Duration::from_secs(60)));
     let long = told.recv().await.unwrap();
@@ -156,7 +156,7 @@ async fn a_look_says_what_mdns_would_say() {
     let sighting = look(&NodeKey::generate().unwrap(), door.address).await.unwrap();
     assert_eq!(sighting.announcement, door.office.me.announcement);
     assert_eq!(sighting.addresses, [door.address]);
-    assert!(door.office.asked.lock().unwrap().is_empty());
+    assert!(door.office.asked.lock().is_empty());
 }
 
 #[tokio::test]
@@ -173,7 +173,7 @@ async fn a_bramble_proves_itself_to_another_without_learning_anything() {
         .await
         .unwrap_err();
     assert!(matches!(error, JoinError::WrongKey));
-    assert!(door.office.asked.lock().unwrap().is_empty());
+    assert!(door.office.asked.lock().is_empty());
 }
 
 #[tokio::test]
@@ -186,7 +186,7 @@ async fn a_node_with_another_key_goes_away_and_the_bramble_is_told() {
     assert!(matches!(error, JoinError::WrongKey), "{error}");
     assert!(error.to_string().contains("bramble.toml"), "{error}");
     door.office.is_told("it may have a different join key").await;
-    assert!(door.office.asked.lock().unwrap().is_empty());
+    assert!(door.office.asked.lock().is_empty());
 }
 
 #[tokio::test]
@@ -197,7 +197,7 @@ async fn a_removed_node_stays_out_though_it_still_holds_the_join_key() {
     identity.save(folder.path()).unwrap();
     assert_eq!(calls(identity.clone(), &door).await.unwrap(), StatusCode::OK);
 
-    door.office.removed.lock().unwrap().push(identity.id());
+    door.office.removed.lock().push(identity.id());
     // The connection is cut at once, or after an answer.
     assert!(
         calls(identity.clone(), &door)
@@ -222,7 +222,7 @@ async fn a_rogue_controller_without_the_key_gets_nothing_out_of_a_node_that_has_
             matches!(error, JoinError::HoldsNoKey | JoinError::WrongKey),
             "{error}"
         );
-        assert!(rogue.office.asked.lock().unwrap().is_empty());
+        assert!(rogue.office.asked.lock().is_empty());
     }
 }
 
@@ -260,10 +260,7 @@ async fn someone_between_a_node_and_its_bramble_cannot_pass_the_proof_on() {
         .await
         .unwrap_err();
     assert!(matches!(error, JoinError::WrongKey), "{error}");
-    assert!(
-        door.office.asked.lock().unwrap().is_empty(),
-        "the node said nothing"
-    );
+    assert!(door.office.asked.lock().is_empty(), "the node said nothing");
 }
 
 #[tokio::test]
@@ -312,7 +309,7 @@ async fn a_made_up_proof_is_refused_and_told() {
         r#"{"v":1,"body":{"refused":"wrong_key"}}"#
     );
     door.office.is_told("the join key does not match").await;
-    let forger = door.office.attempts.lock().unwrap()[0].clone();
+    let forger = door.office.attempts.lock()[0].clone();
     assert!(forger.node.is_some() && forger.from.ip().is_loopback());
 }
 

@@ -4,7 +4,7 @@ use std::{
     convert::Infallible,
     net::SocketAddr,
     sync::{
-        Arc, LazyLock, Mutex,
+        Arc, LazyLock,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
 };
@@ -19,6 +19,7 @@ use futures_util::future::BoxFuture;
 use http::{Request, Response};
 use http_body_util::Full;
 use hyper::{body::Incoming, service::service_fn};
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use transport::{
@@ -65,13 +66,12 @@ pub(crate) struct Office {
 
 impl Office {
     pub(crate) fn last(&self) -> JoinRequest {
-        self.asked.lock().unwrap().last().unwrap().clone()
+        self.asked.lock().last().unwrap().clone()
     }
 
     pub(crate) fn told(&self) -> Vec<String> {
         self.attempts
             .lock()
-            .unwrap()
             .iter()
             .map(|attempt| attempt.why.to_string())
             .collect()
@@ -95,8 +95,8 @@ impl Admission for Office {
     }
 
     fn decide<'a>(&'a self, request: &'a JoinRequest) -> BoxFuture<'a, Decision> {
-        self.asked.lock().unwrap().push(request.clone());
-        let decision = if self.removed.lock().unwrap().contains(&request.node) {
+        self.asked.lock().push(request.clone());
+        let decision = if self.removed.lock().contains(&request.node) {
             Decision::Refused(Refusal::Removed)
         } else if let Some(authority) = &self.authority {
             match request.proved || self.pressed.load(Ordering::Relaxed) {
@@ -106,7 +106,7 @@ impl Admission for Office {
                     controllers: vec![(self.me.announcement.node, "192.168.1.20:7443".parse().unwrap())],
                 }),
                 false => Decision::Waiting {
-                    identify_until: *self.identify_until.lock().unwrap(),
+                    identify_until: *self.identify_until.lock(),
                 },
             }
         } else {
@@ -116,7 +116,7 @@ impl Admission for Office {
     }
 
     fn refused(&self, attempt: &Attempt) {
-        self.attempts.lock().unwrap().push(attempt.clone());
+        self.attempts.lock().push(attempt.clone());
     }
 
     fn waits_no_longer(&self, _node: NodeId) {
@@ -189,7 +189,7 @@ pub(crate) async fn controller(secret: Option<&Arc<JoinSecret>>) -> Door {
         office: Arc::clone(&office),
     };
     let join = JoinHost::of_member(&identity, office.clone()).unwrap();
-    let admitted = move |node| !office.removed.lock().unwrap().contains(&node);
+    let admitted = move |node| !office.removed.lock().contains(&node);
     tokio::spawn(serve_with(
         listener,
         identity,

@@ -1,9 +1,6 @@
 //! Lists Docker's images with their names and origins.
 
-use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
-    sync::Mutex,
-};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use api::{
     Platform,
@@ -19,6 +16,7 @@ use bollard::{
     models::{ImageInspect, ImageSummary},
     query_parameters::ListImagesOptions,
 };
+use parking_lot::Mutex;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
@@ -64,14 +62,8 @@ impl ImageIndex {
             }
         }
         let gone = |id: &String| present.contains(id);
-        self.fixed
-            .lock()
-            .expect("the lock is not poisoned")
-            .retain(|id, _| gone(id));
-        self.page_bytes
-            .lock()
-            .expect("the lock is not poisoned")
-            .retain(|id, _| gone(id));
+        self.fixed.lock().retain(|id, _| gone(id));
+        self.page_bytes.lock().retain(|id, _| gone(id));
         held.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(held)
     }
@@ -79,12 +71,7 @@ impl ImageIndex {
     async fn held(&self, docker: &Docker, image: ImageSummary) -> Result<Option<HeldImage>, Error> {
         let marks = image.repo_tags.iter().filter_map(|tag| Mark::read(tag));
         let brought = marks.map(|mark| mark.brought).max();
-        let known = self
-            .fixed
-            .lock()
-            .expect("the lock is not poisoned")
-            .get(&image.id)
-            .cloned();
+        let known = self.fixed.lock().get(&image.id).cloned();
         let fixed = match known {
             Some(fixed) => fixed,
             None => {
@@ -95,13 +82,13 @@ impl ImageIndex {
                     Err(error) => return Err(error),
                 };
                 let Some(fixed) = fixed else { return Ok(None) };
-                let mut all = self.fixed.lock().expect("the lock is not poisoned");
+                let mut all = self.fixed.lock();
                 all.insert(image.id.clone(), fixed.clone());
                 fixed
             }
         };
         let (names, digests) = names(&image, &fixed.repositories);
-        let page_bytes = self.page_bytes.lock().expect("the lock is not poisoned");
+        let page_bytes = self.page_bytes.lock();
         Ok(Some(HeldImage {
             content: fixed.content,
             platform: fixed.platform,
@@ -118,17 +105,13 @@ impl ImageIndex {
 
     /// Records the largest page size that the program in image `id` supports.
     pub(in super::super) fn set_page_bytes(&self, id: &str, bytes: u32) {
-        let mut all = self.page_bytes.lock().expect("the lock is not poisoned");
+        let mut all = self.page_bytes.lock();
         all.insert(id.to_owned(), bytes);
     }
 
     /// Returns the page size recorded for image `id`.
     pub(in super::super) fn page_bytes(&self, id: &str) -> Option<u32> {
-        self.page_bytes
-            .lock()
-            .expect("the lock is not poisoned")
-            .get(id)
-            .copied()
+        self.page_bytes.lock().get(id).copied()
     }
 }
 

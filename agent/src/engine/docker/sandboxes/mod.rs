@@ -13,7 +13,7 @@ use std::{
     hash::{BuildHasher, RandomState},
     net::IpAddr,
     path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 
@@ -23,6 +23,7 @@ use api::{
     leader::sync::DesiredReplica,
 };
 use bollard::models::{ContainerSummary, ContainerSummaryStateEnum as Shown};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
@@ -174,7 +175,7 @@ impl Sandboxes {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inventory> {
-        self.inventory.lock().expect("the lock is not poisoned")
+        self.inventory.lock()
     }
 
     pub(super) fn set_policy(&self, policy: StartPolicy) {

@@ -3,13 +3,14 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
 use api::{Memory, NodeId};
 use bytes::Bytes;
 use cluster::nodes::autopilot::{ControllerCandidate, ControllerPreference, Membership, step};
+use parking_lot::Mutex;
 use raft::{BoxFuture, Peers, RaftHandle, Store, Timings, begin_alone, begin_successor, log::sim::SimDisk};
 
 use crate::raft_support::Numbers;
@@ -42,16 +43,16 @@ struct Port {
 impl Peers for Port {
     fn call<'a>(&'a self, to: NodeId, rpc: &'static str, body: Bytes) -> BoxFuture<'a, io::Result<Bytes>> {
         Box::pin(async move {
-            *self.lan.calls.lock().unwrap().entry(rpc).or_default() += 1;
+            *self.lan.calls.lock().entry(rpc).or_default() += 1;
             let peer = {
-                let unplugged = self.lan.unplugged.lock().unwrap();
+                let unplugged = self.lan.unplugged.lock();
                 if unplugged.contains(&self.me) || unplugged.contains(&to) {
                     return Err(io::ErrorKind::HostUnreachable.into());
                 }
-                self.lan.running.lock().unwrap().get(&to).cloned()
+                self.lan.running.lock().get(&to).cloned()
             };
             let peer = peer.ok_or(io::ErrorKind::ConnectionRefused)?;
-            let body = match self.lan.outdated.lock().unwrap().contains(&to) {
+            let body = match self.lan.outdated.lock().contains(&to) {
                 true => {
                     let text = String::from_utf8(body.to_vec()).unwrap();
                     text.replace(r#""number":7777"#, r#""numeral":"MMMMMMMDCCLXXVII""#)
@@ -100,7 +101,7 @@ impl Bramble {
 
     /// Sets whether `member` lacks the update that supports [`NEW`].
     pub(crate) fn set_outdated(&self, member: NodeId, is_outdated: bool) {
-        let mut outdated = self.lan.outdated.lock().unwrap();
+        let mut outdated = self.lan.outdated.lock();
         match is_outdated {
             true => outdated.insert(member),
             false => outdated.remove(&member),
@@ -159,7 +160,6 @@ impl Bramble {
                 self.lan
                     .running
                     .lock()
-                    .unwrap()
                     .get(id)
                     .is_some_and(|raft| raft.leadership().borrow().is_me)
             };
@@ -184,11 +184,11 @@ impl Bramble {
         let raft = RaftHandle::open_on(disk, id, Timings::default(), peers)
             .await
             .unwrap();
-        self.lan.running.lock().unwrap().insert(id, raft);
+        self.lan.running.lock().insert(id, raft);
     }
 
     pub(crate) async fn stop(&self, id: NodeId) {
-        let raft = self.lan.running.lock().unwrap().remove(&id).unwrap();
+        let raft = self.lan.running.lock().remove(&id).unwrap();
         raft.shutdown().await;
     }
 
@@ -208,26 +208,26 @@ impl Bramble {
     }
 
     pub(crate) fn at(&self, id: NodeId) -> RaftHandle<Numbers> {
-        self.lan.running.lock().unwrap()[&id].clone()
+        self.lan.running.lock()[&id].clone()
     }
 
     pub(crate) fn unplug(&self, id: NodeId) {
-        self.lan.unplugged.lock().unwrap().insert(id);
+        self.lan.unplugged.lock().insert(id);
     }
 
     pub(crate) fn plug(&self, id: NodeId) {
-        self.lan.unplugged.lock().unwrap().remove(&id);
+        self.lan.unplugged.lock().remove(&id);
     }
 
     pub(crate) fn calls(&self, rpc: &str) -> u64 {
-        self.lan.calls.lock().unwrap().get(rpc).copied().unwrap_or(0)
+        self.lan.calls.lock().get(rpc).copied().unwrap_or(0)
     }
 
     /// Returns the leader that both it and `member` agree on.
     pub(crate) async fn leader_seen_by(&self, member: NodeId) -> NodeId {
         wait::until_async("a leader", async || {
             let leader = self.at(member).leadership().borrow().leader?;
-            let itself = self.lan.running.lock().unwrap().get(&leader).cloned()?;
+            let itself = self.lan.running.lock().get(&leader).cloned()?;
             itself.leadership().borrow().is_me.then_some(leader)
         })
         .await

@@ -22,9 +22,7 @@ impl Server {
         let router = Router::new().fallback(move |uri: http::Uri, headers: HeaderMap| async move {
             let authorization = headers.get(header::AUTHORIZATION);
             let authorization = authorization.map_or("", |value| value.to_str().unwrap());
-            log.lock()
-                .unwrap()
-                .push((uri.to_string(), authorization.to_owned()));
+            log.lock().push((uri.to_string(), authorization.to_owned()));
             respond(address, &uri.to_string(), authorization)
         });
         tokio::spawn(serve(listener, router));
@@ -32,7 +30,7 @@ impl Server {
     }
 
     fn authorizations(&self) -> Vec<String> {
-        let requests = self.requests.lock().unwrap();
+        let requests = self.requests.lock();
         requests.iter().map(|(_, header)| header.clone()).collect()
     }
 
@@ -89,10 +87,7 @@ async fn the_target_of_a_redirect_gets_its_own_token_and_never_the_password() {
         registry.look_up().await.unwrap();
         assert_eq!(registry.authorizations(), ["", BASIC]);
         assert_eq!(mirror.authorizations(), ["", "", "Bearer of-mirror"]);
-        assert_eq!(
-            mirror.requests.lock().unwrap()[1].0,
-            format!("/token?scope={requested}")
-        );
+        assert_eq!(mirror.requests.lock()[1].0, format!("/token?scope={requested}"));
     }
 }
 

@@ -1,7 +1,8 @@
 //! One message runs each matching function exactly once, on MQTT 5 and 3.1.1.
 
-use std::{collections::BTreeMap, fs, iter::repeat_n, sync::Mutex, thread, time::Duration};
+use std::{collections::BTreeMap, fs, iter::repeat_n, thread, time::Duration};
 
+use parking_lot::Mutex;
 use serde_json::json;
 use tests::demo::Demo;
 
@@ -97,13 +98,7 @@ impl Home {
 
     /// The messages since the last check, in alphabetical order and without scheduled runs.
     fn received(&self, name: &str) -> Vec<String> {
-        let checked = self
-            .checked
-            .lock()
-            .unwrap()
-            .get(name)
-            .cloned()
-            .unwrap_or_default();
+        let checked = self.checked.lock().get(name).cloned().unwrap_or_default();
         let counts = self
             .counts(name)
             .into_iter()
@@ -130,7 +125,7 @@ impl Home {
         for (name, messages) in expected {
             assert_eq!(self.received(name), *messages, "{name} in {expected:?}");
             let counts = self.counts(name);
-            self.checked.lock().unwrap().insert((*name).to_owned(), counts);
+            self.checked.lock().insert((*name).to_owned(), counts);
         }
     }
 
