@@ -131,9 +131,10 @@ fn quantity(text: &str, parts: u128) -> Option<u128> {
     let amount = digits.checked_mul(parts)?.checked_mul(1 << binary)?;
     let decimal = decimal.checked_sub(i32::try_from(fraction.len()).ok()?)?;
     let power = 10_u128.checked_pow(decimal.unsigned_abs())?;
-    match decimal < 0 {
-        true => Some(amount.div_ceil(power)),
-        false => amount.checked_mul(power),
+    if decimal < 0 {
+        Some(amount.div_ceil(power))
+    } else {
+        amount.checked_mul(power)
     }
 }
 

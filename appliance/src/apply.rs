@@ -340,9 +340,10 @@ pub fn settings_file(found: &Found) -> SettingsFile {
     let there = |name| found.files.contains_key(name) || found.unreadable.contains_key(name);
     // An empty one was cut off before anything was written.
     let is_unfinished = found.files.get(UNFINISHED).is_some_and(|bytes| !bytes.is_empty());
-    let own = match is_unfinished && !there(file::FILE_NAME) {
-        true => UNFINISHED,
-        false => file::FILE_NAME,
+    let own = if is_unfinished && !there(file::FILE_NAME) {
+        UNFINISHED
+    } else {
+        file::FILE_NAME
     };
     let name = copies::choose(found, own, &mut read);
     let Some(bytes) = bytes_of(found, name, &mut read.doubts) else {
@@ -420,9 +421,10 @@ fn host_name(serial: &str) -> String {
         .get(end.len().saturating_sub(4)..)
         .unwrap_or_default()
         .to_ascii_lowercase();
-    match end.is_empty() {
-        true => "pi".to_owned(),
-        false => format!("pi-{end}"),
+    if end.is_empty() {
+        "pi".to_owned()
+    } else {
+        format!("pi-{end}")
     }
 }
 

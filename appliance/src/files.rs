@@ -117,9 +117,10 @@ mod tests {
     fn below(dir: &Path, root: &Path, found: &mut BTreeSet<String>) {
         for entry in fs::read_dir(dir).unwrap() {
             let path = entry.unwrap().path();
-            match path.is_dir() {
-                true => below(&path, root, found),
-                false => _ = found.insert(path.strip_prefix(root).unwrap().display().to_string()),
+            if path.is_dir() {
+                below(&path, root, found)
+            } else {
+                _ = found.insert(path.strip_prefix(root).unwrap().display().to_string());
             }
         }
     }

@@ -202,12 +202,13 @@ fn fill_card() -> io::Result<()> {
 
 fn run(program: &str, arguments: &[&str]) -> io::Result<()> {
     let status = Command::new(program).args(arguments).status()?;
-    match status.success() {
-        true => Ok(()),
-        false => Err(io::Error::other(format!(
+    if status.success() {
+        Ok(())
+    } else {
+        Err(io::Error::other(format!(
             "{program} {}: {status}",
             arguments.join(" ")
-        ))),
+        )))
     }
 }
 

@@ -195,9 +195,10 @@ impl Volumes {
         let file = sent.get(path).cloned();
         let was_sent = file.is_some() || !files.is_empty();
         if !was_sent && paths::looks_like_file(path) && paths::looks_like_file(&request.target) {
-            match paths::is_inside(path) {
-                true => reader.missing_file(at, path.to_owned()),
-                false => reader.outside(at, true),
+            if paths::is_inside(path) {
+                reader.missing_file(at, path.to_owned());
+            } else {
+                reader.outside(at, true);
             }
             return None;
         }
@@ -230,15 +231,16 @@ impl Volumes {
                 ),
             );
         }
-        let reason = match was_sent {
-            true => message!(
+        let reason = if was_sent {
+            message!(
                 "compose.copied",
                 "this becomes a volume that starts with a copy of your files; the service's changes are not copied back"
-            ),
-            false => message!(
+            )
+        } else {
+            message!(
                 "compose.folder",
                 "this host folder becomes a volume that Bramble manages; nothing is copied from the host"
-            ),
+            )
         };
         reader.change(at, reason);
         let writers = self

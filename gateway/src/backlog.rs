@@ -220,9 +220,10 @@ mod tests {
         for second in 0..300 {
             let now = began + Duration::from_secs(second);
             for function in (0..calls(second)).map(|call| format!("{second}-{call}")) {
-                match backlog.join(&function, LIMIT, 1, now) {
-                    true => queue.push_back((function, now)),
-                    false => refusals += 1,
+                if backlog.join(&function, LIMIT, 1, now) {
+                    queue.push_back((function, now))
+                } else {
+                    refusals += 1;
                 }
             }
             for (function, since) in queue.drain(..starts(second).min(queue.len())) {

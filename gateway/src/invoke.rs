@@ -216,12 +216,11 @@ impl Inner {
         }
         let mut call = Call::begin(entry.counts.clone());
         let most = self.config.max_calls;
-        let mut answer = match call.together() > most {
-            true => answers::too_many(entry.function.name(), most),
-            false => {
-                let rest_at = outgoing.target.as_str().len() - called.rest.len();
-                self.carry(&mut call, entry, rest_at, outgoing, least).await
-            }
+        let mut answer = if call.together() > most {
+            answers::too_many(entry.function.name(), most)
+        } else {
+            let rest_at = outgoing.target.as_str().len() - called.rest.len();
+            self.carry(&mut call, entry, rest_at, outgoing, least).await
         };
         call.answered(answer.status);
         if answer.status == StatusCode::SWITCHING_PROTOCOLS {
@@ -370,9 +369,10 @@ impl Inner {
                 }
             }
             Wait::Subscribe { was_refused } => {
-                let limit = match was_refused {
-                    true => REFUSED_LIMIT,
-                    false => entry.wait_limit(self.config.wait_limit),
+                let limit = if was_refused {
+                    REFUSED_LIMIT
+                } else {
+                    entry.wait_limit(self.config.wait_limit)
                 };
                 *changes = Some(Box::new(RouteChanges::listen(&self.changed, limit)));
             }

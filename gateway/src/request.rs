@@ -49,9 +49,10 @@ impl From<server::Request> for Outgoing {
             method: request.method,
             target: request.target,
             headers: request.headers,
-            source: match request.body.is_empty() {
-                true => Source::Empty,
-                false => Source::Whole(request.body),
+            source: if request.body.is_empty() {
+                Source::Empty
+            } else {
+                Source::Whole(request.body)
             },
             upgrade: None,
             trace: None,

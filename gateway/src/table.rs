@@ -501,9 +501,10 @@ mod tests {
             let replica = ReplicaId(random.u64(..4));
             if random.bool() {
                 let address = random.bool().then(|| ([127, 0, 0, 1], random.u16(1..3)).into());
-                match random.bool() {
-                    true => local.insert(replica, address),
-                    false => local.remove(&replica),
+                if random.bool() {
+                    local.insert(replica, address);
+                } else {
+                    local.remove(&replica);
                 };
                 maker.set_local(&local);
             } else {
@@ -518,9 +519,10 @@ mod tests {
                     functions: [(name, random.bool().then_some(route))].into(),
                 };
                 all.apply(changes.clone());
-                assert!(match random.bool() {
-                    true => maker.change_routes(changes.clone()),
-                    false => maker.set_routes(all.clone()),
+                assert!(if random.bool() {
+                    maker.change_routes(changes.clone())
+                } else {
+                    maker.set_routes(all.clone())
                 });
                 assert!(!maker.change_routes(changes), "they are based on older routes");
             }

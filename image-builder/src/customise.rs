@@ -216,9 +216,10 @@ fn read(path: &Path, or_anew: bool) -> Result<(Settings, bool)> {
         let cure = if or_anew { "; if it is one, use --anew" } else { "" };
         bail!("{} is not a Bramble image{cure}", path.display());
     }
-    let or = match or_anew {
-        true => ", or discard the settings with --anew",
-        false => "",
+    let or = if or_anew {
+        ", or discard the settings with --anew"
+    } else {
+        ""
     };
     Settings::read(&found).map_err(|wrong| {
         anyhow::anyhow!(

@@ -174,12 +174,11 @@ impl<'a> Fat<'a> {
     /// When it is not there, or damaged.
     pub fn read(&self, path: &str) -> io::Result<Vec<u8>> {
         let mut tables = self.tables()?;
-        let entry = match path.contains('/') {
-            true => {
-                let mut files = tables.walk()?.into_iter().filter(|(_, entry)| !entry.is_folder);
-                files.find_map(|(other, entry)| other.eq_ignore_ascii_case(path).then_some(entry))
-            }
-            false => tables.find(path)?,
+        let entry = if path.contains('/') {
+            let mut files = tables.walk()?.into_iter().filter(|(_, entry)| !entry.is_folder);
+            files.find_map(|(other, entry)| other.eq_ignore_ascii_case(path).then_some(entry))
+        } else {
+            tables.find(path)?
         };
         tables.content(&entry.ok_or(io::ErrorKind::NotFound)?)
     }
@@ -264,11 +263,12 @@ impl Tables<'_> {
         let chain = BTreeSet::from_iter(self.table.chain(first)?);
         let firsts = self.walk()?.into_iter().map(|(_, entry)| entry.first);
         let links = firsts.chain([self.shape.root]).chain(self.table.links());
-        match links.filter(|cluster| chain.contains(cluster)).count() > chain.len() {
-            true => Err(damaged(&format!(
+        if links.filter(|cluster| chain.contains(cluster)).count() > chain.len() {
+            Err(damaged(&format!(
                 "{name} shares clusters with another file: flash the card again"
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 

@@ -75,9 +75,10 @@ pub fn inspect(path: &Path) -> Result<String> {
         text += &shown("for", Some(arch.boards()));
     }
     if let Some(has_key) = stamp.and_then(|stamp| stamp.has_update_key) {
-        let key = match has_key || fat.read("update.pub").is_ok() {
-            true => "set",
-            false => "none: this card rejects all updates; add a key with customise --update-key",
+        let key = if has_key || fat.read("update.pub").is_ok() {
+            "set"
+        } else {
+            "none: this card rejects all updates; add a key with customise --update-key"
         };
         text += &shown("update key", Some(key));
     }

@@ -92,9 +92,10 @@ pub(crate) fn tools_can_take(path: &Path) -> Result<()> {
 pub(crate) fn for_shell(path: &Path) -> String {
     let name = path.to_string_lossy();
     let is_plain = |letter: char| letter.is_alphanumeric() || "/._-+:,@%".contains(letter);
-    match !name.is_empty() && name.chars().all(is_plain) {
-        true => name.into_owned(),
-        false => in_quotes(&name),
+    if !name.is_empty() && name.chars().all(is_plain) {
+        name.into_owned()
+    } else {
+        in_quotes(&name)
     }
 }
 

@@ -146,9 +146,10 @@ impl Nodes {
         ));
         // In memory where the system has such a folder: all clocks wait for each sync.
         let memory = PathBuf::from("/dev/shm");
-        let folder = match memory.is_dir() {
-            true => tempfile::tempdir_in(memory),
-            false => tempfile::tempdir(),
+        let folder = if memory.is_dir() {
+            tempfile::tempdir_in(memory)
+        } else {
+            tempfile::tempdir()
         };
         let folder = folder.unwrap();
         fs::write(folder.path().join("update.pub"), PUBLIC_KEY).unwrap();
@@ -384,9 +385,10 @@ impl Nodes {
             let client = async move {
                 loop {
                     let answer = visitor.exchange("GET", &path, Bytes::new()).await;
-                    let counter = match answer.is_some_and(|answer| answer.status == 200) {
-                        true => &answered,
-                        false => &failed,
+                    let counter = if answer.is_some_and(|answer| answer.status == 200) {
+                        &answered
+                    } else {
+                        &failed
                     };
                     counter.fetch_add(1, Relaxed);
                     sleep(pause).await;

@@ -96,9 +96,12 @@ impl Table {
         let peers: Vec<_> = all.clone().map(|pi| pi.node_port.to_string()).collect();
         for pi in all {
             pi.rewrite(|card| {
-                let lines = card.lines().map(|line| match line.starts_with("peers") {
-                    true => format!("peers = {}", json!(peers)),
-                    false => line.to_owned(),
+                let lines = card.lines().map(|line| {
+                    if line.starts_with("peers") {
+                        format!("peers = {}", json!(peers))
+                    } else {
+                        line.to_owned()
+                    }
                 });
                 lines.collect::<Vec<_>>().join("\n") + "\n"
             });

@@ -94,10 +94,7 @@ pub enum PeerStatus {
 
 impl From<bool> for PeerStatus {
     fn from(admitted: bool) -> Self {
-        match admitted {
-            true => Self::Member,
-            false => Self::Unknown,
-        }
+        if admitted { Self::Member } else { Self::Unknown }
     }
 }
 

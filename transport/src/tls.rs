@@ -56,9 +56,10 @@ fn suites(has_aes: bool) -> Vec<SupportedCipherSuite> {
         ring::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
         ring::cipher_suite::TLS13_AES_128_GCM_SHA256,
     );
-    match has_aes {
-        true => vec![aes, chacha],
-        false => vec![chacha, aes],
+    if has_aes {
+        vec![aes, chacha]
+    } else {
+        vec![chacha, aes]
     }
 }
 

@@ -189,9 +189,10 @@ pub fn unpack(
         }
         file.map_or(Ok(()), |file| file.sync_all())?;
     }
-    match missing.is_empty() {
-        true => Ok(signed),
-        false => Err(UpdateError::Damaged),
+    if missing.is_empty() {
+        Ok(signed)
+    } else {
+        Err(UpdateError::Damaged)
     }
 }
 

@@ -36,9 +36,10 @@ struct EditPage {
 
 impl EditPage {
     fn title(&self) -> String {
-        match self.name.is_empty() {
-            true => self.frame.t("apps.new").to_owned(),
-            false => self.frame.t_with("apps.edit_named", "name", &self.name),
+        if self.name.is_empty() {
+            self.frame.t("apps.new").to_owned()
+        } else {
+            self.frame.t_with("apps.edit_named", "name", &self.name)
         }
     }
 }

@@ -63,9 +63,10 @@ pub(crate) async fn serve(Path((version, path)): Path<(String, String)>, request
     let wanted = request.headers();
     // During a rolling update, a page of one version may request a file from a node of another. It gets this node's file, and
     // must not cache it under the wrong version.
-    let keep = match version == VERSION {
-        true => "public, max-age=31536000, immutable",
-        false => "no-cache",
+    let keep = if version == VERSION {
+        "public, max-age=31536000, immutable"
+    } else {
+        "no-cache"
     };
     let etag = format!("\"{VERSION}\"");
     let mut answer = if wanted

@@ -82,9 +82,10 @@ mod tests {
         let body = to_bytes(body, usize::MAX).await.unwrap();
         assert_eq!(head.headers[header::CONTENT_LENGTH], body.len().to_string());
         let is_compressed = head.headers.contains_key(header::CONTENT_ENCODING);
-        let text = match is_compressed {
-            true => read_to_string(GzDecoder::new(&body[..])),
-            false => read_to_string(&body[..]),
+        let text = if is_compressed {
+            read_to_string(GzDecoder::new(&body[..]))
+        } else {
+            read_to_string(&body[..])
         };
         (text.unwrap(), is_compressed)
     }

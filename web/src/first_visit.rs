@@ -62,9 +62,10 @@ pub(crate) fn ask(status: StatusCode, visit: &Visit, code: String, problem: Opti
 
 /// Shows the form, or redirects to the start page if a password is already set.
 pub(crate) async fn page(visit: Visit) -> Response {
-    match visit.controller.awaits_first_visit() {
-        true => ask(StatusCode::OK, &visit, String::new(), None),
-        false => Redirect::to(START).into_response(),
+    if visit.controller.awaits_first_visit() {
+        ask(StatusCode::OK, &visit, String::new(), None)
+    } else {
+        Redirect::to(START).into_response()
     }
 }
 

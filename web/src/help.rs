@@ -114,9 +114,10 @@ pub(crate) fn show(frame: Frame, path: &str) -> Response {
         address,
         guide,
     };
-    let status = match page.exists() {
-        true => StatusCode::OK,
-        false => StatusCode::NOT_FOUND,
+    let status = if page.exists() {
+        StatusCode::OK
+    } else {
+        StatusCode::NOT_FOUND
     };
     render(status, &page)
 }

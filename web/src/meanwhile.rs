@@ -218,9 +218,10 @@ async fn show(
 /// Handles GET [`PATH`] on a controller: 204 if the portal is available, or 202 while a new bramble is being set up.
 pub(crate) async fn is_over(State(controller): State<Controller>) -> impl IntoResponse {
     let state = controller.state();
-    let status = match state.users().is_empty() && state.first_visit_code().is_none() {
-        true => StatusCode::ACCEPTED,
-        false => StatusCode::NO_CONTENT,
+    let status = if state.users().is_empty() && state.first_visit_code().is_none() {
+        StatusCode::ACCEPTED
+    } else {
+        StatusCode::NO_CONTENT
     };
     (status, [(header::CACHE_CONTROL, "no-store")])
 }

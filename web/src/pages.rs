@@ -217,9 +217,10 @@ impl Visit {
             }
             Err(_) => {
                 // Clients other than browsers rely on the status code to detect that they are not signed in.
-                let status = match controller::is_browser(&self.headers) {
-                    true => StatusCode::OK,
-                    false => StatusCode::UNAUTHORIZED,
+                let status = if controller::is_browser(&self.headers) {
+                    StatusCode::OK
+                } else {
+                    StatusCode::UNAUTHORIZED
                 };
                 session::ask(status, &self, &self.to, self.standstill())
             }

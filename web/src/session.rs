@@ -71,13 +71,11 @@ pub(crate) fn ask(status: StatusCode, visit: &Visit, to: &str, problem: Option<M
 /// Returns `to` if it is a portal page, and the start page otherwise. This prevents open redirects.
 fn page_within(to: &str) -> &str {
     let plain = to.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
-    match (to.starts_with(START) || to == "/docs")
-        && plain
-        && !to.contains("//")
-        && !to.starts_with("/ui/sign-")
+    if (to.starts_with(START) || to == "/docs") && plain && !to.contains("//") && !to.starts_with("/ui/sign-")
     {
-        true => to,
-        false => START,
+        to
+    } else {
+        START
     }
 }
 

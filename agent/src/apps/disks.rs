@@ -86,12 +86,13 @@ impl Disks {
         }
         self.request(&format!("{}-{}", disk.name, disk.sequence)).await?;
         let is_ready = |new: UsbDisk| new.name == disk.name && self.mount_point(&new).is_some();
-        match wait(MOUNT_LIMIT, || self.available().any(is_ready)).await {
-            true => Ok(()),
-            false => Err(message!(
+        if wait(MOUNT_LIMIT, || self.available().any(is_ready)).await {
+            Ok(())
+        } else {
+            Err(message!(
                 "disks.not-mounted",
                 "the disk was formatted but could not be mounted; unplug it and plug it in again"
-            )),
+            ))
         }
     }
 
@@ -122,9 +123,10 @@ impl Disks {
 
     /// Returns the disks that the system does not use for anything else. Without the system's service, there are none.
     fn available(&self) -> impl Iterator<Item = UsbDisk> {
-        let disks = match self.root.join(FOLDER).join("asked").is_dir() {
-            true => hardware::usb_disks(&self.root),
-            false => Vec::new(),
+        let disks = if self.root.join(FOLDER).join("asked").is_dir() {
+            hardware::usb_disks(&self.root)
+        } else {
+            Vec::new()
         };
         disks.into_iter().filter(|disk| {
             self.mount_point(disk).is_some() || disk.mount_points.iter().all(|point| point == Path::new(LENT))

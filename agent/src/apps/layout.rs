@@ -97,9 +97,10 @@ impl Layout {
             from: self.folder.clone(),
             to: self.partial.clone(),
         };
-        match exists {
-            true => vec![remove(), rename, self.sync(), remove(), self.sync()],
-            false => vec![remove(), self.sync()],
+        if exists {
+            vec![remove(), rename, self.sync(), remove(), self.sync()]
+        } else {
+            vec![remove(), self.sync()]
         }
     }
 }

@@ -47,9 +47,10 @@ impl Reserve {
     fn space(&self) -> Option<(u64, u64)> {
         let stats = statvfs(&self.card).ok()?;
         let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize);
-        let root_share = match rustix::process::geteuid().is_root() {
-            true => 0,
-            false => bytes(stats.f_bfree.saturating_sub(stats.f_bavail)).min(MAX_ROOT_SHARE),
+        let root_share = if rustix::process::geteuid().is_root() {
+            0
+        } else {
+            bytes(stats.f_bfree.saturating_sub(stats.f_bavail)).min(MAX_ROOT_SHARE)
         };
         Some((bytes(stats.f_bavail), root_share))
     }
@@ -61,9 +62,10 @@ impl Reserve {
     /// Returns the free space, counting the file's part of the reserve but not its allowance for root.
     pub(super) fn room(&self) -> Option<u64> {
         let (free, root_share) = self.space()?;
-        Some(match self.is_held() {
-            true => free.saturating_add(QUARTER),
-            false => free.saturating_sub(root_share),
+        Some(if self.is_held() {
+            free.saturating_add(QUARTER)
+        } else {
+            free.saturating_sub(root_share)
         })
     }
 

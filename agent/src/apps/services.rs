@@ -122,9 +122,10 @@ impl Resolved {
             shared,
         ));
         // Version 0.7 cannot confine such a container, so it must replace it after a rollback.
-        match service.cap_add.contains(NET_RAW) {
-            true => format!("{settings}-raw"),
-            false => settings,
+        if service.cap_add.contains(NET_RAW) {
+            format!("{settings}-raw")
+        } else {
+            settings
         }
     }
 

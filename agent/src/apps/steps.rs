@@ -134,12 +134,13 @@ pub(super) fn decide(
             (Step::Create, history.error.clone())
         }
         Some(ContainerState::Exited { code, out_of_memory }) => {
-            let problem = match out_of_memory {
-                true => message!(
+            let problem = if out_of_memory {
+                message!(
                     "apps.out-of-memory",
                     "it ran out of memory; raise its memory limit, or move the app to a larger Pi"
-                ),
-                false => message!("apps.exited", "it exited with code {code}; see its logs", code),
+                )
+            } else {
+                message!("apps.exited", "it exited with code {code}; see its logs", code)
             };
             match service.restart {
                 Restart::No => return rest(ServicePhase::Failing, Some(problem)),

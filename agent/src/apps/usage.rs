@@ -126,17 +126,19 @@ pub(super) async fn run(shared: &Shared, storage: &Storage) {
                 .zip(storage.free_bytes())
                 .is_none_or(|(before, now): (u64, u64)| before.abs_diff(now) >= NOTICEABLE_BYTES);
         let measuring = Instant::now();
-        let sizes = match has_changed {
-            true => measure(storage).await,
-            false => Some(meter.sizes.clone()),
+        let sizes = if has_changed {
+            measure(storage).await
+        } else {
+            Some(meter.sizes.clone())
         };
         pause = (began.elapsed() / 4)
             .clamp(INTERVAL.0, INTERVAL.1)
             .max(20 * measuring.elapsed());
         let Some(sizes) = sizes else { continue };
-        match last - began >= WARM_UP {
-            true => meter.add(sizes, &writes, last.elapsed()),
-            false => meter.sizes = sizes,
+        if last - began >= WARM_UP {
+            meter.add(sizes, &writes, last.elapsed());
+        } else {
+            meter.sizes = sizes;
         }
         (counters, last) = (now_counters, Instant::now());
         if has_changed {

@@ -100,13 +100,14 @@ impl Boundary {
                 .join(name),
             None => fs::canonicalize(path).map_err(at(path))?,
         };
-        match resolved.starts_with(&self.0) {
-            true => Ok(resolved),
-            false => Err(FileError::Failed(message!(
+        if resolved.starts_with(&self.0) {
+            Ok(resolved)
+        } else {
+            Err(FileError::Failed(message!(
                 "files.leaves-volume",
                 "{path} leads out of its volume through a link, which is not followed",
                 path = path.display()
-            ))),
+            )))
         }
     }
 

@@ -46,9 +46,10 @@ impl Source {
         let file = rustix::fs::open(path, flags, Mode::empty()).map_err(|error| at(path)(error.into()))?;
         let file = File::from(file);
         let found = file.metadata().map_err(at(path))?;
-        match found.is_file() {
-            true => Ok((file, found)),
-            false => Err(not_a_file(path)),
+        if found.is_file() {
+            Ok((file, found))
+        } else {
+            Err(not_a_file(path))
         }
     }
 

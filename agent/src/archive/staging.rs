@@ -105,13 +105,14 @@ impl Staging {
 
     /// Commits the batch if it includes `target`.
     pub(super) fn settle(&mut self, target: &Path) -> Result<(), FileError> {
-        match self
+        if self
             .files
             .iter()
             .any(|staged| staged.target.as_os_str() == target.as_os_str())
         {
-            true => self.commit(),
-            false => Ok(()),
+            self.commit()
+        } else {
+            Ok(())
         }
     }
 

@@ -99,12 +99,13 @@ impl Destination<'_> {
 
 /// Removes `.` and a leading slash from a path in an archive.
 fn plain(path: &Path) -> Result<PathBuf, FileError> {
-    match path.components().any(|part| part == Component::ParentDir) {
-        true => Err(outside(path)),
-        false => Ok(path
+    if path.components().any(|part| part == Component::ParentDir) {
+        Err(outside(path))
+    } else {
+        Ok(path
             .components()
             .filter(|part| matches!(part, Component::Normal(_)))
-            .collect()),
+            .collect())
     }
 }
 
@@ -184,10 +185,7 @@ impl Extraction {
                 )));
             }
         };
-        match is_due {
-            true => self.commit(&target),
-            false => Ok(()),
-        }
+        if is_due { self.commit(&target) } else { Ok(()) }
     }
 
     /// Returns the place for an entry. Its parents are created if necessary, and must not be links.

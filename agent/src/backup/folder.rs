@@ -99,9 +99,10 @@ fn write(
         file.write_all(&held[..ready])?;
         held.drain(..ready);
     }
-    match has_footer {
-        true => decode(&held).map_err(|_| io::ErrorKind::ConnectionAborted.into()),
-        false => Ok(Footer::default()),
+    if has_footer {
+        decode(&held).map_err(|_| io::ErrorKind::ConnectionAborted.into())
+    } else {
+        Ok(Footer::default())
     }
 }
 

@@ -190,9 +190,10 @@ impl Sticks {
         let mut known: BTreeMap<String, Known> = BTreeMap::new();
         loop {
             let turn = self.lender.turn().await;
-            let there = match self.lender.is_there() {
-                true => hardware::sticks(&self.root),
-                false => Vec::new(),
+            let there = if self.lender.is_there() {
+                hardware::sticks(&self.root)
+            } else {
+                Vec::new()
             };
             known.retain(|device, _| there.contains(device));
             for device in there {

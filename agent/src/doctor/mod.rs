@@ -121,25 +121,24 @@ impl Subject {
         let time = ago(Duration::ZERO);
         let peers = peers.await;
         let card = self.test_card(&machine, Arc::clone(&lock)).await;
-        let docker = match self.uses_docker {
-            true => {
-                let available = Memory::from_bytes(machine.readings.memory_available_bytes);
-                // An imitated machine may not report its memory.
-                let available = match machine.readings.memory_total_bytes {
-                    0 => Memory::from_bytes(u64::MAX),
-                    _ => available,
-                };
-                Some(
-                    Box::pin(self_test::run(
-                        self.docker.as_deref(),
-                        &self.builtin_dir,
-                        self.id,
-                        available,
-                    ))
-                    .await,
-                )
-            }
-            false => None,
+        let docker = if self.uses_docker {
+            let available = Memory::from_bytes(machine.readings.memory_available_bytes);
+            // An imitated machine may not report its memory.
+            let available = match machine.readings.memory_total_bytes {
+                0 => Memory::from_bytes(u64::MAX),
+                _ => available,
+            };
+            Some(
+                Box::pin(self_test::run(
+                    self.docker.as_deref(),
+                    &self.builtin_dir,
+                    self.id,
+                    available,
+                ))
+                .await,
+            )
+        } else {
+            None
         };
         let (machine, stressed_for) = self.test_power(machine).await;
         let light = match &self.light {

@@ -205,16 +205,17 @@ impl Installer {
             Err(error) => {
                 warn!(%error, sha256, "failed to install a wheel");
                 let is_full = error.kind() == io::ErrorKind::QuotaExceeded;
-                let reason = match is_full {
-                    true => message!(
+                let reason = if is_full {
+                    message!(
                         "replicas.no-room-for-packages",
                         "this Pi's card has too little space for its packages; remove unused images"
-                    ),
-                    false => message!(
+                    )
+                } else {
+                    message!(
                         "replicas.install-failed",
                         "failed to install its packages: {error}",
                         error
-                    ),
+                    )
                 };
                 Some((reason, if is_full { SILENCE } else { RETRY_UNPACK }))
             }

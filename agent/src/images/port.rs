@@ -119,9 +119,10 @@ impl ImagePort {
         let length = request.headers().get(header::CONTENT_LENGTH);
         let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
         let body = data_of(request.into_body());
-        Ok(match builds {
-            true => build(builder.clone(), body),
-            false => self.load(image_store, length, body).await,
+        Ok(if builds {
+            build(builder.clone(), body)
+        } else {
+            self.load(image_store, length, body).await
         })
     }
 

@@ -371,9 +371,10 @@ impl Sync {
             routes: self.routes,
             accepts_route_changes: true,
             replicas: report.replicas,
-            counters: match brief {
-                true => self.gateway.busy_counters(),
-                false => self.gateway.counters(),
+            counters: if brief {
+                self.gateway.busy_counters()
+            } else {
+                self.gateway.counters()
             },
             brief,
             holdings: self.holdings(report.images),
@@ -382,9 +383,10 @@ impl Sync {
             update_on_stick: programs.first().map(ToString::to_string),
             systems_on_stick: systems.iter().map(ToString::to_string).collect(),
             urgent: Some(self.outputs.orders.urgent()),
-            totals: match self.informed == Some(to.id) {
-                true => Totals::default(),
-                false => self.counts.known(),
+            totals: if self.informed == Some(to.id) {
+                Totals::default()
+            } else {
+                self.counts.known()
             },
         }
     }

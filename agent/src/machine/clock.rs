@@ -86,9 +86,10 @@ impl MachineClock {
         ClockReading {
             time: Timestamp::from_millis(millis(since_1970)),
             uptime_ms: uptime(&self.root).map_or(0, millis),
-            source: match self.is_virtual {
-                true => ClockSource::Virtual,
-                false => clock_source(&self.root, now),
+            source: if self.is_virtual {
+                ClockSource::Virtual
+            } else {
+                clock_source(&self.root, now)
             },
         }
     }

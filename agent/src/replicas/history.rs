@@ -100,9 +100,10 @@ impl History {
 
     /// Records that the engine is unreachable, and discounts the failures that its shutdown may have caused.
     pub(super) fn engine_lost(&mut self, actual: &mut Actual) {
-        self.outages = match self.is_ready() {
-            true => 0,
-            false => self.outages.saturating_add(1),
+        self.outages = if self.is_ready() {
+            0
+        } else {
+            self.outages.saturating_add(1)
         };
         self.liveness_failures = 0;
         self.health_check_failures = 0;
@@ -141,16 +142,17 @@ impl History {
             let was_there = self.expected || actual.seen.is_some() && !self.end_counted;
             if was_there && !busy && actual.unwanted_since.is_none() {
                 self.expected = false;
-                match is_excused {
-                    true => self.went_down(actual),
-                    false => self.died(
+                if is_excused {
+                    self.went_down(actual)
+                } else {
+                    self.died(
                         message!(
                             "replicas.removed-manually",
                             "it was removed manually and is being recreated"
                         ),
                         actual,
                         now,
-                    ),
+                    )
                 }
             }
             self.silent();
@@ -388,9 +390,10 @@ impl History {
         let wakes = self.wakes && now.saturating_sub(self.run_since) < PATIENCE;
         if (self.ready_since.is_some() || wakes) && !actual.must_restart {
             // This includes sleeping replicas, which the next call wakes.
-            let text = match is_stopped && !self.wakes {
-                true => message!("replicas.unloaded", "asleep, and stopped to free its memory"),
-                false => Message::default(),
+            let text = if is_stopped && !self.wakes {
+                message!("replicas.unloaded", "asleep, and stopped to free its memory")
+            } else {
+                Message::default()
             };
             return (Phase::Ready, text);
         }

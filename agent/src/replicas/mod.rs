@@ -236,12 +236,11 @@ impl Replicas {
     /// (`is_called`).
     pub fn asleep(&mut self, is_held: impl Fn(ReplicaId) -> bool, is_called: impl Fn(ReplicaId) -> bool) {
         for (replica, known) in &mut self.known {
-            known.actual.is_asleep = match known.is_stopped() {
-                true => {
-                    (self.rotating.contains(replica) || allows_sleep(&self.wanted, *replica))
-                        && !is_called(*replica)
-                }
-                false => is_held(*replica),
+            known.actual.is_asleep = if known.is_stopped() {
+                (self.rotating.contains(replica) || allows_sleep(&self.wanted, *replica))
+                    && !is_called(*replica)
+            } else {
+                is_held(*replica)
             };
         }
     }

@@ -24,33 +24,37 @@ pub(crate) fn death(ending: &Ending, life: Duration, deaths: u32) -> Message {
         ),
         (false, _, code @ 129..=192) => {
             let signal = signal(code - 128);
-            match is_early {
-                true => message!(
+            if is_early {
+                message!(
                     "replicas.signalled-at-start",
                     "it was terminated by {signal} right after starting",
                     signal
-                ),
-                false => message!(
+                )
+            } else {
+                message!(
                     "replicas.signalled",
                     "it was terminated by {signal} after {time}",
                     signal,
                     time = duration(life)
-                ),
+                )
             }
         }
-        (false, _, code) => match is_early {
-            true => message!(
-                "replicas.exited-at-start",
-                "it exited with code {code} right after starting",
-                code
-            ),
-            false => message!(
-                "replicas.exited",
-                "it exited with code {code} after {time}",
-                code,
-                time = duration(life)
-            ),
-        },
+        (false, _, code) => {
+            if is_early {
+                message!(
+                    "replicas.exited-at-start",
+                    "it exited with code {code} right after starting",
+                    code
+                )
+            } else {
+                message!(
+                    "replicas.exited",
+                    "it exited with code {code} after {time}",
+                    code,
+                    time = duration(life)
+                )
+            }
+        }
     };
     let mut parts = vec![match deaths {
         0 | 1 => what,

@@ -64,11 +64,12 @@ impl Meter {
     ) -> BTreeMap<ReplicaId, ReplicaUsage> {
         let runs = replicas.lock().runs();
         // After a panic, usage is unknown until the next measurement.
-        let measured = match runs.is_empty() {
-            true => BTreeMap::new(),
-            false => spawn_blocking(move || engine.measure(&runs))
+        let measured = if runs.is_empty() {
+            BTreeMap::new()
+        } else {
+            spawn_blocking(move || engine.measure(&runs))
                 .await
-                .unwrap_or_default(),
+                .unwrap_or_default()
         };
         let report = report.borrow();
         let is_ready = |replica: ReplicaId| {
@@ -89,10 +90,11 @@ impl Meter {
         self.0
             .retain(|replica, _| measured.contains_key(replica) && is_ready(*replica));
         let usage = |(replica, measured): (&ReplicaId, &Measured)| {
-            let cpu = match is_ready(*replica) {
-                true => average(self.0.entry(*replica).or_default(), measured.cpu_time, now),
+            let cpu = if is_ready(*replica) {
+                average(self.0.entry(*replica).or_default(), measured.cpu_time, now)
+            } else {
                 // CPU time during startup is not load that another replica could share.
-                false => Cpu::ZERO,
+                Cpu::ZERO
             };
             let usage = ReplicaUsage {
                 cpu_time_ms: u64::try_from(measured.cpu_time.as_millis()).unwrap_or(u64::MAX),

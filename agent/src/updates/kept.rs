@@ -271,9 +271,10 @@ impl KeptVersions {
 
     /// Deletes an update file if the card is short of space.
     pub(super) fn free_space(&self, id: UpdateId) -> io::Result<()> {
-        match self.free_bytes()? < SPARE_BYTES {
-            true => fs::remove_file(self.file(id)),
-            false => Ok(()),
+        if self.free_bytes()? < SPARE_BYTES {
+            fs::remove_file(self.file(id))
+        } else {
+            Ok(())
         }
     }
 
@@ -351,12 +352,13 @@ fn check_room(length: Option<u64>, is_system: bool, free: u64) -> Result<(), Upd
     let limit = max_file_bytes(is_system);
     let length = length.unwrap_or(limit).min(limit);
     let needed = length + length.min(max_file_bytes(false));
-    match free < needed {
-        true => Err(UpdateError::NoRoom {
+    if free < needed {
+        Err(UpdateError::NoRoom {
             needed_mb: needed >> 20,
             free_mb: free >> 20,
-        }),
-        false => Ok(()),
+        })
+    } else {
+        Ok(())
     }
 }
 

@@ -93,9 +93,10 @@ impl Updates {
                 ));
                 return self.stage_system(id, number).await;
             }
-            match self.0.kept.file(id).exists() {
-                true => self.write(move |kept| kept.install(version, number)).await,
-                false => Err(UpdateError::Damaged),
+            if self.0.kept.file(id).exists() {
+                self.write(move |kept| kept.install(version, number)).await
+            } else {
+                Err(UpdateError::Damaged)
             }
         };
         working(downloading());

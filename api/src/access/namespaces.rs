@@ -165,9 +165,10 @@ impl fmt::Display for Egress {
         let all: Vec<_> = words
             .chain(self.networks.iter().map(Network::to_string))
             .collect();
-        match all.is_empty() {
-            true => f.write_str("none"),
-            false => f.write_str(&all.join(",")),
+        if all.is_empty() {
+            f.write_str("none")
+        } else {
+            f.write_str(&all.join(","))
         }
     }
 }
@@ -277,9 +278,10 @@ impl FromStr for Network {
 
 impl fmt::Display for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.length == longest(self.first) {
-            true => write!(f, "{}", self.first),
-            false => write!(f, "{}/{}", self.first, self.length),
+        if self.length == longest(self.first) {
+            write!(f, "{}", self.first)
+        } else {
+            write!(f, "{}/{}", self.first, self.length)
         }
     }
 }

@@ -318,14 +318,14 @@ impl<'de> MapAccess<'de> for Entries<'de> {
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Unreadable> {
         let (name, value) = mem::replace(&mut self.value, ("", &Value::Null));
-        seed.deserialize(Reader(value))
-            .map_err(|error| match self.is_map {
-                true => error.within(Step::Entry(name.to_owned()), true),
-                false => {
-                    let is_unknown = error.is_unknown;
-                    error.within(Step::Field(name.to_owned()), is_unknown)
-                }
-            })
+        seed.deserialize(Reader(value)).map_err(|error| {
+            if self.is_map {
+                error.within(Step::Entry(name.to_owned()), true)
+            } else {
+                let is_unknown = error.is_unknown;
+                error.within(Step::Field(name.to_owned()), is_unknown)
+            }
+        })
     }
 }
 

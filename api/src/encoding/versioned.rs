@@ -155,13 +155,16 @@ pub fn decode_body<T: Versioned>(v: u32, body: &RawValue) -> Result<T, DecodeErr
     if !T::EXACT {
         return tolerant::from_str(body.get()).map_err(malformed::<T>);
     }
-    serde_json::from_str(body.get()).map_err(|source| match source.is_data() {
-        // The JSON is well-formed, and checksums and TLS rule out corruption, so it must come from a newer version.
-        true => DecodeError::Unknown {
-            name: T::NAME,
-            source,
-        },
-        false => malformed::<T>(source),
+    serde_json::from_str(body.get()).map_err(|source| {
+        if source.is_data() {
+            // The JSON is well-formed, and checksums and TLS rule out corruption, so it must come from a newer version.
+            DecodeError::Unknown {
+                name: T::NAME,
+                source,
+            }
+        } else {
+            malformed::<T>(source)
+        }
     })
 }
 

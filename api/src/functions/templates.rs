@@ -102,9 +102,10 @@ fn successor_of(lang: &str) -> Option<&'static str> {
 /// Returns a notice if `lang` is a discontinued template, whose handlers run with a newer one.
 pub fn outdated_notice(lang: &str) -> Option<String> {
     let successor = successor_of(lang)?;
-    let caveat = match lang.starts_with("python") && !lang.starts_with("python3") {
-        true => "; the code must be valid Python 3",
-        false => "",
+    let caveat = if lang.starts_with("python") && !lang.starts_with("python3") {
+        "; the code must be valid Python 3"
+    } else {
+        ""
     };
     Some(format!(
         "the template {lang} is outdated, so {successor} is used instead{caveat}"
@@ -166,12 +167,13 @@ fn conventions(runtime: Runtime) -> &'static [&'static str] {
 /// # Errors
 /// [`UnknownConventions`] lists the values that `runtime` supports.
 pub fn check_conventions(runtime: Runtime, value: &str) -> Result<(), UnknownConventions> {
-    match value.is_empty() || conventions(runtime).contains(&value) {
-        true => Ok(()),
-        false => Err(UnknownConventions {
+    if value.is_empty() || conventions(runtime).contains(&value) {
+        Ok(())
+    } else {
+        Err(UnknownConventions {
             runtime,
             value: value.to_owned(),
-        }),
+        })
     }
 }
 
@@ -184,9 +186,10 @@ mod tests {
     fn files_below(folder: &Path, root: &Path, found: &mut Vec<String>) {
         for entry in fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
-            match path.is_dir() {
-                true => files_below(&path, root, found),
-                false => found.push(path.strip_prefix(root).unwrap().to_str().unwrap().to_owned()),
+            if path.is_dir() {
+                files_below(&path, root, found)
+            } else {
+                found.push(path.strip_prefix(root).unwrap().to_str().unwrap().to_owned())
             }
         }
     }

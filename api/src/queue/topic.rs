@@ -83,9 +83,10 @@ pub fn check(filter: &str) -> Result<(), TopicError> {
     }
     let (levels, last) = filter.rsplit_once('/').unwrap_or(("", filter));
     let is_level = |level: &str| level == "+" || !level.contains(['+', '#']);
-    match levels.split('/').all(is_level) && (last == "#" || is_level(last)) {
-        true => Ok(()),
-        false => Err(TopicError::Wildcard(filter.to_owned())),
+    if levels.split('/').all(is_level) && (last == "#" || is_level(last)) {
+        Ok(())
+    } else {
+        Err(TopicError::Wildcard(filter.to_owned()))
     }
 }
 

@@ -96,9 +96,10 @@ impl FromStr for Proxy {
 
 /// Returns `host:port`, with an IPv6 address in brackets.
 pub fn authority(host: &str, port: u16) -> String {
-    match host.contains(':') {
-        true => format!("[{host}]:{port}"),
-        false => format!("{host}:{port}"),
+    if host.contains(':') {
+        format!("[{host}]:{port}")
+    } else {
+        format!("{host}:{port}")
     }
 }
 
@@ -114,9 +115,12 @@ pub fn is_host_name(text: &str) -> bool {
 }
 
 fn encode(bytes: &[u8]) -> String {
-    let encoded = bytes.iter().map(|byte| match byte.is_ascii_alphanumeric() {
-        true => char::from(*byte).to_string(),
-        false => format!("%{}", hex(&[*byte])),
+    let encoded = bytes.iter().map(|byte| {
+        if byte.is_ascii_alphanumeric() {
+            char::from(*byte).to_string()
+        } else {
+            format!("%{}", hex(&[*byte]))
+        }
     });
     encoded.collect()
 }
@@ -185,11 +189,12 @@ impl FromStr for Exception {
             return Ok(Self::Network(network));
         }
         let domain = text.strip_prefix("*.").or(text.strip_prefix('.')).unwrap_or(text);
-        match is_host_name(domain) {
-            true => Ok(Self::Domain(domain.to_ascii_lowercase())),
-            false => Err(
+        if is_host_name(domain) {
+            Ok(Self::Domain(domain.to_ascii_lowercase()))
+        } else {
+            Err(
                 "each entry must be a domain such as example.org, an address, or a network such as 203.0.113.0/24",
-            ),
+            )
         }
     }
 }

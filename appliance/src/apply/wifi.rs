@@ -72,9 +72,10 @@ fn security(wifi: &Wifi, number: usize) -> Vec<String> {
         return vec![eap(enterprise, &password, number)];
     }
     let key = psk(wifi);
-    let protected = match wifi.is_hashed() {
-        true => "WPA-PSK-SHA256".to_owned(),
-        false => format!("WPA-PSK-SHA256 SAE\n  sae_password={password}"),
+    let protected = if wifi.is_hashed() {
+        "WPA-PSK-SHA256".to_owned()
+    } else {
+        format!("WPA-PSK-SHA256 SAE\n  sae_password={password}")
     };
     // WPA2 is preferred where a network offers both, because some of the Pis' firmware announces WPA3 but fails with it.
     vec![
@@ -112,9 +113,10 @@ fn eap(enterprise: &Enterprise, password: &str, number: usize) -> String {
 /// Returns the WPA2 key in hexadecimal.
 fn psk(wifi: &Wifi) -> String {
     let password = wifi.password.as_deref().unwrap_or_default();
-    match wifi.is_hashed() {
-        true => password.to_owned(),
-        false => hex(&derived(password, &wifi.ssid)),
+    if wifi.is_hashed() {
+        password.to_owned()
+    } else {
+        hex(&derived(password, &wifi.ssid))
     }
 }
 

@@ -57,11 +57,12 @@ impl FixedAddress {
                  subnet mask 255.255.255.0"
             )
         })?;
-        match address.has_host(address.ip) && matches!(address.ip.octets()[0], 1..=126 | 128..=223) {
-            true => Ok(address),
-            false => Err(format!(
+        if address.has_host(address.ip) && matches!(address.ip.octets()[0], 1..=126 | 128..=223) {
+            Ok(address)
+        } else {
+            Err(format!(
                 "{text} is reserved and cannot be assigned to a Pi: choose another address"
-            )),
+            ))
         }
     }
 

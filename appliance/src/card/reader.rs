@@ -154,9 +154,10 @@ impl Reader {
         }
         let (good, wrong) = values::ssh_keys(&read_string(key, value)?);
         self.card.ssh_keys.extend(good);
-        match wrong.is_empty() {
-            true => Ok(()),
-            false => Err(wrong.join("; ")),
+        if wrong.is_empty() {
+            Ok(())
+        } else {
+            Err(wrong.join("; "))
         }
     }
 

@@ -40,11 +40,12 @@ pub(crate) fn time_zone(text: &str) -> Result<String, String> {
                 .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'+'))
     };
     let is_zone = !NO_ZONES.iter().any(|name| name.eq_ignore_ascii_case(text));
-    match is_zone && text.split('/').all(good) {
-        true => Ok(text.to_owned()),
-        false => Err(format!(
+    if is_zone && text.split('/').all(good) {
+        Ok(text.to_owned())
+    } else {
+        Err(format!(
             "time_zone = \"{text}\" must be a name such as Europe/London"
-        )),
+        ))
     }
 }
 
@@ -98,11 +99,10 @@ fn ssh_key(line: &str) -> Result<(), String> {
             let data = BASE64_STANDARD.decode(data).unwrap_or_default();
             let is_whole = fields(&data)
                 .is_some_and(|fields| fields.len() == *count && fields.first() == Some(&kind.as_bytes()));
-            return match is_whole {
-                true => Ok(()),
-                false => {
-                    Err("ssh_keys: a key is incomplete: copy the whole line from the .pub file".to_owned())
-                }
+            return if is_whole {
+                Ok(())
+            } else {
+                Err("ssh_keys: a key is incomplete: copy the whole line from the .pub file".to_owned())
             };
         }
         if word == "ssh-dss" {

@@ -30,9 +30,10 @@ pub(super) fn read(text: &str) -> Found {
             .min()
             .copied()
             .unwrap_or(usize::MAX);
-        match starts.iter().any(|error| (start..end).contains(error)) {
-            true => Tree::Nothing,
-            false => value.get_ref().into(),
+        if starts.iter().any(|error| (start..end).contains(error)) {
+            Tree::Nothing
+        } else {
+            value.get_ref().into()
         }
     };
     let wlan = part("wlan");

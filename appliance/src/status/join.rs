@@ -207,9 +207,10 @@ pub fn explain(
         return reasons;
     }
     let names: Vec<String> = networks.iter().map(Wifi::name).collect();
-    let reason = match history.has_scanned || !seen.is_empty() {
-        true => not_found(networks, has_country, seen),
-        false => "searching.".to_owned(),
+    let reason = if history.has_scanned || !seen.is_empty() {
+        not_found(networks, has_country, seen)
+    } else {
+        "searching.".to_owned()
     };
     vec![line(&names.join(", "), &reason)]
 }
@@ -227,9 +228,10 @@ fn not_found(networks: &[Wifi], has_country: bool, seen: &[Seen]) -> String {
             String::from_utf8_lossy(&similar.ssid)
         );
     }
-    let country = match has_country {
-        true => "",
-        false => " No country is set, so some channels cannot be used. Add a line such as country = \"GB\".",
+    let country = if has_country {
+        ""
+    } else {
+        " No country is set, so some channels cannot be used. Add a line such as country = \"GB\"."
     };
     format!(
         "network not found.{country} Check the name in bramble.toml, and add hidden = true for a hidden network. The \

@@ -84,9 +84,10 @@ impl Observer {
         };
         // The access point always has its own address.
         interfaces.retain(|interface| interface.name != WIFI || applied.access_point.is_none());
-        let problem = match applied.lists_addresses || !applied.assignments.is_empty() {
-            true => fixed::check(&applied.assignments, &interfaces, addresses, &serial()),
-            false => None,
+        let problem = if applied.lists_addresses || !applied.assignments.is_empty() {
+            fixed::check(&applied.assignments, &interfaces, addresses, &serial())
+        } else {
+            None
         };
         publish(WIFI_CLIENTS_FILE, wifi.clients.map(|count| count.to_string()));
         let in_use = match &problem {

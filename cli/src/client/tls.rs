@@ -34,9 +34,10 @@ pub(super) fn config(needed: bool, trust: Trust) -> Result<ClientConfig, ClientE
             .with_custom_certificate_verifier(Arc::new(NoQuestions(provider)))
             .with_no_client_auth());
     }
-    let roots = match needed {
-        true => system_roots().ok_or(ClientError::NoRoots)?,
-        false => RootCertStore::empty(),
+    let roots = if needed {
+        system_roots().ok_or(ClientError::NoRoots)?
+    } else {
+        RootCertStore::empty()
     };
     Ok(builder.with_root_certificates(roots).with_no_client_auth())
 }

@@ -207,11 +207,12 @@ impl PassphraseArgs {
             ));
         }
         let passphrase = passwords::ask("Backup passphrase")?;
-        match !is_new || passwords::ask("Repeat the passphrase")? == passphrase {
-            true => Ok(passphrase),
-            false => Err(Failure::usage(
+        if !is_new || passwords::ask("Repeat the passphrase")? == passphrase {
+            Ok(passphrase)
+        } else {
+            Err(Failure::usage(
                 "the passphrases do not match; nothing was changed",
-            )),
+            ))
         }
     }
 }
@@ -251,19 +252,19 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
     }
     let Some(path) = args.file else {
         let usb = args.usb == Some(Switch::On);
-        let passphrase = match usb {
-            true => Some(args.passphrase.read(true, &api, out)?),
-            false => None,
+        let passphrase = if usb {
+            Some(args.passphrase.read(true, &api, out)?)
+        } else {
+            None
         };
         let change = ChangeBackups { usb, passphrase };
         api.send_json(Method::PUT, SETTINGS, &change).await?;
-        return out.line(match usb {
-            true => {
-                "USB backups are on. A backup is saved to any USB stick that is plugged into a node, \
+        return out.line(if usb {
+            "USB backups are on. A backup is saved to any USB stick that is plugged into a node, \
                  once a day if anything has changed. Leave the stick in until the portal's activity list \
                  shows that it is safe to remove."
-            }
-            false => "USB backups are off.",
+        } else {
+            "USB backups are off."
         });
     };
     if path.is_file() {
@@ -296,9 +297,10 @@ pub(crate) async fn backup(args: BackupArgs, out: &Out) -> Result<(), Failure> {
         return Err(api.refusal(answer).await);
     }
     let is_folder = path.is_dir();
-    let path = match is_folder {
-        true => path.join(name(answer.headers()).unwrap_or("bramble-backup.bramble")),
-        false => path,
+    let path = if is_folder {
+        path.join(name(answer.headers()).unwrap_or("bramble-backup.bramble"))
+    } else {
+        path
     };
     let skipped = answer.headers().get(SKIPPED_APPS_HEADER).cloned();
     let excluded = answer.headers().get(EXCLUDED_VOLUMES_HEADER).cloned();
@@ -376,12 +378,13 @@ async fn save(
 
 /// Returns the notes to show after a backup.
 fn about(settings: &BackupSettings) -> Vec<String> {
-    let images = match settings.images.is_empty() {
-        true => None,
-        false => Some(format!(
+    let images = if settings.images.is_empty() {
+        None
+    } else {
+        Some(format!(
             "The backup does not include these images, so keep their source files: {}.",
             settings.images.join(", ")
-        )),
+        ))
     };
     let sticks = match (&settings.last, settings.usb) {
         (
@@ -391,12 +394,13 @@ fn about(settings: &BackupSettings) -> Vec<String> {
                 skipped_apps,
             }),
             true,
-        ) => Some(match skipped_apps.is_empty() {
-            true => format!("The last USB backup was saved at {at} on {node}."),
-            false => format!(
+        ) => Some(if skipped_apps.is_empty() {
+            format!("The last USB backup was saved at {at} on {node}.")
+        } else {
+            format!(
                 "Warning: the last USB backup, saved at {at} on {node}, lacks these apps: {}.",
                 skipped_apps.join(", ")
-            ),
+            )
         }),
         _ => None,
     };
@@ -455,9 +459,10 @@ pub(super) fn confirm(out: &Out) -> Result<(), Failure> {
     let mut line = String::new();
     let read = io::stdin().read_line(&mut line);
     read.map_err(|error| Failure::failed(format!("cannot read your answer: {error}")))?;
-    match line.trim().eq_ignore_ascii_case("yes") {
-        true => Ok(()),
-        false => Err(Failure::failed("nothing was changed")),
+    if line.trim().eq_ignore_ascii_case("yes") {
+        Ok(())
+    } else {
+        Err(Failure::failed("nothing was changed"))
     }
 }
 
@@ -470,9 +475,10 @@ fn told(restored: &Restored) -> Vec<String> {
         images,
         ..
     } = restored;
-    let mut lines = vec![match added.is_empty() {
-        true => format!("Nothing to restore: everything in the backup of {bramble} ({made}) already exists."),
-        false => format!("Restored from {bramble} ({made}): {}.", added.join(", ")),
+    let mut lines = vec![if added.is_empty() {
+        format!("Nothing to restore: everything in the backup of {bramble} ({made}) already exists.")
+    } else {
+        format!("Restored from {bramble} ({made}): {}.", added.join(", "))
     }];
     if !kept.is_empty() {
         lines.push(format!(

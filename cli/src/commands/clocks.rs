@@ -47,12 +47,14 @@ async fn set(listing: &Listing, out: &Out) -> Result<(), Failure> {
     let time = human::now().to_rfc3339();
     let answer = api.send_json(Method::PUT, PATH, &SetClocks { time }).await?;
     let results: Vec<ClockResult> = answer.json(PATH).map_err(|error| api.failure(error))?;
-    match listing.json {
-        true => out.json(&answer.body)?,
-        false => results.iter().try_for_each(|result| out.line(&result.text))?,
+    if listing.json {
+        out.json(&answer.body)?;
+    } else {
+        results.iter().try_for_each(|result| out.line(&result.text))?;
     }
-    match results.iter().any(|result| result.outcome.is_problem()) {
-        true => Err(Failure::failed("Some clocks could not be set.")),
-        false => Ok(()),
+    if results.iter().any(|result| result.outcome.is_problem()) {
+        Err(Failure::failed("Some clocks could not be set."))
+    } else {
+        Ok(())
     }
 }

@@ -132,29 +132,32 @@ impl Results {
     }
 
     fn exit(&self) -> Option<Exit> {
-        match self
+        if self
             .reports
             .iter()
             .any(|report| report.count(Verdict::Failed) > 0)
         {
-            true => Some(Exit::Failed),
-            false => (!self.untested.is_empty()).then_some(Exit::Unreachable),
+            Some(Exit::Failed)
+        } else {
+            (!self.untested.is_empty()).then_some(Exit::Unreachable)
         }
     }
 }
 
 /// Runs the self-test, and prints and saves the report.
 pub(crate) async fn doctor(args: DoctorArgs, out: &Out) -> Result<(), Failure> {
-    let results = match args.local {
-        true => Results {
+    let results = if args.local {
+        Results {
             reports: vec![test_locally(&args, out).await?],
             ..Results::default()
-        },
-        false => test_bramble(&args, out).await?,
+        }
+    } else {
+        test_bramble(&args, out).await?
     };
-    let text = match args.json {
-        true => serde_json::to_string_pretty(&results).expect("reports can be serialised") + "\n",
-        false => results.text(),
+    let text = if args.json {
+        serde_json::to_string_pretty(&results).expect("reports can be serialised") + "\n"
+    } else {
+        results.text()
     };
     let saved = args
         .output

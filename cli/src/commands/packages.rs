@@ -178,9 +178,10 @@ async fn index(args: IndexArgs, out: &Out) -> Result<(), Failure> {
             .await?;
     }
     let v1::PackageIndex { urls, pythons, .. } = api.get(INDEX).await?;
-    out.line(match urls.is_empty() {
-        true => "Downloads are turned off, so only stored wheels are used.".to_owned(),
-        false => format!("Wheels are downloaded from {}", urls.join(" and ")),
+    out.line(if urls.is_empty() {
+        "Downloads are turned off, so only stored wheels are used.".to_owned()
+    } else {
+        format!("Wheels are downloaded from {}", urls.join(" and "))
     })?;
     for v1::Python { version, machine } in pythons {
         out.line(format!("Wheels must support Python {version} on {machine}."))?;

@@ -36,8 +36,9 @@ pub(crate) fn choose(user: &str, stdin: bool) -> Result<String, Failure> {
         return from_stdin();
     }
     let password = ask(&format!("New password for {user}"))?;
-    match ask("Repeat the password")? == password {
-        true => Ok(password),
-        false => Err(Failure::usage("the passwords do not match; nothing was changed")),
+    if ask("Repeat the password")? == password {
+        Ok(password)
+    } else {
+        Err(Failure::usage("the passwords do not match; nothing was changed"))
     }
 }

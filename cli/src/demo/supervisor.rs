@@ -220,9 +220,10 @@ fn start(pi: &VirtualPi, wiring: &Wiring) -> Result<Child> {
         command.env("BRAMBLE_HTTPS_PORT", address.port().to_string());
     }
     command.envs(ALLOCATOR);
-    match wiring.is_capped {
-        true => command.env("BRAMBLE_DEMO_CPU", "capped"),
-        false => command.env_remove("BRAMBLE_DEMO_CPU"),
+    if wiring.is_capped {
+        command.env("BRAMBLE_DEMO_CPU", "capped");
+    } else {
+        command.env_remove("BRAMBLE_DEMO_CPU");
     };
     let machine = pi.folder.file("machine");
     if machine.is_dir() {

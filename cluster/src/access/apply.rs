@@ -140,9 +140,10 @@ impl Change<'_> {
     }
 
     pub(crate) fn check_room_for_user(&self) -> Result<(), Refusal> {
-        match self.state.users.len() < MAX_USERS {
-            true => Ok(()),
-            false => Err(too_many(limit::USERS, MAX_USERS)),
+        if self.state.users.len() < MAX_USERS {
+            Ok(())
+        } else {
+            Err(too_many(limit::USERS, MAX_USERS))
         }
     }
 

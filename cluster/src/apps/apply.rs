@@ -303,23 +303,24 @@ impl Change<'_> {
                 .extend(copy.map(|(location, _)| (location, Fate::Superseded)));
         }
         effects.end_standby(&mut app);
-        let (fate, event) = match is_kept {
-            true => (
+        let (fate, event) = if is_kept {
+            (
                 Fate::Kept,
                 message!(
                     "apps.removed",
                     "App {name} was removed. Its volumes were kept.",
                     name
                 ),
-            ),
-            false => (
+            )
+        } else {
+            (
                 Fate::Discarded,
                 message!(
                     "apps.removed-with-volumes",
                     "App {name} and its volumes were removed.",
                     name
                 ),
-            ),
+            )
         };
         effects.unused.push((app.home, fate));
         self.emit_for_app(EventKind::AppRemoved, name, &event);

@@ -17,9 +17,10 @@ use crate::{
 impl Apps {
     /// Returns the oldest version of the state's format that can hold the apps' exclusions.
     pub(crate) fn exclusions_version(&self) -> u32 {
-        match self.iter().all(|(_, app)| app.exclusions.is_empty()) {
-            true => 1,
-            false => 7,
+        if self.iter().all(|(_, app)| app.exclusions.is_empty()) {
+            1
+        } else {
+            7
         }
     }
 }

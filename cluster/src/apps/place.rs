@@ -191,14 +191,17 @@ impl<'a> Nodes<'a> {
         let mut on_card = variants.fold(CARD_RESERVE, |sum, (_, variant)| {
             sum.saturating_add(variant.size_bytes)
         });
-        let enough = |needed: u64, free: u64| match needed <= free {
-            true => Ok(()),
-            false => Err(message!(
-                "apps.lacks-space",
-                "the app needs {needed} MiB of disk space, but only {free} MiB is free",
-                needed = mebibytes(needed),
-                free = free >> 20
-            )),
+        let enough = |needed: u64, free: u64| {
+            if needed <= free {
+                Ok(())
+            } else {
+                Err(message!(
+                    "apps.lacks-space",
+                    "the app needs {needed} MiB of disk space, but only {free} MiB is free",
+                    needed = mebibytes(needed),
+                    free = free >> 20
+                ))
+            }
         };
         match &place.disk {
             Some(id) => {

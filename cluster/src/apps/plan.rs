@@ -156,12 +156,13 @@ fn progress(nodes: Nodes<'_>, app: &App, transfer: &Transfer) -> Result<bool, Me
 /// If the app's node is being drained, returns its destination or the reason why it stays.
 pub(super) fn drain(nodes: Nodes<'_>, app: &App) -> Option<Result<Place, Message>> {
     nodes.state.node(app.home.node).filter(|node| node.drained)?;
-    Some(match app.home.disk.is_none() && app.outline.devices.is_empty() {
-        true => nodes.choose(nodes.needs(app), Some(app.home.node)),
-        false => Err(message!(
+    Some(if app.home.disk.is_none() && app.outline.devices.is_empty() {
+        nodes.choose(nodes.needs(app), Some(app.home.node))
+    } else {
+        Err(message!(
             "apps.bound-to-hardware",
             "it uses a USB disk or devices, so you must choose its new Pi"
-        )),
+        ))
     })
 }
 

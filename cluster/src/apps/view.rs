@@ -214,15 +214,16 @@ fn status(
         );
     }
     if home_task(nodes.state, app) == Task::Keep {
-        return match nodes.apps.is_idle(app) {
-            true => (
+        return if nodes.apps.is_idle(app) {
+            (
                 AppPhase::Stopped,
                 message!("apps.status-stopped", "Stopped. Its volumes are on {node}.", node),
-            ),
-            false => (
+            )
+        } else {
+            (
                 AppPhase::Stopping,
                 message!("apps.status-stopping", "Stopping on {node}.", node),
-            ),
+            )
         };
     }
     let explained = |service: &v1::AppService| {

@@ -109,9 +109,10 @@ pub fn items(state: &State) -> Vec<Item> {
             spec: Arc::clone(&function.spec),
             auth_required: state.requires_auth(name.namespace()),
             // The load may be different by the time of the restore.
-            wanted: match function.scaled_by_load {
-                true => function.replicas_when_woken(),
-                false => function.wanted,
+            wanted: if function.scaled_by_load {
+                function.replicas_when_woken()
+            } else {
+                function.wanted
             },
             source: function.source.clone(),
             earlier_sources: function.earlier_sources.clone(),

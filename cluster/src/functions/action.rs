@@ -188,9 +188,10 @@ impl FeatureAction for FunctionAction {
                 Requirement::functions_in([name.namespace()])
             }
             Self::PutSecret { name, .. } | Self::RemoveSecret { name } => {
-                match is_global(name.namespace(), name.name()) {
-                    true => Requirement::global(Permission::ChangeFunctions),
-                    false => Requirement::functions_in([name.namespace()]),
+                if is_global(name.namespace(), name.name()) {
+                    Requirement::global(Permission::ChangeFunctions)
+                } else {
+                    Requirement::functions_in([name.namespace()])
                 }
             }
             Self::PutImage { .. } | Self::RemoveImage { .. } | Self::PutImageFacts { .. } => {
@@ -246,9 +247,10 @@ impl FeatureAction for FunctionAction {
 /// Returns the requirement for controlling what a function does. A function that reads a global secret affects the whole bramble.
 fn to_control(spec: &FunctionSpec) -> Requirement<'_> {
     let namespace = spec.name.namespace();
-    match spec.secrets.iter().any(|secret| is_global(namespace, secret)) {
-        true => Requirement::global(Permission::ChangeFunctions),
-        false => Requirement::functions_in([namespace]),
+    if spec.secrets.iter().any(|secret| is_global(namespace, secret)) {
+        Requirement::global(Permission::ChangeFunctions)
+    } else {
+        Requirement::functions_in([namespace])
     }
 }
 

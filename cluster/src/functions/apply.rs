@@ -47,9 +47,10 @@ impl Change<'_> {
             (Some(old), _) => {
                 // A runtime is an image, so a different image cannot run the code. The code stays among the earlier
                 // versions.
-                let (source, earlier_sources) = match old.spec.image == spec.image {
-                    true => (old.source.clone(), old.earlier_sources.clone()),
-                    false => (None, Vec::from_iter(old.sources()).into()),
+                let (source, earlier_sources) = if old.spec.image == spec.image {
+                    (old.source.clone(), old.earlier_sources.clone())
+                } else {
+                    (None, Vec::from_iter(old.sources()).into())
                 };
                 let wanted = match spec.scale_min() {
                     Some(min) => min,
@@ -169,22 +170,23 @@ impl Change<'_> {
         let before = std::mem::replace(&mut function.wanted, wanted);
         if before != wanted {
             // Every version finds these events by the words "was scaled from" (see `views::why`).
-            let text = match reason.is_empty() {
-                true => message!(
+            let text = if reason.is_empty() {
+                message!(
                     "functions.scaled",
                     "{name} was scaled from {before} to {wanted}.",
                     name,
                     before,
                     wanted
-                ),
-                false => message!(
+                )
+            } else {
+                message!(
                     "functions.scaled-because",
                     "{name} was scaled from {before} to {wanted}: {reason}.",
                     name,
                     before,
                     wanted,
                     reason
-                ),
+                )
             };
             self.record(Some(name.clone()), None, text);
         }

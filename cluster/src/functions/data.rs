@@ -228,12 +228,13 @@ fn check_nodes(state: &State, name: &FunctionName) -> Result<(), Message> {
         .filter(|(id, node)| node.controller || hosts.contains(*id));
     let old = involved.filter(|(_, node)| Release::of(&node.facts.version) < Release::V0_8);
     let nodes: Vec<&str> = old.map(|(_, node)| node.facts.name.as_str()).collect();
-    match nodes.is_empty() {
-        true => Ok(()),
-        false => Err(message!(
+    if nodes.is_empty() {
+        Ok(())
+    } else {
+        Err(message!(
             "files.nodes-outdated",
             "data files need version 0.8; ask an admin to update {nodes}",
             nodes = nodes.join(", ")
-        )),
+        ))
     }
 }

@@ -160,9 +160,10 @@ impl State {
 
     /// Returns the desired number of replicas of `function`, which is zero while its lesson is paused.
     pub fn wanted(&self, function: &Function) -> u32 {
-        match self.full_suspension(&function.spec.name).is_some() {
-            true => 0,
-            false => function.wanted,
+        if self.full_suspension(&function.spec.name).is_some() {
+            0
+        } else {
+            function.wanted
         }
     }
 

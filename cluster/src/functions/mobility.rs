@@ -15,9 +15,10 @@ pub enum Mobility {
 impl Mobility {
     /// Returns the mobility of a function with this spec.
     pub fn of(spec: &FunctionSpec) -> Self {
-        match spec.devices().is_empty() {
-            true => Self::Free,
-            false => Self::DeviceBound,
+        if spec.devices().is_empty() {
+            Self::Free
+        } else {
+            Self::DeviceBound
         }
     }
 }

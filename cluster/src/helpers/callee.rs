@@ -28,9 +28,10 @@ impl Callee {
     pub fn path(&self) -> String {
         let mut path = format!("/function/{}", self.function);
         for byte in self.rest.bytes() {
-            match byte.is_ascii_graphic() && !b"\"#<>\\^`{|}".contains(&byte) {
-                true => path.push(byte.into()),
-                false => _ = write!(path, "%{byte:02X}"),
+            if byte.is_ascii_graphic() && !b"\"#<>\\^`{|}".contains(&byte) {
+                path.push(byte.into())
+            } else {
+                _ = write!(path, "%{byte:02X}");
             }
         }
         path

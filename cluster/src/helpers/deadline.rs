@@ -34,9 +34,10 @@ impl Stamp {
     /// # Errors
     /// A message if the deadline has passed.
     pub fn left(self, now: u64, last_job: Option<u64>) -> Result<u64, Message> {
-        let end = match last_job >= Some(self.began) {
-            true => self.latest_end,
-            false => self.own_end,
+        let end = if last_job >= Some(self.began) {
+            self.latest_end
+        } else {
+            self.own_end
         };
         match end.saturating_sub(now) {
             0 => Err(message!(

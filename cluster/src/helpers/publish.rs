@@ -73,19 +73,20 @@ pub fn check(state: &State, namespace: &str, topic: &str) -> Result<(), Refused>
     if prefixes.iter().any(|prefix| topic::is_under(topic, prefix)) {
         return Ok(());
     }
-    Err(Refused::Forbidden(match prefixes.is_empty() {
-        true => message!(
+    Err(Refused::Forbidden(if prefixes.is_empty() {
+        message!(
             "helpers.no-grant",
             "namespace {namespace} is not allowed to publish MQTT messages; ask an admin to grant it a topic prefix \
              on the Users page, or with `bramble namespace update {namespace} --publish PREFIX`",
             namespace
-        ),
-        false => message!(
+        )
+    } else {
+        message!(
             "helpers.topic-not-granted",
             "namespace {namespace} can publish only to these topics and their subtopics: {prefixes}",
             namespace,
             prefixes = prefixes.join(", ")
-        ),
+        )
     }))
 }
 

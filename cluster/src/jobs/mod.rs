@@ -160,9 +160,10 @@ impl Jobs {
             return Err(obstacle);
         }
         let account = |ticket: &Ticket| rights::account(state, &ticket.starter);
-        let max = match account(ticket) == DEFAULT_NAMESPACE {
-            true => MAX_RUNNING_BY_DEFAULT_NAMESPACE,
-            false => MAX_RUNNING_PER_ACCOUNT,
+        let max = if account(ticket) == DEFAULT_NAMESPACE {
+            MAX_RUNNING_BY_DEFAULT_NAMESPACE
+        } else {
+            MAX_RUNNING_PER_ACCOUNT
         };
         let others = || self.running().filter(|job| job.ticket.id != ticket.id);
         if others()

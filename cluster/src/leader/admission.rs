@@ -57,12 +57,13 @@ pub fn admit(state: &State, pending: &[Claim], action: Action) -> Result<Admissi
         }
         _ => {}
     }
-    let action = match source_bytes.is_some() || is_refused_restore(state, &action) {
-        true => Action::Leader(LeaderAction::Admitted {
+    let action = if source_bytes.is_some() || is_refused_restore(state, &action) {
+        Action::Leader(LeaderAction::Admitted {
             action: Box::new(action),
             source_bytes,
-        }),
-        false => action,
+        })
+    } else {
+        action
     };
     let claims = check.claims;
     Ok(Admission { action, claims })

@@ -43,12 +43,13 @@ pub fn candidates(
     nodes
         .map(|(id, node)| {
             let candidate = candidate(*id, node, memory, patience, silent_for(*id), now);
-            match has_successor && node.is_leaving() {
-                true => ControllerCandidate {
+            if has_successor && node.is_leaving() {
+                ControllerCandidate {
                     preference: ControllerPreference::Excluded,
                     ..candidate
-                },
-                false => candidate,
+                }
+            } else {
+                candidate
             }
         })
         .collect()
@@ -59,9 +60,10 @@ pub fn candidates(
 fn absence(id: NodeId, state: &State, memory: &LeaderMemory, leader: NodeId, now: Moment) -> Duration {
     let silence = memory.liveness.silence(id, now);
     let is_updated = silence < RETURN && updates::order(state, id).is_some();
-    match is_updated || memory.may_start(id, leader, now) {
-        true => Duration::ZERO,
-        false => silence,
+    if is_updated || memory.may_start(id, leader, now) {
+        Duration::ZERO
+    } else {
+        silence
     }
 }
 

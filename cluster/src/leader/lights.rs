@@ -75,9 +75,10 @@ pub fn light(state: &State, memory: &LeaderMemory, node: NodeId, now: Now) -> Li
     let says = light_signal(state, memory, node, &its, calls_per_second, now.wall);
     Light {
         // A leader without followers is itself cut off.
-        says: match memory.standstill {
-            true => says.max(LightSignal::CutOff),
-            false => says,
+        says: if memory.standstill {
+            says.max(LightSignal::CutOff)
+        } else {
+            says
         },
         calls_per_second,
         brightness: state.lights().brightness_at(now.minute_of_day),

@@ -190,9 +190,10 @@ impl LeaderMemory {
             .unwrap_or_default();
         let workload = Workload {
             occupancy: known.occupancy.after(request, now),
-            counters: match request.brief {
-                true => with_busy(known.counters, &request.counters),
-                false => request.counters.clone(),
+            counters: if request.brief {
+                with_busy(known.counters, &request.counters)
+            } else {
+                request.counters.clone()
             },
             replicas: request.replicas.clone().unwrap_or_default(),
         };

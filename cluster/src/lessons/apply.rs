@@ -92,17 +92,18 @@ impl Change<'_> {
         }
         let lesson = Arc::make_mut(lesson);
         lesson.is_paused = paused;
-        let text = match paused {
-            true => message!(
+        let text = if paused {
+            message!(
                 "lessons.was-paused",
                 "The lesson {title} was paused.",
                 title = lesson.title
-            ),
-            false => message!(
+            )
+        } else {
+            message!(
                 "lessons.resumed",
                 "The lesson {title} was resumed.",
                 title = lesson.title
-            ),
+            )
         };
         self.record(None, None, text);
         self.exempt_from_pause(self.state.exempt_from_pause.clone());
@@ -132,17 +133,18 @@ impl Change<'_> {
                 Arc::make_mut(namespace).pupil = None;
             }
         }
-        let text = match keep {
-            true => message!(
+        let text = if keep {
+            message!(
                 "lessons.ended-work-kept",
                 "The lesson {title} ended, and the pupils' work was kept.",
                 title = lesson.title
-            ),
-            false => message!(
+            )
+        } else {
+            message!(
                 "lessons.ended-work-removed",
                 "The lesson {title} ended, and the pupils' work was removed.",
                 title = lesson.title
-            ),
+            )
         };
         self.record(None, None, text);
         Ok(())

@@ -93,9 +93,10 @@ impl Change<'_> {
         if !controller {
             self.forget_key_of(id);
         }
-        let text = match controller {
-            true => message!("nodes.promoted", "{name} is now a controller.", name),
-            false => message!("nodes.demoted", "{name} is no longer a controller.", name),
+        let text = if controller {
+            message!("nodes.promoted", "{name} is now a controller.", name)
+        } else {
+            message!("nodes.demoted", "{name} is no longer a controller.", name)
         };
         self.record(None, Some(id), text);
         self.routes_changed();
@@ -250,17 +251,18 @@ impl Change<'_> {
             (node.drained, node.power) = (false, None);
         }
         node.epoch = revision;
-        let text = match cordoned {
-            true => message!(
+        let text = if cordoned {
+            message!(
                 "nodes.cordoned",
                 "{name} was cordoned and accepts no new replicas.",
                 name
-            ),
-            false => message!(
+            )
+        } else {
+            message!(
                 "nodes.uncordoned",
                 "{name} was uncordoned and accepts replicas again.",
                 name
-            ),
+            )
         };
         self.record(None, Some(id), text);
         Ok(())

@@ -289,9 +289,10 @@ pub fn step(
     }
     // A majority of each set must confirm the change.
     let has_majority = |ids: &BTreeSet<NodeId>| ids.iter().filter(is_up).count() * 2 > ids.len();
-    match next != membership.voters && has_majority(&next) && has_majority(&membership.voters) {
-        true => MembershipStep::SetVoters(next),
-        false => MembershipStep::Nothing,
+    if next != membership.voters && has_majority(&next) && has_majority(&membership.voters) {
+        MembershipStep::SetVoters(next)
+    } else {
+        MembershipStep::Nothing
     }
 }
 

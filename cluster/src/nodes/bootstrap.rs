@@ -157,9 +157,10 @@ impl Bootstrap {
 
     /// Returns how long this node waits without votes before it founds a bramble.
     fn founding_delay(&self) -> Duration {
-        match self.expects_others {
-            true => self.timings.solo_founding_delay,
-            false => self.timings.lone_founding_delay,
+        if self.expects_others {
+            self.timings.solo_founding_delay
+        } else {
+            self.timings.lone_founding_delay
         }
     }
 
@@ -170,10 +171,7 @@ impl Bootstrap {
 
     /// Reports whether any interface that could discover other nodes is up and has an address.
     pub fn link(&mut self, up: bool, now: Moment) {
-        self.link_since = match up {
-            true => self.link_since.or(Some(now)),
-            false => None,
-        };
+        self.link_since = if up { self.link_since.or(Some(now)) } else { None };
     }
 
     /// Records a newly discovered node, or a changed announcement.
@@ -342,11 +340,12 @@ impl Bootstrap {
     }
 
     fn waiting(&self) -> BootstrapStep {
-        match self.waiting_at.is_empty() {
-            true => BootstrapStep::Sleep,
-            false => BootstrapStep::Wait {
+        if self.waiting_at.is_empty() {
+            BootstrapStep::Sleep
+        } else {
+            BootstrapStep::Wait {
                 at: self.waiting_at.keys().copied().collect(),
-            },
+            }
         }
     }
 

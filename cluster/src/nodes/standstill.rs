@@ -77,15 +77,16 @@ impl Standstill {
 
 impl ToMessage for Standstill {
     fn message(&self) -> Message {
-        let mut sentences = vec![match self.too_few {
-            true => message!(
+        let mut sentences = vec![if self.too_few {
+            message!(
                 "quorum.too-few-online",
                 "Too many Pis are offline to make changes. Functions keep running. Plug one of the Pis back in."
-            ),
-            false => message!(
+            )
+        } else {
+            message!(
                 "quorum.no-leader",
                 "The bramble currently has no leader, so changes are not possible. Functions keep running. Check the Pis' warnings for the cause."
-            ),
+            )
         }];
         if !self.missed.is_empty() {
             sentences.push(message!(

@@ -173,12 +173,13 @@ impl Allowances {
         let (own, shared) = self.downloads_left(state, namespace);
         let time = Duration::from_secs(share(state, namespace, HOUR.as_secs() * 2 / 3));
         let time = time.saturating_sub(self.spent.get(namespace).map_or(Duration::ZERO, |work| work.time));
-        match time.is_zero() {
-            true => Err(used_up(namespace)),
-            false => Ok(Work {
+        if time.is_zero() {
+            Err(used_up(namespace))
+        } else {
+            Ok(Work {
                 time,
                 bytes: own.min(shared),
-            }),
+            })
         }
     }
 

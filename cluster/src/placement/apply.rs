@@ -50,9 +50,10 @@ impl Change<'_> {
         let holds = |function: &Arc<Function>| {
             FunctionPrecondition::of(function) == relied && function.scaled_by_load == scaled_by_load
         };
-        match self.state.functions.get(name).is_some_and(holds) {
-            true => Ok(()),
-            false => Err(Refusal::Stale(Stale::Function(name.clone()))),
+        if self.state.functions.get(name).is_some_and(holds) {
+            Ok(())
+        } else {
+            Err(Refusal::Stale(Stale::Function(name.clone())))
         }
     }
 

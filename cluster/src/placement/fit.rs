@@ -107,9 +107,10 @@ impl Trial<'_> {
         let lacks_source = deployment.source.is_none() && source::is_missing(&self.state, &spec);
         let spec = self.state.bounded(Arc::new(spec));
         let (image, image_known) = self.image(&spec);
-        let problem = match lacks_source {
-            true => Some(source::needed_by(&spec.image)),
-            false => self.deploy(&spec).err(),
+        let problem = if lacks_source {
+            Some(source::needed_by(&spec.image))
+        } else {
+            self.deploy(&spec).err()
         };
         if let Some(problem) = problem {
             fit = with_problem(fit, &problem);

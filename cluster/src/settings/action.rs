@@ -346,15 +346,16 @@ impl Change<'_> {
             }
             HttpsChange::Only(only) if https.only != only => {
                 https.only = only;
-                Some(match only {
-                    true => message!(
+                Some(if only {
+                    message!(
                         "settings.https-only-enabled",
                         "The bramble now serves only HTTPS."
-                    ),
-                    false => message!(
+                    )
+                } else {
+                    message!(
                         "settings.https-only-disabled",
                         "The bramble now serves both HTTP and HTTPS."
-                    ),
+                    )
                 })
             }
             _ => return,

@@ -117,9 +117,12 @@ impl Facts {
             message!("facts.pressure-percent", "{percent}% of the last minute", percent)
         });
         self.add(message!("facts.pressure", "Memory pressure"), pressure);
-        let limits = sensors.memory_limits.map(|enforced| match enforced {
-            true => message!("facts.limits-enforced", "enforced"),
-            false => message!("facts.limits-not-enforced", "not enforced"),
+        let limits = sensors.memory_limits.map(|enforced| {
+            if enforced {
+                message!("facts.limits-enforced", "enforced")
+            } else {
+                message!("facts.limits-not-enforced", "not enforced")
+            }
         });
         self.add(message!("facts.limits", "Memory limits"), limits);
         if let Some(card) = &sensors.card {
@@ -127,9 +130,12 @@ impl Facts {
         }
         let links = Message::join("; ", sensors.links.iter().map(link));
         self.add(message!("facts.network", "Network"), [links]);
-        let clock = sensors.clock_set.map(|set| match set {
-            true => message!("facts.clock-set", "set"),
-            false => message!("facts.clock-not-set", "not set"),
+        let clock = sensors.clock_set.map(|set| {
+            if set {
+                message!("facts.clock-set", "set")
+            } else {
+                message!("facts.clock-not-set", "not set")
+            }
         });
         self.add(message!("facts.clock", "Clock"), clock);
         if sensors.root_read_only {
@@ -184,17 +190,19 @@ impl Facts {
         if offers.is_empty() && node.devices_allowed.is_empty() {
             return;
         }
-        let allowed = match node.devices_allowed.is_empty() {
-            true => message!("facts.no-devices-allowed", "none allowed for functions"),
-            false => message!(
+        let allowed = if node.devices_allowed.is_empty() {
+            message!("facts.no-devices-allowed", "none allowed for functions")
+        } else {
+            message!(
                 "facts.devices-allowed",
                 "functions may use {devices}",
                 devices = node.devices_allowed
-            ),
+            )
         };
-        let offered = match offers.is_empty() {
-            true => message!("facts.no-devices", "none"),
-            false => offers.to_string().into(),
+        let offered = if offers.is_empty() {
+            message!("facts.no-devices", "none")
+        } else {
+            offers.to_string().into()
         };
         self.add(
             message!("facts.devices", "Devices"),

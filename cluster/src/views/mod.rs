@@ -335,14 +335,15 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
         .filter(|(_, replica)| replica.phase == Phase::Failing)
     {
         let (node, reason) = (state.node_name(replica.node), replica.reason());
-        sentences.push(match reason.is_empty() {
-            true => message!("status.failing", "A replica is failing on {node}.", node),
-            false => message!(
+        sentences.push(if reason.is_empty() {
+            message!("status.failing", "A replica is failing on {node}.", node)
+        } else {
+            message!(
                 "status.failing-because",
                 "A replica is failing on {node}: {reason}.",
                 node,
                 reason
-            ),
+            )
         });
     }
     let old = state

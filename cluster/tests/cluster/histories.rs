@@ -229,13 +229,14 @@ impl History {
                     egress: egress.parse().unwrap(),
                     ..Namespace::default()
                 };
-                self.does(match at_once {
-                    true => Action::Access(AccessAction::PutNamespace {
+                self.does(if at_once {
+                    Action::Access(AccessAction::PutNamespace {
                         name,
                         namespace,
                         expect,
-                    }),
-                    false => Action::Access(AccessAction::ChangeNamespace { name, namespace }),
+                    })
+                } else {
+                    Action::Access(AccessAction::ChangeNamespace { name, namespace })
                 });
             }
             Event::Pause { paused } => self.does(LessonAction::PauseLesson {

@@ -81,12 +81,13 @@ fn check_name(name: &str) -> Result<(), ApiError> {
         );
         return Err(ApiError::bad_request(reason));
     }
-    match name == "bramble" {
-        true => Err(ApiError::bad_request(message!(
+    if name == "bramble" {
+        Err(ApiError::bad_request(message!(
             "access.reserved-user-name",
             "the name bramble is reserved for system events in the activity list; choose another name"
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 

@@ -178,12 +178,13 @@ async fn begin_move(State(apps): State<Apps>, user: User, Path(name): Path<Strin
     let place = apps.inspect(&name, |nodes, app| {
         plan::check_source(nodes, app).map_err(ApiError::conflict)?;
         let place = choose(nodes, nodes.needs(app), &wanted, Some(app.home.node))?;
-        match place == app.home.place() {
-            true => Err(ApiError::conflict(message!(
+        if place == app.home.place() {
+            Err(ApiError::conflict(message!(
                 "apps.already-there",
                 "the app is already there; choose another Pi or disk"
-            ))),
-            false => Ok(place),
+            )))
+        } else {
+            Ok(place)
         }
     })?;
     apps.change(user, &name, AppChange::Move(place))

@@ -54,12 +54,13 @@ pub(super) fn routes() -> Vec<Route<Apps>> {
 /// Returns the strictest policy of the services that use `image`. A newly built image is always used.
 pub(super) fn pull_policy(model: &Model, image: &str) -> PullPolicy {
     let services = || model.services.values().filter(|service| service.image == image);
-    match services().any(|service| service.build.is_some()) {
-        true => PullPolicy::Always,
-        false => services()
+    if services().any(|service| service.build.is_some()) {
+        PullPolicy::Always
+    } else {
+        services()
             .map(|service| service.pull_policy)
             .max()
-            .unwrap_or_default(),
+            .unwrap_or_default()
     }
 }
 
@@ -253,9 +254,10 @@ async fn update(
     Path(name): Path<String>,
     body: Bytes,
 ) -> Result<Json<v1::AppUpdateCheck>, V1Error> {
-    let v1::UpdateApp { no_copy } = match body.is_empty() {
-        true => v1::UpdateApp::default(),
-        false => read_json(&body)?,
+    let v1::UpdateApp { no_copy } = if body.is_empty() {
+        v1::UpdateApp::default()
+    } else {
+        read_json(&body)?
     };
     let app = find(&apps.bramble.state(), &name)?.clone();
     apps.check_versions(&app).map_err(ApiError::conflict)?;

@@ -113,9 +113,12 @@ pub(super) fn problem(app: &str, error: ApiError) -> Message {
 }
 
 async fn read<T: Versioned>(reader: &mut Reader<'_>, path: &str) -> Result<T, BadBackup> {
-    decode(&reader.file(path).await?).map_err(|error| match error.is_newer() {
-        true => BadBackup::Newer,
-        false => BadBackup::Damaged,
+    decode(&reader.file(path).await?).map_err(|error| {
+        if error.is_newer() {
+            BadBackup::Newer
+        } else {
+            BadBackup::Damaged
+        }
     })
 }
 

@@ -75,9 +75,10 @@ impl Parts {
     /// Adds content, and returns the bytes to append to the archive.
     pub(super) fn add(&mut self, content: &[u8]) -> Zeroizing<Vec<u8>> {
         self.part.extend_from_slice(content);
-        match self.part.len() >= PART {
-            true => self.flush(),
-            false => Zeroizing::default(),
+        if self.part.len() >= PART {
+            self.flush()
+        } else {
+            Zeroizing::default()
         }
     }
 

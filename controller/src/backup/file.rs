@@ -252,9 +252,12 @@ impl Head {
         if sum != format!("{:08x}\n", crc32fast::hash(&line)).as_bytes() {
             return Err(BadBackup::Damaged);
         }
-        let header = decode(&line).map_err(|error| match error.is_newer() {
-            true => BadBackup::Newer,
-            false => BadBackup::Damaged,
+        let header = decode(&line).map_err(|error| {
+            if error.is_newer() {
+                BadBackup::Newer
+            } else {
+                BadBackup::Damaged
+            }
         })?;
         Ok(Self { line, header })
     }
@@ -317,9 +320,10 @@ impl<R: Read> Content<R> {
         let length = opened.map_err(|_| BadBackup::Damaged)?.len();
         self.piece.truncate(length);
         (self.number, self.read) = (self.number + 1, 0);
-        match self.is_last && self.file.read(&mut [0])? > 0 {
-            true => Err(BadBackup::Damaged),
-            false => Ok(()),
+        if self.is_last && self.file.read(&mut [0])? > 0 {
+            Err(BadBackup::Damaged)
+        } else {
+            Ok(())
         }
     }
 }

@@ -148,9 +148,10 @@ async fn order(
         only_these_volumes: request.all_volumes,
     })?;
     let key = |cost| key(&backups.auth, headers, &request.passphrase, salt, cost);
-    let key = match apps.is_empty() {
-        true => Key::Own(key(None).await?),
-        false => Key::Age(key(Some(age::COST)).await?),
+    let key = if apps.is_empty() {
+        Key::Own(key(None).await?)
+    } else {
+        Key::Age(key(Some(age::COST)).await?)
     };
     let name = backups.name();
     Ok(Order {

@@ -117,10 +117,11 @@ impl Backups {
         let (sealer, head) = match key {
             Key::Age(key) => age::Sealer::begin(key).map(|(sealer, head)| (AnySealer::Age(sealer), head))?,
             Key::Own(key) => {
-                let content = match has_apps {
+                let content = if has_apps {
                     // Volumes can change at any time.
-                    true => format!("{ARCHIVE_MARK}{:016x}", fastrand::u64(..)),
-                    false => fingerprint(&items).await,
+                    format!("{ARCHIVE_MARK}{:016x}", fastrand::u64(..))
+                } else {
+                    fingerprint(&items).await
                 };
                 let (sealer, head) = Sealer::begin(key, name.clone(), content)?;
                 (AnySealer::Own(sealer), head)
@@ -237,9 +238,10 @@ fn line(record: &Record) -> Zeroizing<Vec<u8>> {
 
 /// Sends a piece unless it is empty. Returns `None` if the receiver has disconnected.
 async fn send(give: &mpsc::Sender<Bytes>, piece: Vec<u8>) -> Option<()> {
-    match piece.is_empty() {
-        true => Some(()),
-        false => give.send(piece.into()).await.ok(),
+    if piece.is_empty() {
+        Some(())
+    } else {
+        give.send(piece.into()).await.ok()
     }
 }
 

@@ -34,17 +34,18 @@ pub(super) struct Destination {
 
 /// Returns the error for a backup that has `apps`, but not the app `name`.
 pub(super) fn not_in_backup(name: &str, apps: &[String]) -> ApiError {
-    ApiError::not_found(match apps.is_empty() {
-        true => message!(
+    ApiError::not_found(if apps.is_empty() {
+        message!(
             "backup.no-apps",
             "this backup contains no apps; choose another backup"
-        ),
-        false => message!(
+        )
+    } else {
+        message!(
             "backup.no-such-app",
             "this backup has no app named {name}; choose one of these: {apps}",
             name,
             apps = apps.join(", ")
-        ),
+        )
     })
 }
 

@@ -75,9 +75,12 @@ impl<R: Read> Records<R> {
         if length == 0 {
             return Ok(None);
         }
-        let record = decode(&line).map_err(|error| match error.is_newer() {
-            true => BadBackup::Newer,
-            false => BadBackup::Damaged,
+        let record = decode(&line).map_err(|error| {
+            if error.is_newer() {
+                BadBackup::Newer
+            } else {
+                BadBackup::Damaged
+            }
         })?;
         Ok(Some((length, record)))
     }
@@ -193,12 +196,13 @@ fn free(folder: &Path) -> io::Result<u64> {
 /// size, because its queued calls and wheels are stored again.
 fn check_room(length: Option<u64>, free: u64) -> Result<(), BadBackup> {
     let needed = length.unwrap_or(ASSUMED_BYTES).min(MAX_BYTES) * 2;
-    match free < needed {
-        true => Err(BadBackup::NoRoom {
+    if free < needed {
+        Err(BadBackup::NoRoom {
             needed_mb: needed >> 20,
             free_mb: free >> 20,
-        }),
-        false => Ok(()),
+        })
+    } else {
+        Ok(())
     }
 }
 

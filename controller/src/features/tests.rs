@@ -268,9 +268,10 @@ fn columns(Route { endpoint, .. }: &Route) -> [String; 6] {
         Allow::Public => "anyone".to_owned(),
         _ => roles.map(|role| role.to_string()).collect::<Vec<_>>().join(" "),
     };
-    let without_leader = match endpoint.method.is_safe() || endpoint.works_without_leader {
-        true => "yes",
-        false => "no",
+    let without_leader = if endpoint.method.is_safe() || endpoint.works_without_leader {
+        "yes"
+    } else {
+        "no"
     };
     [
         endpoint.method.to_string(),

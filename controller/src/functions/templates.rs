@@ -134,15 +134,16 @@ fn lines(mut request: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 /// Returns the first response to a client: the refs, or the capabilities in protocol version 2.
 fn advertisement(commit: &str, version_2: bool) -> Vec<u8> {
-    let lines = match version_2 {
-        true => [line("version 2"), line("ls-refs"), line("fetch=shallow")].concat(),
-        false => [
+    let lines = if version_2 {
+        [line("version 2"), line("ls-refs"), line("fetch=shallow")].concat()
+    } else {
+        [
             line("# service=git-upload-pack"),
             END.to_owned(),
             line(&format!("{commit} HEAD\0shallow symref=HEAD:refs/heads/master")),
             line(&format!("{commit} refs/heads/master")),
         ]
-        .concat(),
+        .concat()
     };
     (lines + END).into_bytes()
 }

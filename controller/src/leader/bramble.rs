@@ -80,9 +80,10 @@ impl Bramble {
     /// Returns the state to show to users. Without a leader, silent nodes cannot be marked as down, so this shows them as down.
     pub(crate) fn seen_state(&self) -> Arc<State> {
         let state = self.state();
-        match self.standstill.is_on() {
-            true => state.as_seen(&self.silent(&state), false),
-            false => state,
+        if self.standstill.is_on() {
+            state.as_seen(&self.silent(&state), false)
+        } else {
+            state
         }
     }
 
@@ -139,9 +140,10 @@ impl Bramble {
             Some((leader, heard)) if leader == node => now.since(heard),
             _ => self.silence(node, now),
         };
-        match leads || self.standstill.is_on() {
-            true => unheard(state, silence),
-            false => self.standstill.lost_leader(now).into_iter().collect(),
+        if leads || self.standstill.is_on() {
+            unheard(state, silence)
+        } else {
+            self.standstill.lost_leader(now).into_iter().collect()
         }
     }
 

@@ -160,17 +160,18 @@ fn check_controllers(state: &State, action: &Action) -> Result<(), ApiError> {
 
 fn refuse_outdated(controllers: &[&str]) -> Result<(), ApiError> {
     let outdated = controllers.join(", ");
-    match outdated.is_empty() {
-        true => Ok(()),
+    if outdated.is_empty() {
+        Ok(())
+    } else {
         // Not 409, which would suggest a concurrent change.
-        false => Err(ApiError::with_status(
+        Err(ApiError::with_status(
             StatusCode::SERVICE_UNAVAILABLE,
             message!(
                 "leader.controllers-outdated",
                 "this change cannot be saved until these controllers are updated: {outdated}",
                 outdated
             ),
-        )),
+        ))
     }
 }
 

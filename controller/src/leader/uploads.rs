@@ -62,15 +62,14 @@ pub(crate) async fn ask_node(
         .await
         .map_err(|_| lost())?;
     let bytes = bytes.to_bytes();
-    match parts.status.is_success() {
-        true => Ok(bytes),
-        false => {
-            let id = parts
-                .headers
-                .get(message::HEADER)
-                .and_then(|id| MessageId::from_header(id.as_bytes()));
-            let error = Message::from_parts(String::from_utf8_lossy(&bytes), id);
-            Err(ApiError::with_status(parts.status, error))
-        }
+    if parts.status.is_success() {
+        Ok(bytes)
+    } else {
+        let id = parts
+            .headers
+            .get(message::HEADER)
+            .and_then(|id| MessageId::from_header(id.as_bytes()));
+        let error = Message::from_parts(String::from_utf8_lossy(&bytes), id);
+        Err(ApiError::with_status(parts.status, error))
     }
 }

@@ -75,12 +75,13 @@ fn read_duration(body: &[u8]) -> Result<Duration, ApiError> {
     let duration = asked
         .seconds
         .map_or(DEFAULT_DURATION, |seconds| Duration::from_secs(seconds.into()));
-    match duration > LONGEST_IDENTIFY {
-        true => Err(ApiError::bad_request(message!(
+    if duration > LONGEST_IDENTIFY {
+        Err(ApiError::bad_request(message!(
             "nodes.identify-too-long",
             "a status light can blink for at most 3600 seconds"
-        ))),
-        false => Ok(duration),
+        )))
+    } else {
+        Ok(duration)
     }
 }
 

@@ -84,9 +84,10 @@ pub(crate) async fn run(bramble: &Bramble, stop: &CancellationToken) {
 pub(crate) async fn probe_nodes(bramble: &Bramble, bulk: &Client, stop: &CancellationToken) {
     while stop.run_until_cancelled(tick::next(ASK_EVERY)).await.is_some() {
         let now = bramble.clock.now();
-        let has_leader = match bramble.is_leader() {
-            true => bramble.raft.has_majority(),
-            false => bramble.standstill.leader_silence(now) < ASK_AFTER,
+        let has_leader = if bramble.is_leader() {
+            bramble.raft.has_majority()
+        } else {
+            bramble.standstill.leader_silence(now) < ASK_AFTER
         };
         if has_leader {
             continue;

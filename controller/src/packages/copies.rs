@@ -210,9 +210,10 @@ pub(super) async fn serve(packages: Packages, request: NodeRequest) -> Response 
     };
     let peer = Peer { id: from, address };
     packages.store.renew(&sha256);
-    match packages.store.has(&sha256) || packages.copy_from(peer, &sha256).await.is_some() {
-        true => StatusCode::OK.into_response(),
-        false => StatusCode::BAD_GATEWAY.into_response(),
+    if packages.store.has(&sha256) || packages.copy_from(peer, &sha256).await.is_some() {
+        StatusCode::OK.into_response()
+    } else {
+        StatusCode::BAD_GATEWAY.into_response()
     }
 }
 

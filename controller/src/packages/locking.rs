@@ -240,12 +240,13 @@ fn checked_targets(state: &State, spec: &FunctionSpec) -> Result<Targets, ApiErr
         )));
     }
     let targets = targets(state, spec);
-    match targets.is_empty() {
-        true => Err(ApiError::unavailable(message!(
+    if targets.is_empty() {
+        Err(ApiError::unavailable(message!(
             "packages.no-python",
             "no Pi that could run this function has Python; check its constraints, or install python3"
-        ))),
-        false => Ok(targets),
+        )))
+    } else {
+        Ok(targets)
     }
 }
 

@@ -202,20 +202,21 @@ impl Queue {
     }
 
     async fn deliver(&self, result: &CallResult) -> Result<(), Failure> {
-        let status = match is_gateway(&result.url) {
-            true => self
-                .deliver_inside(result.clone())
+        let status = if is_gateway(&result.url) {
+            self.deliver_inside(result.clone())
                 .await
-                .map_err(Failure::Temporary)?,
-            false => self.deliver_outside(result.clone()).await?,
+                .map_err(Failure::Temporary)?
+        } else {
+            self.deliver_outside(result.clone()).await?
         };
-        match status.is_success() {
-            true => Ok(()),
-            false => Err(Failure::Temporary(message!(
+        if status.is_success() {
+            Ok(())
+        } else {
+            Err(Failure::Temporary(message!(
                 "queue.callback-status",
                 "the server returned {status}",
                 status
-            ))),
+            )))
         }
     }
 

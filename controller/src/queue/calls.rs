@@ -226,15 +226,16 @@ fn request_view(call: v1::QueuedCall, request: StoredRequest, may_change: bool) 
     // These may hold the caller's credentials for the bramble itself.
     let is_sign_in = |name: &HeaderName| name == header::AUTHORIZATION || name == header::COOKIE;
     let headers = request.headers.iter().filter(|(name, _)| !is_sign_in(name));
-    let headers = headers.map(
-        |(name, value)| match may_change || HARMLESS.contains(&name.as_str()) {
-            true => (
+    let headers = headers.map(|(name, value)| {
+        if may_change || HARMLESS.contains(&name.as_str()) {
+            (
                 name.to_string(),
                 String::from_utf8_lossy(value.as_bytes()).into_owned(),
-            ),
-            false => (name.to_string(), "(hidden)".to_owned()),
-        },
-    );
+            )
+        } else {
+            (name.to_string(), "(hidden)".to_owned())
+        }
+    });
     let (body, body_base64) = match std::str::from_utf8(&request.body) {
         _ if !may_change => (None, None),
         Ok(text) => (Some(text.to_owned()), None),
@@ -243,9 +244,10 @@ fn request_view(call: v1::QueuedCall, request: StoredRequest, may_change: bool) 
     v1::QueuedRequest {
         call,
         headers: headers.collect(),
-        path: match may_change {
-            true => request.path,
-            false => format!("/function/{}", super::http::name_in(&request.path)),
+        path: if may_change {
+            request.path
+        } else {
+            format!("/function/{}", super::http::name_in(&request.path))
         },
         body,
         body_base64,

@@ -83,9 +83,10 @@ pub(super) async fn run(queue: &Queue, stop: &CancellationToken) {
             tasks.spawn(async move { settle(&queue, settled).await });
         }
         let wakes_at = dispatcher().wakes_at().filter(|_| leads);
-        let pause = match term.is_some() && !leads {
-            true => Some(RETRY_DELAY),
-            false => wakes_at.map(|at| at.since(queue.bramble.clock.now())),
+        let pause = if term.is_some() && !leads {
+            Some(RETRY_DELAY)
+        } else {
+            wakes_at.map(|at| at.since(queue.bramble.clock.now()))
         };
         let ended = tokio::select! {
             () = stop.cancelled(), if !is_stopping => continue,

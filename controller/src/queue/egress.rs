@@ -62,18 +62,20 @@ pub(super) async fn addresses(url: &Uri, egress: &Egress) -> Result<Vec<SocketAd
     let allowed: Vec<_> = found
         .filter(|address| reaches(egress, address.ip(), &attached))
         .collect();
-    match allowed.is_empty() {
-        true => Err(Blocked(egress.clone())),
-        false => Ok(allowed),
+    if allowed.is_empty() {
+        Err(Blocked(egress.clone()))
+    } else {
+        Ok(allowed)
     }
 }
 
 /// Refuses a callback URL that can be judged without a lookup.
 pub(super) fn check(url: &Uri, egress: &Egress) -> Result<(), Blocked> {
     let is_blocked = |address| !reaches(egress, address, &attached_networks());
-    match *egress == Egress::default() || host_and_port(url).0.parse().is_ok_and(is_blocked) {
-        true => Err(Blocked(egress.clone())),
-        false => Ok(()),
+    if *egress == Egress::default() || host_and_port(url).0.parse().is_ok_and(is_blocked) {
+        Err(Blocked(egress.clone()))
+    } else {
+        Ok(())
     }
 }
 

@@ -99,9 +99,10 @@ impl Files {
     }
 
     fn path(&self, name: &str) -> io::Result<PathBuf> {
-        match is_name(name) {
-            true => Ok(self.dir.join(name)),
-            false => Err(io::ErrorKind::InvalidFilename.into()),
+        if is_name(name) {
+            Ok(self.dir.join(name))
+        } else {
+            Err(io::ErrorKind::InvalidFilename.into())
         }
     }
 }

@@ -154,9 +154,10 @@ async fn fetch(
     Extension(SignedIn { user }): Extension<SignedIn>,
     body: Bytes,
 ) -> Started {
-    let v1::UpdateAddress { address } = match body.is_empty() {
-        true => v1::UpdateAddress::default(),
-        false => read_json(&body)?,
+    let v1::UpdateAddress { address } = if body.is_empty() {
+        v1::UpdateAddress::default()
+    } else {
+        read_json(&body)?
     };
     let address = address.or_else(|| bramble.state().updates().address.clone());
     let address = address.ok_or_else(|| {

@@ -151,9 +151,10 @@ fn stdin_ends(wanted: bool) -> io::Result<impl Future<Output = ()>> {
         })?;
     }
     Ok(async move {
-        match wanted {
-            true => _ = when_ended.await,
-            false => pending().await,
+        if wanted {
+            _ = when_ended.await;
+        } else {
+            pending().await
         }
     })
 }

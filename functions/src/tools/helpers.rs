@@ -199,9 +199,10 @@ fn send(
 }
 
 fn successful(response: Response<Bytes>) -> Result<Bytes, Failure> {
-    match response.status().is_success() {
-        true => Ok(response.into_body()),
-        false => Err(Failure::Request(text(&response))),
+    if response.status().is_success() {
+        Ok(response.into_body())
+    } else {
+        Err(Failure::Request(text(&response)))
     }
 }
 

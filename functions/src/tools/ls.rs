@@ -33,11 +33,11 @@ pub(super) fn ls(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
     let (mut files, mut folders, mut status) = (Vec::new(), Vec::new(), 0);
     for name in &names {
         let path = Path::new(name);
-        let found = match path.is_dir() && !flags.contains('d') {
-            true => read(path, &flags).map(|entries| folders.push((path, entries))),
-            false => path
-                .symlink_metadata()
-                .map(|metadata| files.push((name.clone(), metadata))),
+        let found = if path.is_dir() && !flags.contains('d') {
+            read(path, &flags).map(|entries| folders.push((path, entries)))
+        } else {
+            path.symlink_metadata()
+                .map(|metadata| files.push((name.clone(), metadata)))
         };
         if let Err(error) = found {
             writeln!(io::stderr(), "ls: {}: {error}", path.display())?;
@@ -54,9 +54,10 @@ pub(super) fn ls(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
         }
         if flags.contains('l') {
             let blocks: u64 = entries.iter().map(|(_, metadata)| metadata.blocks()).sum();
-            match flags.contains('h') {
-                true => writeln!(out, "total {}", rounded(blocks * 512))?,
-                false => writeln!(out, "total {}", blocks.div_ceil(2))?,
+            if flags.contains('h') {
+                writeln!(out, "total {}", rounded(blocks * 512))?
+            } else {
+                writeln!(out, "total {}", blocks.div_ceil(2))?
             }
         }
         print(out, folder, entries, &flags)?;
@@ -94,9 +95,10 @@ fn print(out: &mut impl Write, folder: &Path, mut entries: Vec<Entry>, flags: &s
     let zone = zone::local().unwrap_or(TimeZone::UTC);
     for (name, metadata) in entries {
         if flags.contains('l') {
-            let size = match flags.contains('h') {
-                true => rounded(metadata.len()),
-                false => metadata.len().to_string(),
+            let size = if flags.contains('h') {
+                rounded(metadata.len())
+            } else {
+                metadata.len().to_string()
             };
             let time = Timestamp::from_second(metadata.mtime()).unwrap_or_default();
             let time = time.to_zoned(zone.clone()).strftime("%b %e %H:%M");

@@ -126,9 +126,12 @@ pub(super) fn head(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
 
 pub(super) fn tail(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let (amount, names) = amount(arguments, '+')?;
-    streams.for_each_file(&names, |_, input, output| match amount.of_bytes {
-        true => tail_bytes(amount, input, output),
-        false => tail_lines(amount, input, output),
+    streams.for_each_file(&names, |_, input, output| {
+        if amount.of_bytes {
+            tail_bytes(amount, input, output)
+        } else {
+            tail_lines(amount, input, output)
+        }
     })?;
     streams.output.flush()?;
     Ok(0)

@@ -47,9 +47,10 @@ fn handlers_respond_as_in_their_templates() {
                 ours.headers.retain(|line| !line.starts_with("content-type:"));
             }
             // Bramble explains errors in its own words, which other tests check.
-            let expected = match theirs.is_error_page() && theirs.status == ours.status {
-                true => &ours,
-                false => &theirs,
+            let expected = if theirs.is_error_page() && theirs.status == ours.status {
+                &ours
+            } else {
+                &theirs
             };
             comparison.check(&case.name, &ours.to_string(), &expected.to_string());
         }

@@ -161,9 +161,10 @@ pub(crate) fn escaped(bytes: &[u8]) -> String {
     let mut text = String::new();
     for chunk in bytes.utf8_chunks() {
         for c in chunk.valid().chars() {
-            match c.is_control() || matches!(c, '\u{feff}' | '\u{2028}') {
-                true => text.extend(c.escape_default()),
-                false => text.push(c),
+            if c.is_control() || matches!(c, '\u{feff}' | '\u{2028}') {
+                text.extend(c.escape_default())
+            } else {
+                text.push(c)
             }
         }
         text.extend(chunk.invalid().escape_ascii().map(char::from));
@@ -186,9 +187,12 @@ pub(crate) fn readable(body: &[u8]) -> String {
 
 /// Formats a case and its result as a line of the files in `expected/`.
 pub(crate) fn line(name: &str, result: &str) -> String {
-    let quoted = |text: &str| match text.contains('\'') {
-        true => serde_json::to_string(text).unwrap(),
-        false => format!("'{text}'"),
+    let quoted = |text: &str| {
+        if text.contains('\'') {
+            serde_json::to_string(text).unwrap()
+        } else {
+            format!("'{text}'")
+        }
     };
     format!("{} = {}\n", quoted(name), quoted(result))
 }

@@ -97,9 +97,10 @@ fn pass_on(piece: &[u8], stream: Stream, format: LogFormat) {
         Stream::Stdout => "stdout",
         Stream::Stderr => "stderr",
     };
-    let mut text = match format.prefix {
-        true => format!("{} {name}: ", Date::now()).into_bytes(),
-        false => Vec::new(),
+    let mut text = if format.prefix {
+        format!("{} {name}: ", Date::now()).into_bytes()
+    } else {
+        Vec::new()
     };
     text.extend_from_slice(piece);
     text.push(b'\n');

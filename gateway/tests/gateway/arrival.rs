@@ -14,9 +14,10 @@ async fn a_call_waits_for_a_slow_route_whether_or_not_the_leader_answers() {
     for does_answer in [true, false] {
         let mut bramble = Bramble::of(2).await;
         bramble.elect();
-        match does_answer {
-            true => bramble.leader_is_ahead(),
-            false => bramble.lose_leader(),
+        if does_answer {
+            bramble.leader_is_ahead();
+        } else {
+            bramble.lose_leader();
         }
         let request = Request::get("/function/env/name").body(Bytes::new()).unwrap();
         let call = tokio::spawn(ask(bramble.nodes[0].public, request));

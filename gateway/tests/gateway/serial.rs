@@ -192,9 +192,10 @@ async fn a_download_is_cut_when_either_node_shuts_the_other_out() {
         let before = by_hyper(&bramble).await;
         let answer = send(bramble.nodes[0].public, post("/endless", "").map(Full::new)).await;
         assert_eq!(bramble.nodes[1].by_hyper.load(SeqCst), before);
-        match is_near {
-            true => bramble.nodes[0].client.block(&[bramble.nodes[1].id].into()),
-            false => bramble.nodes[1].admits.store(false, SeqCst),
+        if is_near {
+            bramble.nodes[0].client.block(&[bramble.nodes[1].id].into());
+        } else {
+            bramble.nodes[1].admits.store(false, SeqCst);
         }
         let mut body = answer.into_body();
         let cut = async { while body.frame().await.unwrap().is_ok() {} };

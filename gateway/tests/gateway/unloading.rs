@@ -62,17 +62,14 @@ async fn job_items_and_console_runs_count_as_calls_and_wake_a_replica() {
             admitted: None,
         };
         let call = async {
-            match is_run {
-                true => {
-                    _ = gateway
-                        .open_run(&name("env"), ReplicaId(1), 1, Duration::MAX)
-                        .await
-                }
-                false => {
-                    _ = gateway
-                        .invoke_worker(&job, ReplicaId(1), "text/plain", Bytes::new())
-                        .await
-                }
+            if is_run {
+                _ = gateway
+                    .open_run(&name("env"), ReplicaId(1), 1, Duration::MAX)
+                    .await
+            } else {
+                _ = gateway
+                    .invoke_worker(&job, ReplicaId(1), "text/plain", Bytes::new())
+                    .await
             }
         };
         let agent = async {
@@ -118,9 +115,10 @@ async fn a_lasting_backlog_refuses_cold_functions_early_and_still_serves_warm_on
         let replica = Replica::start("warm").await;
         bramble.place("warm", 100, 1, replica.address);
         for id in 0..=40 {
-            match is_placed {
-                true => add_unloaded(&mut bramble, &format!("f{id}"), id, 1),
-                false => bramble.deploy(&format!("f{id}")),
+            if is_placed {
+                add_unloaded(&mut bramble, &format!("f{id}"), id, 1)
+            } else {
+                bramble.deploy(&format!("f{id}"))
             }
         }
         let mut calls = JoinSet::new();

@@ -19,9 +19,10 @@ pub(super) struct Load {
 impl Load {
     /// Reads the running machine where `root` is its own, else the files below it.
     pub(super) fn of(root: &Path) -> Self {
-        match root == Path::new("/") {
-            true => Self::of_the_running_machine(),
-            false => Self::in_the_files_below(root),
+        if root == Path::new("/") {
+            Self::of_the_running_machine()
+        } else {
+            Self::in_the_files_below(root)
         }
     }
 

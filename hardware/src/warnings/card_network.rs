@@ -7,16 +7,17 @@ use crate::Readings;
 
 pub(super) fn access_point(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     let clients = readings.wifi_clients?;
-    let (code, sentence) = match clients < ACCESS_POINT_LIMIT - 1 {
-        true => (
+    let (code, sentence) = if clients < ACCESS_POINT_LIMIT - 1 {
+        (
             Code::AccessPointLimit,
             message!(
                 "hardware.access-point-limit",
                 "This Pi's Wi-Fi network supports about {limit} devices, including other Pis.",
                 limit = ACCESS_POINT_LIMIT
             ),
-        ),
-        false => (
+        )
+    } else {
+        (
             Code::AccessPointFull,
             message!(
                 "hardware.access-point-full",
@@ -25,7 +26,7 @@ pub(super) fn access_point(readings: &Readings, _: &Known<'_>) -> Option<Found> 
                 clients,
                 limit = ACCESS_POINT_LIMIT
             ),
-        ),
+        )
     };
     let fix = message!(
         "hardware.access-point-fix",

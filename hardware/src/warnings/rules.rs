@@ -103,16 +103,17 @@ fn heat(readings: &Readings, known: &Known<'_>) -> Option<Found> {
             ),
         ),
     };
-    let cure = match known.board.lacks_fan_driver(readings) {
-        true => message!(
+    let cure = if known.board.lacks_fan_driver(readings) {
+        message!(
             "hardware.heat-fix-no-fan-driver",
             "This image cannot drive the Pi 5's fan, so the firmware slows the Pi down instead. Add a large \
              heat sink or a fan that runs constantly, or use the Raspberry Pi OS image."
-        ),
-        false => message!(
+        )
+    } else {
+        message!(
             "hardware.heat-fix",
             "Add a heat sink or a fan, or leave more space around it."
-        ),
+        )
     };
     Some((code, sentence, cure))
 }

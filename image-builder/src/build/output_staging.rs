@@ -73,9 +73,10 @@ impl OutputStaging {
     pub(super) fn new(out: &Path) -> Result<Self> {
         let target = names::folder(out).to_owned();
         let packed = names::end(out) == "xz";
-        let image = match packed {
-            true => file_name(&out.with_extension("")),
-            false => file_name(out),
+        let image = if packed {
+            file_name(&out.with_extension(""))
+        } else {
+            file_name(out)
         };
         Ok(Self {
             folder: Folder::beside(&target.join(&image))?,

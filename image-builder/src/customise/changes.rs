@@ -246,15 +246,14 @@ fn is_zone(path: &Path) -> bool {
 /// # Errors
 /// When it cannot be read, or is no good password.
 pub fn hash_of_password(file: &Path) -> Result<String> {
-    let bytes = match file == Path::new("-") {
-        true => {
-            let mut bytes = Vec::new();
-            std::io::stdin()
-                .read_to_end(&mut bytes)
-                .context("cannot read the password from standard input")?;
-            bytes
-        }
-        false => fs::read(file).with_context(|| format!("cannot read {}", file.display()))?,
+    let bytes = if file == Path::new("-") {
+        let mut bytes = Vec::new();
+        std::io::stdin()
+            .read_to_end(&mut bytes)
+            .context("cannot read the password from standard input")?;
+        bytes
+    } else {
+        fs::read(file).with_context(|| format!("cannot read {}", file.display()))?
     };
     let text = text::decode(&bytes).0;
     let password = text.lines().next().unwrap_or_default();

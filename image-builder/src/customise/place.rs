@@ -136,9 +136,10 @@ impl WriteTarget {
                     .and_then(|mut image| holes::copy(&mut image, temporary.as_file_mut()))
                     .with_context(|| format!("cannot copy {} to {}", image.display(), out.display()))?;
                 put(temporary.path())?;
-                match force {
-                    true => temporary.persist(out),
-                    false => temporary.persist_noclobber(out),
+                if force {
+                    temporary.persist(out)
+                } else {
+                    temporary.persist_noclobber(out)
                 }
                 .map_err(|error| error.error)
                 .with_context(|| format!("cannot write {}", out.display()))?;
@@ -158,9 +159,10 @@ fn cards_are_written_in_place(card: &Path) -> String {
 
 fn is_same(one: &Metadata, other: &Metadata) -> bool {
     let devices = one.file_type().is_block_device() && other.file_type().is_block_device();
-    match devices {
-        true => one.rdev() == other.rdev(),
-        false => (one.dev(), one.ino()) == (other.dev(), other.ino()),
+    if devices {
+        one.rdev() == other.rdev()
+    } else {
+        (one.dev(), one.ino()) == (other.dev(), other.ino())
     }
 }
 

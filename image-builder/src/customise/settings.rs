@@ -148,9 +148,10 @@ fn texts(written: &[Written]) -> Vec<String> {
 }
 
 fn place_of(peer: &Peer) -> String {
-    match peer.place.contains(':') {
-        true => format!("[{}]:{}", peer.place, peer.port),
-        false => format!("{}:{}", peer.place, peer.port),
+    if peer.place.contains(':') {
+        format!("[{}]:{}", peer.place, peer.port)
+    } else {
+        format!("{}:{}", peer.place, peer.port)
     }
 }
 
@@ -200,9 +201,10 @@ pub(super) fn line(key: &str, value: Option<&str>) -> String {
 /// The line of a list; empty where the list is.
 pub(super) fn list(key: &str, texts: &[String]) -> String {
     let quoted: Vec<String> = texts.iter().map(|text| quoted(text)).collect();
-    match texts.is_empty() {
-        true => String::new(),
-        false => format!("{key} = [{}]\n", quoted.join(", ")),
+    if texts.is_empty() {
+        String::new()
+    } else {
+        format!("{key} = [{}]\n", quoted.join(", "))
     }
 }
 

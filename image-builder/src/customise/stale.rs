@@ -50,9 +50,10 @@ fn no_longer_offer(image: &Path) -> Result<()> {
     let Some(left) = read(&path).and_then(|all| together::without(all, image)) else {
         return Ok(());
     };
-    match together::is_empty(&left) {
-        true => fs::remove_file(&path),
-        false => fs::write(&path, format!("{left:#}\n")),
+    if together::is_empty(&left) {
+        fs::remove_file(&path)
+    } else {
+        fs::write(&path, format!("{left:#}\n"))
     }
     .with_context(|| format!("{} is out of date, but cannot be changed", path.display()))
 }

@@ -46,9 +46,10 @@ pub(super) fn entries(bytes: &[u8]) -> Vec<Entry> {
                 if first == b'.' || kind & IS_LABEL != 0 {
                     continue;
                 }
-                let name = match !letters.is_empty() && sum == short_sum(&slot[..11]) {
-                    true => String::from_utf16_lossy(&letters),
-                    false => short_name(slot),
+                let name = if !letters.is_empty() && sum == short_sum(&slot[..11]) {
+                    String::from_utf16_lossy(&letters)
+                } else {
+                    short_name(slot)
                 };
                 let cluster = [slot[26], slot[27], slot[20], slot[21]];
                 found.push(Entry {
@@ -98,9 +99,10 @@ fn short_name(slot: &[u8]) -> String {
         part(&slot[..8], slot[12] & 0x08 != 0),
         part(&slot[8..11], slot[12] & 0x10 != 0),
     );
-    match end.is_empty() {
-        true => name,
-        false => format!("{name}.{end}"),
+    if end.is_empty() {
+        name
+    } else {
+        format!("{name}.{end}")
     }
 }
 

@@ -54,9 +54,10 @@ fn fill(at: &str, folder: &Path, below: &str) -> Result<()> {
                 entry.path().display()
             );
         }
-        match entry.file_type()?.is_dir() {
-            true => folders.push((format!("{below}{name}"), entry.path())),
-            false => files.push(entry.path()),
+        if entry.file_type()?.is_dir() {
+            folders.push((format!("{below}{name}"), entry.path()))
+        } else {
+            files.push(entry.path())
         }
     }
     // The tools cannot ask anyone.

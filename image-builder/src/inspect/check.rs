@@ -106,18 +106,17 @@ pub fn check(path: &Path) -> Result<Vec<String>> {
 /// Returns whether partition 2 differs from the image's checksum without having been updated.
 fn is_altered(path: &Path, image: &Image, fat: &Fat<'_>) -> bool {
     let Some(stamp) = stamp(fat) else { return false };
-    let sum = match image.has_slots() {
-        true => {
-            let line = String::from_utf8_lossy(&fat.read("a/cmdline.txt").unwrap_or_default()).into_owned();
-            let version = line
-                .split_whitespace()
-                .find_map(|word| word.strip_prefix("bramble.system="));
-            if version.is_some_and(|version| version != stamp.version) {
-                return false;
-            }
-            squashfs::sum(&image.file, image.parts[1])
+    let sum = if image.has_slots() {
+        let line = String::from_utf8_lossy(&fat.read("a/cmdline.txt").unwrap_or_default()).into_owned();
+        let version = line
+            .split_whitespace()
+            .find_map(|word| word.strip_prefix("bramble.system="));
+        if version.is_some_and(|version| version != stamp.version) {
+            return false;
         }
-        false => ext4::sum(path, image.parts[1]),
+        squashfs::sum(&image.file, image.parts[1])
+    } else {
+        ext4::sum(path, image.parts[1])
     };
     sum.ok() != Some(stamp.system)
 }

@@ -103,9 +103,10 @@ impl Image {
 /// would overwrite it with its cached data.
 fn flags(is_card: bool, write: bool) -> i32 {
     // Without O_CREAT, the kernel takes it for "exclusive", and checks the card's partitions too.
-    let flags = match is_card && write {
-        true => OFlags::EXCL,
-        false => OFlags::empty(),
+    let flags = if is_card && write {
+        OFlags::EXCL
+    } else {
+        OFlags::empty()
     };
     flags.bits().cast_signed()
 }

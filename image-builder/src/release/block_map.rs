@@ -95,9 +95,10 @@ fn map(image: &mut impl Read, size: u64, needless: &[Range<u64>]) -> io::Result<
         at = last + 1;
         if run[0] {
             let sum = hex(hash.finish().as_ref());
-            let span = match first == last {
-                true => first.to_string(),
-                false => format!("{first}-{last}"),
+            let span = if first == last {
+                first.to_string()
+            } else {
+                format!("{first}-{last}")
             };
             ranges += &format!("    <Range chksum=\"{sum}\"> {span} </Range>\n");
         }

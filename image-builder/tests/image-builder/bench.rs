@@ -72,10 +72,7 @@ pub(crate) fn text(path: &Path) -> &str {
 pub(crate) fn build_command(bench: &TempDir, out: &Path, more: &[&str]) -> Vec<String> {
     let (base, dist) = (bench.path().join("system.tar"), bench.path().join("dist"));
     let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
-    let mut words = match is_root {
-        true => vec![],
-        false => vec!["fakeroot", "--"],
-    };
+    let mut words = if is_root { vec![] } else { vec!["fakeroot", "--"] };
     words.extend([env!("CARGO_BIN_EXE_bramble-image"), "build", "--arch", "arm64"]);
     words.extend(["--base", text(&base), "--dist", text(&dist), "--out", text(out)]);
     words.extend(["--slot-size", "8"]);

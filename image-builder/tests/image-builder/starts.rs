@@ -86,9 +86,10 @@ fn the_kernel_command_line_must_name_the_system_partition() {
             "a/cmdline.txt",
             format!("quiet root={root} ro\n").as_bytes(),
         );
-        match whole {
-            true => assert!(check(&image).0, "{root}"),
-            false => assert_refused(&image, "PARTUUID=5049434c-02"),
+        if whole {
+            assert!(check(&image).0, "{root}")
+        } else {
+            assert_refused(&image, "PARTUUID=5049434c-02")
         }
     }
 }
@@ -102,12 +103,13 @@ fn damage_that_the_file_system_check_misses_is_detected() {
         partition.take(80 << 20).read_to_end(&mut system).unwrap();
         let program = b"builtin/functions";
         // In SquashFS, the compressed contents of the files follow the superblock.
-        let at = match opened.has_slots() {
-            true => 200,
-            false => system
+        let at = if opened.has_slots() {
+            200
+        } else {
+            system
                 .windows(program.len())
                 .position(|bytes| bytes == program)
-                .unwrap(),
+                .unwrap()
         };
         let set = |byte: u8| {
             let place = opened.parts[1].start + at as u64;

@@ -228,10 +228,11 @@ fn a_card_is_intact_after_a_power_cut_but_not_with_a_damaged_root() {
         debugfs(&card, part, "clri <11>");
         assert_refused(&card, &fault);
         debugfs(&card, part, "feature +needs_recovery");
-        match is_written {
+        if is_written {
             // Half of the writes that a Pi had begun are in the journal.
-            true => assert_eq!(check(&card), (true, format!("{} is intact\n", card.display()))),
-            false => assert_refused(&card, &fault),
+            assert_eq!(check(&card), (true, format!("{} is intact\n", card.display())))
+        } else {
+            assert_refused(&card, &fault)
         }
     }
 }

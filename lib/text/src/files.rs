@@ -14,12 +14,13 @@ pub fn decode(bytes: &[u8]) -> (String, Option<&'static str>) {
     }
     // Every kind of line end, since TOML and YAML do not accept a lone \r.
     let text = text.replace('\0', " ").replace("\r\n", "\n").replace('\r', "\n");
-    match text.contains(NO_BREAK) {
-        true => (
+    if text.contains(NO_BREAK) {
+        (
             text.split('\n').map(plain_spaces).collect::<Vec<_>>().join("\n"),
             wrong,
-        ),
-        false => (text, wrong),
+        )
+    } else {
+        (text, wrong)
     }
 }
 

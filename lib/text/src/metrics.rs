@@ -136,9 +136,10 @@ fn written(labels: &[(&str, &str)], up_to: Option<&str>) -> String {
             format!("{name}=\"{value}\"")
         })
         .collect();
-    match labels.is_empty() {
-        true => String::new(),
-        false => format!("{{{}}}", labels.join(",")),
+    if labels.is_empty() {
+        String::new()
+    } else {
+        format!("{{{}}}", labels.join(","))
     }
 }
 

@@ -82,9 +82,12 @@ fn authority(home: &NodeDirectory) -> Option<String> {
 /// Returns the files under `folder`, with paths relative to `home`.
 fn files(folder: &Path, home: &Path) -> BTreeSet<String> {
     let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let files = entries.flat_map(|path| match path.is_dir() {
-        true => files(&path, home),
-        false => [path.strip_prefix(home).unwrap().display().to_string()].into(),
+    let files = entries.flat_map(|path| {
+        if path.is_dir() {
+            files(&path, home)
+        } else {
+            [path.strip_prefix(home).unwrap().display().to_string()].into()
+        }
     });
     files.collect()
 }

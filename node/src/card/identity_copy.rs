@@ -118,9 +118,10 @@ fn put(file: &Path, text: &str) -> Result<()> {
 
 fn is_whole(directory: &Path) -> bool {
     let is_member = FILES[1..].iter().all(|file| directory.join(file).exists());
-    match is_member {
-        true => Identity::load(directory).is_ok(),
-        false => NodeKey::load(directory).is_ok(),
+    if is_member {
+        Identity::load(directory).is_ok()
+    } else {
+        NodeKey::load(directory).is_ok()
     }
 }
 

@@ -89,9 +89,10 @@ fn not_there(name: &str, there: &BTreeSet<String>) -> String {
         .filter(|name| *name != "lo")
         .map(String::as_str)
         .collect();
-    let there = match there.is_empty() {
-        true => "this machine has none".to_owned(),
-        false => format!("available: {}", there.join(", ")),
+    let there = if there.is_empty() {
+        "this machine has none".to_owned()
+    } else {
+        format!("available: {}", there.join(", "))
     };
     format!("interfaces: `{name}` does not currently exist ({there}); check the spelling, or plug it in")
 }

@@ -44,9 +44,10 @@ fn kind(error: &ClientError) -> io::ErrorKind {
     {
         return io::ErrorKind::ConnectionRefused;
     }
-    match error.nothing_was_begun() {
-        true => io::ErrorKind::NotConnected,
-        false => io::ErrorKind::Other,
+    if error.nothing_was_begun() {
+        io::ErrorKind::NotConnected
+    } else {
+        io::ErrorKind::Other
     }
 }
 

@@ -177,9 +177,10 @@ impl ControllerSupervisor {
     async fn handle_failure(&self, error: &anyhow::Error) -> Duration {
         let reason = format!("{error:#}");
         let is = |kind: fn(&ControllerError) -> bool| error.downcast_ref().is_some_and(kind);
-        let renewed = match is(ControllerError::is_damage) {
-            true => Some(self.home.run_blocking(NodeDirectory::renew_controller).await),
-            false => None,
+        let renewed = if is(ControllerError::is_damage) {
+            Some(self.home.run_blocking(NodeDirectory::renew_controller).await)
+        } else {
+            None
         };
         let (warning, pause) = match renewed {
             Some(Ok(true)) => (warnings::fetches(), Duration::ZERO),

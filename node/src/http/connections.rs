@@ -129,9 +129,10 @@ impl Connections {
 
     /// Returns the number of bytes that may be buffered in each direction of an invocation.
     pub(crate) fn piece(&self) -> usize {
-        match self.0.count.load(Relaxed) > FEW {
-            true => SMALL_PIECE,
-            false => LARGE_PIECE,
+        if self.0.count.load(Relaxed) > FEW {
+            SMALL_PIECE
+        } else {
+            LARGE_PIECE
         }
     }
 
@@ -224,9 +225,10 @@ impl Place {
 
     /// Returns how long the current request may continue if it is an invocation.
     pub(crate) fn invocation_patience(&self) -> Duration {
-        match self.connections.is_leaving() {
-            true => DRAIN,
-            false => MAKING_ROOM,
+        if self.connections.is_leaving() {
+            DRAIN
+        } else {
+            MAKING_ROOM
         }
     }
 

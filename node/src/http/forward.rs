@@ -148,9 +148,10 @@ impl Forwarder {
         let source = RequestSource::new(body);
         // Repeating such a request changes nothing.
         let only_asks = parts.method.is_safe() && matches!(source, RequestSource::Empty);
-        let answer = match only_asks {
-            true => self.ask(&parts, leader, any).await,
-            false => self.order(&parts, &source, leader, any).await,
+        let answer = if only_asks {
+            self.ask(&parts, leader, any).await
+        } else {
+            self.order(&parts, &source, leader, any).await
         };
         if let Some(answer) = answer {
             return Ok(answer);

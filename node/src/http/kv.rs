@@ -179,9 +179,10 @@ impl KeyValueRequests {
     ) -> Result<Response<Body>, Unanswered> {
         let deadline = Instant::now() + PATIENCE;
         // A read can be repeated, so it need not wait until the leader is confirmed.
-        let mut confirmed = match parts.method.is_safe() || self.local_controller.is_leader() {
-            true => None,
-            false => find_leader(&self.client, &self.members, PATIENCE).await,
+        let mut confirmed = if parts.method.is_safe() || self.local_controller.is_leader() {
+            None
+        } else {
+            find_leader(&self.client, &self.members, PATIENCE).await
         };
         while confirmed.is_some() || Instant::now() < deadline {
             let mut is_too_old = false;

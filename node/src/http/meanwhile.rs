@@ -20,9 +20,10 @@ use crate::membership::search::Search;
 
 /// Serves one of the portal's static files. Returns `None` for any other request.
 pub(crate) async fn file(request: &http::request::Parts) -> Option<Response<Body>> {
-    match meanwhile::is_for_file(request) {
-        true => Some(meanwhile::file(request.clone()).await.map(Body::other)),
-        false => None,
+    if meanwhile::is_for_file(request) {
+        Some(meanwhile::file(request.clone()).await.map(Body::other))
+    } else {
+        None
     }
 }
 

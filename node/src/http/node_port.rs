@@ -129,9 +129,10 @@ impl NodePort {
             return Ok(Box::pin(self.runs.respond(request)).await);
         }
         if path == METRICS_PATH {
-            return Ok(match self.gateway.routes().controllers.contains(&peer) {
-                true => metrics::current(&self.gateway, &self.local_controller),
-                false => empty(StatusCode::FORBIDDEN),
+            return Ok(if self.gateway.routes().controllers.contains(&peer) {
+                metrics::current(&self.gateway, &self.local_controller)
+            } else {
+                empty(StatusCode::FORBIDDEN)
             });
         }
         if path == LOGS_PATH {
@@ -149,13 +150,12 @@ impl NodePort {
             return Ok(self.clock.answer(request, from_controller).await);
         }
         if path == STICK_UPDATE_PATH {
-            return Ok(match self.gateway.routes().controllers.contains(&peer) {
-                true => {
-                    self.sticks
-                        .answer(request.uri().query().and_then(|id| id.parse().ok()))
-                        .await
-                }
-                false => empty(StatusCode::FORBIDDEN),
+            return Ok(if self.gateway.routes().controllers.contains(&peer) {
+                self.sticks
+                    .answer(request.uri().query().and_then(|id| id.parse().ok()))
+                    .await
+            } else {
+                empty(StatusCode::FORBIDDEN)
             });
         }
         if [KV_PREFIX, HELPERS_PREFIX, START_PATH, REPORT_PATH]

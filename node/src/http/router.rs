@@ -197,10 +197,11 @@ impl RequestRouter {
             let settings = self.gateway.routes().gateway.clone();
             return Box::pin(apps.answer(named, request, client.ip(), &settings, &session)).await;
         }
-        match request.uri().path().starts_with(INVOCATIONS) {
-            true => self.invoke(request, client).await,
+        if request.uri().path().starts_with(INVOCATIONS) {
+            self.invoke(request, client).await
+        } else {
             // Boxed, so that invocations do not pay for this future's size.
-            false => Box::pin(self.answer_other(request, client, in_progress)).await,
+            Box::pin(self.answer_other(request, client, in_progress)).await
         }
     }
 
@@ -300,9 +301,10 @@ impl RequestRouter {
         };
         // Recovery runs on a node that has a copy of the state, regardless of the leader.
         let recovers = request.uri().path() == RECOVER_PATH;
-        let confirmed = match request.method().is_safe() || recovers || self.local_controller.is_leader() {
-            true => None,
-            false => self.forwarder.confirmed_leader().await,
+        let confirmed = if request.method().is_safe() || recovers || self.local_controller.is_leader() {
+            None
+        } else {
+            self.forwarder.confirmed_leader().await
         };
         let leader = confirmed.or_else(|| self.forwarder.leader());
         let (own, is_led) = (self.local_controller.router(), leader.is_some());

@@ -35,9 +35,10 @@ impl Batches {
 
     /// Returns the next items for one of the job's `workers`. Batches shrink towards the end, so that all finish together.
     pub(super) fn take(&self, ledger: &mut Ledger, worker: Worker, workers: usize) -> Vec<Item> {
-        let size = match self.are_allowed && self.asking.contains(&worker) {
-            true => (ledger.waiting() / (2 * workers as u64)).clamp(1, MAX_ITEMS),
-            false => 1,
+        let size = if self.are_allowed && self.asking.contains(&worker) {
+            (ledger.waiting() / (2 * workers as u64)).clamp(1, MAX_ITEMS)
+        } else {
+            1
         };
         let (mut items, mut bytes) = (Vec::new(), 0);
         while (items.len() as u64) < size

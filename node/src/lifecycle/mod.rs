@@ -268,9 +268,10 @@ impl Node {
     fn http_addresses(&self) -> BTreeSet<Option<IpAddr>> {
         let configured = self.config.http.iter();
         let configured: BTreeSet<_> = configured.map(|address| Some(address.ip())).collect();
-        match configured.is_empty() {
-            true => [None].into(),
-            false => configured,
+        if configured.is_empty() {
+            [None].into()
+        } else {
+            configured
         }
     }
 

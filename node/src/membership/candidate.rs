@@ -189,9 +189,10 @@ impl Candidate<'_> {
         let listening = tokio::spawn({
             let (was_removed, stop) = (self.was_removed, stop_listening.clone());
             async move {
-                match was_removed {
-                    true => turn_away(listener, stop).await,
-                    false => serve_candidate(listener, host, stop).await,
+                if was_removed {
+                    turn_away(listener, stop).await
+                } else {
+                    serve_candidate(listener, host, stop).await
                 }
             }
         });

@@ -52,9 +52,10 @@ impl Admission for MemberJoinHandler {
                 // The candidate has not discovered the nodes itself.
                 *address = self.members.seen_at(*id).first().copied().unwrap_or(*address);
             }
-            match controllers.is_empty() {
-                true => Decision::Refused(Refusal::Busy),
-                false => Decision::Elsewhere(controllers),
+            if controllers.is_empty() {
+                Decision::Refused(Refusal::Busy)
+            } else {
+                Decision::Elsewhere(controllers)
             }
         })
     }

@@ -84,17 +84,18 @@ impl Search {
     /// `has_key` is whether that bramble has a key.
     pub(crate) fn saw_other_key(&self, has_key: bool) {
         self.known.lock().saw_other_key = true;
-        self.tell(match has_key {
-            true => message!(
+        self.tell(if has_key {
+            message!(
                 "joining.found-other-key",
                 "Found a bramble with a different join key, so this Pi will not join it. If it should, \
                  compare join_key in both bramble.toml files."
-            ),
-            false => message!(
+            )
+        } else {
+            message!(
                 "joining.found-no-key",
                 "Found a bramble without a join key, so this Pi will not join it. If it should, compare \
                  join_key in both bramble.toml files."
-            ),
+            )
         });
     }
 
@@ -154,9 +155,10 @@ impl Search {
     /// Estimates how long the search takes. It usually ends within seconds, unless an expected node does not respond.
     fn takes(&self, so_far: Duration) -> Duration {
         let usual = self.timings.lone_founding_delay * 2;
-        match so_far <= usual {
-            true => usual,
-            false => self.timings.solo_founding_delay,
+        if so_far <= usual {
+            usual
+        } else {
+            self.timings.solo_founding_delay
         }
     }
 }

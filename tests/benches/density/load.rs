@@ -84,9 +84,12 @@ pub(crate) fn run<'a>(
 
 /// Returns a percentile in milliseconds. A failure counts as the whole time limit, so refusing calls gains nothing.
 pub(crate) fn percentile(calls: &[Call], percent: usize) -> f64 {
-    let time = |call: &Call| match call.is_correct {
-        true => call.milliseconds,
-        false => TIME_LIMIT.as_secs_f64() * 1000.0,
+    let time = |call: &Call| {
+        if call.is_correct {
+            call.milliseconds
+        } else {
+            TIME_LIMIT.as_secs_f64() * 1000.0
+        }
     };
     timing::percentile(calls.iter().map(time).collect(), percent)
 }

@@ -74,9 +74,10 @@ impl Card {
             return false;
         }
         let (mut state, file) = (self.state.lock(), path.metadata().unwrap());
-        match file.is_dir() {
-            true => state.synced_names = names(&self.folder),
-            false => _ = state.synced_bytes.insert(file.ino(), fs::read(path).unwrap()),
+        if file.is_dir() {
+            state.synced_names = names(&self.folder);
+        } else {
+            _ = state.synced_bytes.insert(file.ino(), fs::read(path).unwrap());
         }
         true
     }
@@ -141,12 +142,13 @@ impl Card {
 
     pub(crate) fn set_full(&self, is_full: bool) {
         let space = rustix::fs::statvfs(&self.folder).unwrap();
-        match is_full {
-            true => self.mount(&format!(
+        if is_full {
+            self.mount(&format!(
                 "remount,nr_blocks={}",
                 (space.f_blocks - space.f_bfree).max(1)
-            )),
-            false => self.mount(&format!("remount,{SIZE}")),
+            ))
+        } else {
+            self.mount(&format!("remount,{SIZE}"))
         }
     }
 

@@ -147,15 +147,16 @@ impl History {
 
     /// The latest leader, or any node.
     fn victim(&mut self) -> usize {
-        match self.random.bool() {
-            true => *self
+        if self.random.bool() {
+            *self
                 .journal
                 .lock()
                 .leaders
                 .values()
                 .last()
-                .expect("the journal hears of leaders"),
-            false => self.random.usize(..self.pis.len()),
+                .expect("the journal hears of leaders")
+        } else {
+            self.random.usize(..self.pis.len())
         }
     }
 

@@ -246,12 +246,13 @@ impl Users {
                 .ok_or_else(lost)?;
             let label = |name: &str| function["labels"][name].as_str().unwrap();
             let number = label("number").parse().unwrap();
-            match number == *last || promises.in_doubt.contains(&number) {
-                true => Ok((
+            if number == *last || promises.in_doubt.contains(&number) {
+                Ok((
                     (*name).to_owned(),
                     label("com.openfaas.scale.min").parse().unwrap(),
-                )),
-                false => Err(lost()),
+                ))
+            } else {
+                Err(lost())
             }
         };
         promises.deployed.iter().map(find).collect()

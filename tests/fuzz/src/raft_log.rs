@@ -21,12 +21,11 @@ pub(crate) fn run(input: &[u8]) {
     let mut model = Model::default();
     let (mut frames, mut is_modelled) = (Vec::new(), true);
     for line in content.split(|byte| *byte == b'\n').take(32) {
-        frames.push(match line.starts_with(b"{") {
-            true => {
-                is_modelled = false;
-                Frame::new(line, frames.is_empty())
-            }
-            false => model.batch(line, frames.is_empty()),
+        frames.push(if line.starts_with(b"{") {
+            is_modelled = false;
+            Frame::new(line, frames.is_empty())
+        } else {
+            model.batch(line, frames.is_empty())
         });
     }
     let whole = recover(&segments(&frames));

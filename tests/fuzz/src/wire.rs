@@ -42,9 +42,10 @@ impl Wire {
     pub(crate) fn from_client(bytes: &[u8], mut cuts: Choices<'_>) -> Self {
         let (wire, mut rest) = (Self::default(), Bytes::copy_from_slice(bytes));
         while !rest.is_empty() {
-            let length = match cuts.is_empty() {
-                true => rest.len(),
-                false => rest.len().min(1 + cuts.below(64)),
+            let length = if cuts.is_empty() {
+                rest.len()
+            } else {
+                rest.len().min(1 + cuts.below(64))
             };
             wire.0.borrow_mut().pieces.push_back(rest.split_to(length));
         }

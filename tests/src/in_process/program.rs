@@ -148,9 +148,10 @@ impl Node {
             node_port: Some(self.node_port),
             network: self.network.clone(),
             screen_message: Some(self.screen()),
-            root: match machine.is_dir() {
-                true => machine,
-                false => PathBuf::from("/"),
+            root: if machine.is_dir() {
+                machine
+            } else {
+                PathBuf::from("/")
             },
             ..node_config(&self.folder, &self.card, &self.serial, &self.engine)
         };

@@ -86,12 +86,13 @@ pub(super) fn sandboxes_fit(node: &Node) -> Result<(), String> {
     let replicas = node.engine.list();
     let requested: u64 = node.running().iter().map(|id| replicas[id].memory.bytes()).sum();
     let room = capacity::for_replicas(&node.facts).memory;
-    match requested + node.sandboxes * SANDBOX_MEMORY.bytes() <= room.bytes() {
-        true => Ok(()),
-        false => Err(format!(
+    if requested + node.sandboxes * SANDBOX_MEMORY.bytes() <= room.bytes() {
+        Ok(())
+    } else {
+        Err(format!(
             "{} has no room for its {} sandboxes",
             node.facts.name, node.sandboxes
-        )),
+        ))
     }
 }
 

@@ -324,9 +324,10 @@ impl Agent {
             let waiting = self.waiting.get(&which).map_or(0, Vec::len);
             let waiting = u32::try_from(waiting).unwrap_or(u32::MAX);
             let callers = self.clients.get(name).unwrap_or(&0) + self.queued.get(name).unwrap_or(&0);
-            let (in_flight, waiting) = match route.ready.is_empty() {
-                true => (0, waiting + callers),
-                false => (callers, waiting),
+            let (in_flight, waiting) = if route.ready.is_empty() {
+                (0, waiting + callers)
+            } else {
+                (callers, waiting)
             };
             FunctionCounters {
                 function: name.clone(),

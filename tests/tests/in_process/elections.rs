@@ -13,9 +13,10 @@ fn saves_joins_jobs_and_writes_wait_for_the_next_leader_and_are_applied_once() {
         let mut nodes = four_at_work();
         let (leader, others, simple) = roles(&mut nodes);
         let class = nodes.ask(leader, "POST", "/api/v1/lessons", &json!({})).json();
-        match is_silent {
-            true => nodes.freeze(leader, true),
-            false => nodes.unplug(leader),
+        if is_silent {
+            nodes.freeze(leader, true);
+        } else {
+            nodes.unplug(leader);
         }
         // This delays the election.
         nodes.freeze(others[1], true);

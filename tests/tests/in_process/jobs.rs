@@ -76,9 +76,10 @@ fn each_result_is_delivered_once_although_the_leader_is_lost() {
         let coordinator = (leader + 1) % 4;
         let job = start(&nodes, coordinator, "", 200);
         let path = format!("/api/v1/jobs/{}", running_job(&mut nodes)["id"].as_str().unwrap());
-        match is_silent {
-            true => nodes.freeze(leader, true),
-            false => nodes.unplug(leader),
+        if is_silent {
+            nodes.freeze(leader, true);
+        } else {
+            nodes.unplug(leader);
         }
         assert_eq!(nodes_used(&lines(&mut nodes, job), 200), 4);
         let job = nodes.ask(coordinator, "GET", &path, &Value::Null).json();

@@ -68,12 +68,13 @@ impl JoinRequest {
     /// [`AuthorityError`]; in particular if the request is for another key than the one that the node connected with.
     pub fn certify(&self, authority: &Authority) -> Result<CertificateDer<'static>, AuthorityError> {
         let (node, certificate) = authority.issue(&self.certificate_request)?;
-        match node == self.node {
-            true => Ok(certificate),
-            false => Err(AuthorityError::AnotherKey {
+        if node == self.node {
+            Ok(certificate)
+        } else {
+            Err(AuthorityError::AnotherKey {
                 asked: self.node,
                 named: node,
-            }),
+            })
         }
     }
 }
@@ -160,9 +161,10 @@ impl Host {
             (HostState::KnownHost { hello, greeting, .. }, FromJoiner::Enough { proof }) => {
                 let secret = self.me.secret.as_deref();
                 let said = [hello, greeting];
-                match secret.is_some_and(|it| holds(it, Prover::Joiner, &self.channel, &said, &proof.0)) {
-                    true => HostStep::End,
-                    false => HostStep::Refuse(Refusal::WrongKey),
+                if secret.is_some_and(|it| holds(it, Prover::Joiner, &self.channel, &said, &proof.0)) {
+                    HostStep::End
+                } else {
+                    HostStep::Refuse(Refusal::WrongKey)
                 }
             }
             _ => HostStep::Refuse(Refusal::Damaged),
@@ -391,9 +393,10 @@ impl Joiner {
             }
             _ => false,
         };
-        match fits && found == says.node {
-            true => Ok(()),
-            false => Err(JoinError::NotOfItsBramble),
+        if fits && found == says.node {
+            Ok(())
+        } else {
+            Err(JoinError::NotOfItsBramble)
         }
     }
 

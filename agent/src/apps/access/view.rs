@@ -24,13 +24,14 @@ pub(super) fn check(path: &str) -> Result<(), Message> {
     let goes_up = Path::new(path)
         .components()
         .any(|part| part == Component::ParentDir);
-    match goes_up || path.contains('\0') {
-        true => Err(message!(
+    if goes_up || path.contains('\0') {
+        Err(message!(
             "files.invalid-path",
             "invalid path {path}: write it without \"..\"",
             path
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

@@ -74,9 +74,10 @@ impl<H: Host> Storage<H> {
             return Ok(());
         }
         let paths: BTreeSet<_> = updates.iter().flat_map(Update::paths_to_inspect).collect();
-        let entries = match paths.is_empty() {
-            true => Entries::new(),
-            false => H::inspect(self, &folder, paths).await?,
+        let entries = if paths.is_empty() {
+            Entries::new()
+        } else {
+            H::inspect(self, &folder, paths).await?
         };
         self.execute(&folder, &plan::operations(&updates, &entries)).await
     }

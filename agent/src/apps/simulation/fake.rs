@@ -307,9 +307,12 @@ impl Containers for Fake {
         image: &'a str,
         _: &'a Progress,
     ) -> Io<'a, (String, Vec<String>)> {
-        self.act(SLOW, move |machine| match machine.has_registry {
-            true => Ok((image.to_owned(), Vec::new())),
-            false => Err(EngineError::Refused("the registry is down".into())),
+        self.act(SLOW, move |machine| {
+            if machine.has_registry {
+                Ok((image.to_owned(), Vec::new()))
+            } else {
+                Err(EngineError::Refused("the registry is down".into()))
+            }
         })
     }
 
@@ -348,9 +351,10 @@ impl Containers for Fake {
     }
 
     fn pause_service<'a>(&'a self, id: &'a str, paused: bool) -> Io<'a> {
-        let state = match paused {
-            true => ContainerState::Paused,
-            false => ContainerState::Running(Health::Unchecked),
+        let state = if paused {
+            ContainerState::Paused
+        } else {
+            ContainerState::Running(Health::Unchecked)
         };
         self.set_state(QUICK, id, state)
     }

@@ -185,9 +185,10 @@ impl History {
             (9..=12, Some(node)) if has_standby_copy => node.cut_off_until = now + 200,
             (13, Some(node)) => {
                 node.power_off(now + 2, had_committed);
-                match self.rng.bool() {
-                    true => node.lose_volumes(now + pause),
-                    false => node.usb_missing_until = now + pause,
+                if self.rng.bool() {
+                    node.lose_volumes(now + pause)
+                } else {
+                    node.usb_missing_until = now + pause;
                 }
             }
             (14, Some(node)) => node.kill_containers(),

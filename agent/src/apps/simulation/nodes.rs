@@ -233,9 +233,10 @@ impl History {
             return node.end_process();
         };
         for action in actions {
-            match is_member {
-                true => self.propose(action),
-                false => _ = self.leader.apply(action).into_result().unwrap(),
+            if is_member {
+                self.propose(action)
+            } else {
+                _ = self.leader.apply(action).into_result().unwrap();
             }
         }
     }

@@ -118,9 +118,10 @@ impl Labels {
             generation: get(labels, GENERATION)?,
             grace: Duration::from_secs(get(labels, GRACE)?),
             memory: get(labels, MEMORY).unwrap_or(DEFAULT_MEMORY_REQUEST),
-            egress: match labels.contains_key(EGRESS) {
-                true => get(labels, EGRESS)?,
-                false => Egress::ALL,
+            egress: if labels.contains_key(EGRESS) {
+                get(labels, EGRESS)?
+            } else {
+                Egress::ALL
             },
         })
     }

@@ -38,9 +38,10 @@ pub(super) fn rules(closed: &BTreeMap<String, Egress>, around: &Surroundings) ->
     for (interface, egress) in closed {
         let mut rule = |packets: &str, passes: bool| {
             // Rejects instead of dropping, so that programs fail immediately.
-            let verdict = match passes {
-                true => "RETURN",
-                false => "REJECT --reject-with icmp-admin-prohibited",
+            let verdict = if passes {
+                "RETURN"
+            } else {
+                "REJECT --reject-with icmp-admin-prohibited"
             };
             rules.push(format!("-i {interface} {packets}-j {verdict}"));
         };

@@ -326,9 +326,10 @@ async fn replicas_get_separate_files_and_host_names_if_the_kernel_allows() {
 async fn a_replica_reads_the_source_code_of_its_function_and_cannot_change_it() {
     let world = World::new().await;
     let isolated = world.isolates();
-    let place = match isolated {
-        true => PathBuf::from("/home/app/function"),
-        false => world.directory.path().join("sources/test.openfaas-fn"),
+    let place = if isolated {
+        PathBuf::from("/home/app/function")
+    } else {
+        world.directory.path().join("sources/test.openfaas-fn")
     };
     let process = |does: &str, file: &str| {
         let file = place.join(file);

@@ -142,9 +142,10 @@ where
     let unit = text
         .trim()
         .trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
-    Ok(Some(match units.contains(&unit) {
-        true => text.parse()?,
-        false => text.parse::<T>()?.into(),
+    Ok(Some(if units.contains(&unit) {
+        text.parse()?
+    } else {
+        text.parse::<T>()?.into()
     }))
 }
 
@@ -161,9 +162,10 @@ impl FunctionResources {
             }
         }
         let is_limit = which == "limits";
-        let (memory_field, cpu_field) = match is_limit {
-            true => ("limits.memory", "limits.cpu"),
-            false => ("requests.memory", "requests.cpu"),
+        let (memory_field, cpu_field) = if is_limit {
+            ("limits.memory", "limits.cpu")
+        } else {
+            ("requests.memory", "requests.cpu")
         };
         let wrong = |field| move |source| SpecError::Quantity { field, source };
         let memory: Option<Written<Memory>> =

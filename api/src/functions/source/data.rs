@@ -72,9 +72,10 @@ pub fn check_data_name(name: &str) -> Result<(), Message> {
 /// # Errors
 /// [`too_much_data`].
 pub fn check_data_size(count: usize, bytes: u64) -> Result<(), Message> {
-    match count <= MAX_DATA_FILES && bytes <= MAX_DATA_BYTES as u64 {
-        true => Ok(()),
-        false => Err(too_much_data()),
+    if count <= MAX_DATA_FILES && bytes <= MAX_DATA_BYTES as u64 {
+        Ok(())
+    } else {
+        Err(too_much_data())
     }
 }
 

@@ -215,9 +215,10 @@ impl Reader<'_> {
     /// `p}` or `p:n}`.
     fn part_of(&mut self, value: &str) -> Option<String> {
         let from = self.argument(|c| c != ':' && c != '}', false)?;
-        let length = match self.take(":") {
-            true => Some(self.argument(|c| c != '}', false)?),
-            false => None,
+        let length = if self.take(":") {
+            Some(self.argument(|c| c != '}', false)?)
+        } else {
+            None
         };
         self.take("}").then(|| part(value, &from, length.as_deref()))
     }
@@ -262,9 +263,12 @@ fn cut(value: &str, which: &str, pattern: &str) -> String {
     let pattern: Pattern = glob::parse(pattern);
     let ends = value.char_indices().map(|(at, _)| at).chain([value.len()]);
     let from_start = which.starts_with('#');
-    let matching = |at: &usize| match from_start {
-        true => *at > 0 && glob::matches(&pattern, &value[..*at]),
-        false => *at < value.len() && glob::matches(&pattern, &value[*at..]),
+    let matching = |at: &usize| {
+        if from_start {
+            *at > 0 && glob::matches(&pattern, &value[..*at])
+        } else {
+            *at < value.len() && glob::matches(&pattern, &value[*at..])
+        }
     };
     let mut places = ends.filter(matching);
     // The shortest beginning and the longest end come first.

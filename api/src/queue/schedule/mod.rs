@@ -101,9 +101,10 @@ impl Schedule {
     /// Returns the first rule that is invalid.
     pub fn parse(text: &str) -> Result<Self, ScheduleError> {
         let rules: Vec<Rule> = rules(text).map(Rule::parse).collect::<Result<_, _>>()?;
-        match rules.is_empty() {
-            true => Err(ScheduleError::Invalid(text.to_owned())),
-            false => Ok(Self(rules)),
+        if rules.is_empty() {
+            Err(ScheduleError::Invalid(text.to_owned()))
+        } else {
+            Ok(Self(rules))
         }
     }
 

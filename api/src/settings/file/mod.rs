@@ -163,12 +163,13 @@ impl Peer {
         };
         // So does a string of only digits and dots.
         let is_name = name.contains(|c: char| !c.is_ascii_digit() && c != '.');
-        match is_name && name.split('.').all(is_label) && port > 0 {
-            true => Ok(Self {
+        if is_name && name.split('.').all(is_label) && port > 0 {
+            Ok(Self {
                 place: name.to_owned(),
                 port,
-            }),
-            false => Err(no_place(text)),
+            })
+        } else {
+            Err(no_place(text))
         }
     }
 }
@@ -190,9 +191,10 @@ fn ip_and_port(text: &str) -> Option<(&str, u16)> {
         },
     };
     let (ip, interface) = place.split_once('%').unwrap_or((place, "eth0"));
-    let is_one = match place.contains('%') {
-        true => ip.parse::<std::net::Ipv6Addr>().is_ok(),
-        false => ip.parse::<std::net::IpAddr>().is_ok(),
+    let is_one = if place.contains('%') {
+        ip.parse::<std::net::Ipv6Addr>().is_ok()
+    } else {
+        ip.parse::<std::net::IpAddr>().is_ok()
     };
     let is_interface = !interface.is_empty() && !interface.contains(|c: char| c.is_whitespace() || c == '/');
     (is_one && is_interface).then_some((place, port))
@@ -481,11 +483,12 @@ fn not_known(key: &str) -> String {
 fn name(key: &str, value: &DeValue<'_>) -> Result<String, String> {
     let text = read_string(key, value)?;
     let name = text.to_ascii_lowercase();
-    match is_host_name(&name) {
-        true => Ok(name),
-        false => Err(format!(
+    if is_host_name(&name) {
+        Ok(name)
+    } else {
+        Err(format!(
             "{key} = \"{text}\" is not a valid host name: use up to 63 letters, digits and hyphens"
-        )),
+        ))
     }
 }
 

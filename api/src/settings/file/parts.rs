@@ -109,9 +109,10 @@ pub fn split(text: &str) -> (String, String) {
             Begins::OtherKey | Begins::OtherHeader => false,
             _ => is_cards,
         };
-        match is_cards {
-            true => card += line,
-            false => node += line,
+        if is_cards {
+            card += line;
+        } else {
+            node += line;
         }
         node.push('\n');
         card.push('\n');

@@ -131,9 +131,10 @@ fn whatever_is_wrong_with_a_key_is_named_with_line_and_cure_and_the_good_rest_co
         let value = value.replace("LONG", &format!("\"{}\"", "x".repeat(300)));
         // Valid values for all other keys, before and after.
         let near = |other: &str| other == key || other.replace('_', "") == key.replace(['_', '-'], "");
-        let name = match key == "node_name" {
-            true => "\"bramble\"",
-            false => "\"garden\"",
+        let name = if key == "node_name" {
+            "\"bramble\""
+        } else {
+            "\"garden\""
         };
         let good = [
             ("bramble", name),

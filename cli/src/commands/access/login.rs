@@ -74,9 +74,10 @@ pub(crate) async fn login(args: LoginArgs, out: &Out) -> Result<(), Failure> {
     if password.is_empty() {
         return Err(Failure::usage("the password is empty"));
     }
-    let user = match args.username.is_none() && api::access::tokens::is_token(&password) {
-        true => owner(&args, &url, &password).await?,
-        false => named.to_owned(),
+    let user = if args.username.is_none() && api::access::tokens::is_token(&password) {
+        owner(&args, &url, &password).await?
+    } else {
+        named.to_owned()
     };
     let token = STANDARD.encode(format!("{user}:{password}"));
     check(&args, &url, &token).await?;
@@ -148,9 +149,10 @@ fn password(args: &LoginArgs, user: &str, url: &str, out: &Out) -> Result<String
         );
         return Ok(password.clone());
     }
-    match args.password_stdin {
-        true => passwords::from_stdin(),
-        false => passwords::ask(&format!("Password for {user} at {url}")),
+    if args.password_stdin {
+        passwords::from_stdin()
+    } else {
+        passwords::ask(&format!("Password for {user} at {url}"))
     }
 }
 

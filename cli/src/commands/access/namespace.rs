@@ -155,9 +155,10 @@ fn limit<T: FromStr<Err: Display>>(text: &str) -> Result<Limit<T>, String> {
 }
 
 fn name(text: &str) -> Result<String, IdError> {
-    match is_dns_label(text) {
-        true => Ok(text.to_owned()),
-        false => Err(IdError::Name(text.to_owned())),
+    if is_dns_label(text) {
+        Ok(text.to_owned())
+    } else {
+        Err(IdError::Name(text.to_owned()))
     }
 }
 

@@ -193,9 +193,10 @@ async fn change(args: ChangeArgs, out: &Out) -> Result<(), Failure> {
     let change = UserChange {
         password: password.transpose()?,
         role: args.role,
-        namespaces: match args.all_namespaces {
-            true => Some(None),
-            false => set(args.namespace).map(Some),
+        namespaces: if args.all_namespaces {
+            Some(None)
+        } else {
+            set(args.namespace).map(Some)
         },
     };
     let path = format!("{PATH}/{}", args.name);
@@ -215,9 +216,10 @@ pub(crate) async fn password(args: PasswordArgs, out: &Out) -> Result<(), Failur
         ));
     };
     let api = args.target.connect_to(&url, logins.token(&url))?;
-    let old = match is_token(&saved) {
-        true => passwords::ask(&format!("Current password for {user}"))?,
-        false => saved,
+    let old = if is_token(&saved) {
+        passwords::ask(&format!("Current password for {user}"))?
+    } else {
+        saved
     };
     let new = passwords::choose(&user, args.password_stdin)?;
     let change = NewPassword { old, new };

@@ -110,9 +110,10 @@ pub(super) async fn copy(args: CopyArgs, out: &Out) -> Result<(), Failure> {
     let url = remote.url("archive", args.service.as_deref());
     let (progress, began) = (Arc::new(Progress::default()), Instant::now());
     let mut transfer = Box::pin(async {
-        match is_upload {
-            true => upload(&api, &url, &args, progress.clone()).await,
-            false => download(&api, &url, &args, &progress).await,
+        if is_upload {
+            upload(&api, &url, &args, progress.clone()).await
+        } else {
+            download(&api, &url, &args, &progress).await
         }
     });
     let result = loop {
@@ -186,9 +187,10 @@ async fn upload(api: &Api, url: &str, args: &CopyArgs, progress: Arc<Progress>) 
 /// Passes on the archive from standard input, which may be compressed with gzip.
 fn read_archive(sink: &mut impl Write) -> io::Result<u64> {
     let mut stdin = io::stdin().lock();
-    match stdin.fill_buf()?.starts_with(&[0x1f, 0x8b]) {
-        true => io::copy(&mut MultiGzDecoder::new(stdin), sink),
-        false => io::copy(&mut stdin, sink),
+    if stdin.fill_buf()?.starts_with(&[0x1f, 0x8b]) {
+        io::copy(&mut MultiGzDecoder::new(stdin), sink)
+    } else {
+        io::copy(&mut stdin, sink)
     }
 }
 

@@ -134,11 +134,10 @@ impl Loaded {
             .findings
             .iter()
             .any(|finding| finding.verdict == Verdict::Refused);
-        Err(Failure::failed(match is_refused {
-            true => "the app cannot be deployed; change the lines that are marked as refused",
-            false => {
-                "the app is incomplete; set the missing variables with --env or in .env, and add any missing files"
-            }
+        Err(Failure::failed(if is_refused {
+            "the app cannot be deployed; change the lines that are marked as refused"
+        } else {
+            "the app is incomplete; set the missing variables with --env or in .env, and add any missing files"
         }))
     }
 }

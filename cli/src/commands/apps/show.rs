@@ -53,9 +53,12 @@ pub(super) fn tabulate<const N: usize>(
 fn ports<'a>(ports: impl IntoIterator<Item = &'a Port>) -> String {
     let ports: Vec<_> = ports
         .into_iter()
-        .map(|port| match port.published == port.target {
-            true => format!("{}/{}", port.published, port.protocol),
-            false => format!("{}->{}/{}", port.published, port.target, port.protocol),
+        .map(|port| {
+            if port.published == port.target {
+                format!("{}/{}", port.published, port.protocol)
+            } else {
+                format!("{}->{}/{}", port.published, port.target, port.protocol)
+            }
         })
         .collect();
     ports.join(", ")

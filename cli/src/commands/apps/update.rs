@@ -82,11 +82,12 @@ pub(super) async fn update(args: UpdateArgs, out: &Out) -> Result<(), Failure> {
     }
     show_changes(&found.newer, "NEWER IMAGE", out)?;
     if found.newer.is_empty() {
-        return match found.problems.is_empty() {
-            true => out.line(format!("App {name} is up to date.")),
-            false => Err(Failure::failed(format!(
+        return if found.problems.is_empty() {
+            out.line(format!("App {name} is up to date."))
+        } else {
+            Err(Failure::failed(format!(
                 "some images of app {name} could not be checked"
-            ))),
+            )))
         };
     }
     if args.check {

@@ -154,12 +154,13 @@ async fn deploy_stack(args: DeployArgs, out: &Out) -> Result<(), Failure> {
             }
         }
     }
-    match failed.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::failed(format!(
+    if failed.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::failed(format!(
             "failed to deploy: {}",
             failed.join(", ")
-        ))),
+        )))
     }
 }
 
@@ -208,12 +209,13 @@ pub(crate) async fn send(
         .and_then(api::functions::source::Source::requirements);
     // The bramble responds when it has downloaded the packages.
     let extra = Duration::from_secs(if requirements.is_some() { 600 } else { 0 });
-    let updated = match how.update && !how.replace {
-        true => match api.send_json_slowly(Method::PUT, path, deployment, extra).await {
+    let updated = if how.update && !how.replace {
+        match api.send_json_slowly(Method::PUT, path, deployment, extra).await {
             Err(failure) if failure.exit == Exit::NotFound => None,
             answer => Some(answer?),
-        },
-        false => None,
+        }
+    } else {
+        None
     };
     let answer = match updated {
         Some(answer) => answer,

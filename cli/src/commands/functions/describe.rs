@@ -244,9 +244,10 @@ fn invocations(count: f64, by_code: &BTreeMap<u16, u64>) -> String {
         .iter()
         .map(|(code, count)| format!("{count} with status {code}"))
         .collect();
-    match codes.is_empty() {
-        true => human::count(count),
-        false => format!("{} (recent: {})", human::count(count), codes.join(", ")),
+    if codes.is_empty() {
+        human::count(count)
+    } else {
+        format!("{} (recent: {})", human::count(count), codes.join(", "))
     }
 }
 

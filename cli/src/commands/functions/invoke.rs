@@ -174,12 +174,13 @@ pub(crate) async fn invoke(args: InvokeArgs, out: &Out) -> Result<(), Failure> {
             human::milliseconds(began.elapsed())
         ));
     }
-    match status.is_success() {
-        true => Ok(()),
-        false => Err(Failure::failed(format!(
+    if status.is_success() {
+        Ok(())
+    } else {
+        Err(Failure::failed(format!(
             "{} returned {status}",
             connect::of(&name)
-        ))),
+        )))
     }
 }
 

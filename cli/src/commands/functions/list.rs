@@ -112,9 +112,12 @@ fn warnings(nodes: &[Node]) -> Vec<String> {
             of_warning.entry(warning).or_default().push(&node.name);
         }
     }
-    let line = |(warning, names): (&str, Vec<&str>)| match names.len() == nodes.len() && names.len() > 1 {
-        true => format!("Every node: {warning}"),
-        false => format!("{}: {warning}", names.join(", ")),
+    let line = |(warning, names): (&str, Vec<&str>)| {
+        if names.len() == nodes.len() && names.len() > 1 {
+            format!("Every node: {warning}")
+        } else {
+            format!("{}: {warning}", names.join(", "))
+        }
     };
     of_warning.into_iter().map(line).collect()
 }

@@ -175,12 +175,13 @@ fn show(message: &Message, format: Format, out: &Out, colours: &mut HashMap<Stri
     let who = format!("{} ({instance})", connect::shown(name, namespace));
     let turn = colours.len();
     let colour = *colours.entry(instance.clone()).or_insert(turn);
-    match out.has_colour() {
-        true => format!(
+    if out.has_colour() {
+        format!(
             "{timestamp} \x1b[{}m{who}\x1b[0m {text}",
             COLOURS[colour % COLOURS.len()]
-        ),
-        false => format!("{timestamp} {who} {text}"),
+        )
+    } else {
+        format!("{timestamp} {who} {text}")
     }
 }
 

@@ -246,9 +246,10 @@ fn kept(bytes: Vec<u8>, trim: bool) -> Result<Kept, SecretError> {
         Ok(text) => text,
         Err(error) => return Ok(Kept::Bytes(error.into_bytes())),
     };
-    match text.is_empty() {
-        true => Err(SecretError::Empty),
-        false => Ok(Kept::Text(text)),
+    if text.is_empty() {
+        Err(SecretError::Empty)
+    } else {
+        Ok(Kept::Text(text))
     }
 }
 

@@ -161,9 +161,10 @@ mod tests {
             serde_json::json!({"replica": "r1", "node": "pi", "node_id": "00000000000000000000000000000001",
                 "phase": phase, "reason": "", "restarts": 0, "version": version, "source": source})
         };
-        let refusals = match refused {
-            true => serde_json::json!([{"node": "pi", "reason": "no memory"}]),
-            false => serde_json::json!([]),
+        let refusals = if refused {
+            serde_json::json!([{"node": "pi", "reason": "no memory"}])
+        } else {
+            serde_json::json!([])
         };
         serde_json::from_value(serde_json::json!({
             "name": "f", "image": "x", "namespace": "openfaas-fn", "labels": {}, "annotations": {}, "version": 9,

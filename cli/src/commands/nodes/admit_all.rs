@@ -48,17 +48,19 @@ pub(super) async fn run(api: &Api, is_confirmed: bool, out: &Out) -> Result<(), 
         .map_err(|error| Failure::failed(format!("cannot read the response: {error}")))?;
     let mut skipped = Vec::new();
     for node in &listed {
-        match admitted.contains(&node.id) {
-            true => out.line(format!("Admitted: {}.", plain(&node.name)))?,
-            false => skipped.push(plain(&node.name).to_string()),
+        if admitted.contains(&node.id) {
+            out.line(format!("Admitted: {}.", plain(&node.name)))?
+        } else {
+            skipped.push(plain(&node.name).to_string())
         }
     }
-    match skipped.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::not_found(format!(
+    if skipped.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::not_found(format!(
             "no longer waiting, so not admitted: {}; check the power and network, then try again",
             skipped.join(", ")
-        ))),
+        )))
     }
 }
 

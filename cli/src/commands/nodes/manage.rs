@@ -138,12 +138,13 @@ pub(crate) async fn cordon(args: CordonArgs, cordoned: bool, out: &Out) -> Resul
     let what = if cordoned { "cordon" } else { "uncordon" };
     let path = format!("/api/v1/nodes/{}/{what}", args.node);
     api.send_json(Method::POST, &path, &serde_json::json!({})).await?;
-    out.line(match cordoned {
-        true => format!(
+    out.line(if cordoned {
+        format!(
             "{} is cordoned and accepts no new replicas. Existing replicas keep running.",
             args.node
-        ),
-        false => format!("{} accepts new replicas again.", args.node),
+        )
+    } else {
+        format!("{} accepts new replicas again.", args.node)
     })
 }
 

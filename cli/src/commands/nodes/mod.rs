@@ -339,13 +339,15 @@ async fn devices(args: DevicesArgs, out: &Out) -> Result<(), Failure> {
 
 /// A node's devices, and those that functions may use.
 fn told(name: &str, offered: &Devices, allowed: &Devices) -> Vec<String> {
-    let mut told = vec![match offered.is_empty() {
-        true => format!("{name} has no devices available to functions."),
-        false => format!("Devices available on {name}: {offered}."),
+    let mut told = vec![if offered.is_empty() {
+        format!("{name} has no devices available to functions.")
+    } else {
+        format!("Devices available on {name}: {offered}.")
     }];
-    told.push(match allowed.is_empty() {
-        true => format!("Functions cannot use any devices on {name}."),
-        false => format!("Functions can use {allowed} on {name} if they request access."),
+    told.push(if allowed.is_empty() {
+        format!("Functions cannot use any devices on {name}.")
+    } else {
+        format!("Functions can use {allowed} on {name} if they request access.")
     });
     let absent = allowed.without(offered);
     if !absent.is_empty() {

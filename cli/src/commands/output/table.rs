@@ -155,9 +155,10 @@ impl Table {
                 let Some(cell) = row.get(i) else { continue };
                 let content = shorten(&cell.text, widths[i]);
                 let padding = " ".repeat(widths[i] - content.width());
-                let content = match colour {
-                    true => cell.tone.paint(&content),
-                    false => content,
+                let content = if colour {
+                    cell.tone.paint(&content)
+                } else {
+                    content
                 };
                 let last = place + 1 == shown.len();
                 match (self.columns[i].right, last) {

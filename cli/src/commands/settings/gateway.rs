@@ -130,9 +130,10 @@ fn told(settings: &GatewaySettings) -> [String; 4] {
             Some(port) => format!("Port {port} on every node serves only functions with the label {PUBLIC}."),
             None => "No separate port is set for public functions.".to_owned(),
         },
-        match proxies.is_empty() {
-            true => "No reverse proxies are trusted.".to_owned(),
-            false => format!("Trusted reverse proxies: {}.", proxies.join(", ")),
+        if proxies.is_empty() {
+            "No reverse proxies are trusted.".to_owned()
+        } else {
+            format!("Trusted reverse proxies: {}.", proxies.join(", "))
         },
         match &settings.base_path {
             Some(path) => format!("The base path for reverse proxies is {path}."),

@@ -66,9 +66,10 @@ impl Change<'_> {
             let Some(function) = self.state.function(&name) else {
                 continue;
             };
-            let mut function = match function.version == version {
-                true => self.renewed(function),
-                false => function.clone(),
+            let mut function = if function.version == version {
+                self.renewed(function)
+            } else {
+                function.clone()
             };
             let reached = reached.unwrap_or(Egress::ALL);
             function.older_egress.insert(version, reached);
@@ -217,17 +218,18 @@ fn grant_event(name: &str, before: Option<&Namespace>, after: &Namespace) -> Opt
         return None;
     }
     let prefixes: Vec<_> = after.publish_prefixes.iter().map(String::as_str).collect();
-    Some(match prefixes.is_empty() {
-        true => message!(
+    Some(if prefixes.is_empty() {
+        message!(
             "namespaces.publish-revoked",
             "Namespace {name} can no longer publish MQTT messages.",
             name
-        ),
-        false => message!(
+        )
+    } else {
+        message!(
             "namespaces.publish-granted",
             "Namespace {name} can now publish MQTT messages under {prefixes}.",
             name,
             prefixes = prefixes.join(", ")
-        ),
+        )
     })
 }

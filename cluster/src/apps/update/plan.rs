@@ -217,9 +217,10 @@ fn progress(nodes: Nodes<'_>, name: &str, app: &App, pending: &Pending) -> Resul
             .update
             .as_ref()
             .is_some_and(|incoming| !incoming.is_copy_required);
-        return match done == Step::Copying && is_optional {
-            true => Ok(Some(Update::SkipCopy { id, reason })),
-            false => Err(reason.message()),
+        return if done == Step::Copying && is_optional {
+            Ok(Some(Update::SkipCopy { id, reason }))
+        } else {
+            Err(reason.message())
         };
     }
     let is_present = report.phase == CopyPhase::Present;

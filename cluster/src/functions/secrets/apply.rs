@@ -30,9 +30,10 @@ impl Change<'_> {
         };
         self.state.secrets.insert(name.clone(), Arc::new(secret));
         self.secret_changed(&name);
-        let text = match there {
-            true => message!("secrets.changed", "Secret {name} was changed.", name),
-            false => message!("secrets.created", "Secret {name} was created.", name),
+        let text = if there {
+            message!("secrets.changed", "Secret {name} was changed.", name)
+        } else {
+            message!("secrets.created", "Secret {name} was created.", name)
         };
         self.record(None, None, text);
         Ok(())

@@ -101,9 +101,10 @@ impl Health {
         } else if self.only_fails(now) {
             (self.is_failing, self.sample) = (true, None);
         } else if let Some(Sample { calls, failed, .. }) = self.sample.take_if(is_complete) {
-            self.is_failing = match self.is_failing {
-                true => failed > calls / 4,
-                false => failed >= calls.div_ceil(2),
+            self.is_failing = if self.is_failing {
+                failed > calls / 4
+            } else {
+                failed >= calls.div_ceil(2)
             };
         }
     }

@@ -116,9 +116,10 @@ impl Failures {
             let record = self.functions.entry(name.clone());
             let record = record.or_insert_with(|| Record::new(state, name, function));
             record.follow(state, name, function);
-            match is_first {
-                true => record.inherit(function, batch, counters.error.as_ref(), now),
-                false => record.add(batch, counters.error.as_ref(), now),
+            if is_first {
+                record.inherit(function, batch, counters.error.as_ref(), now)
+            } else {
+                record.add(batch, counters.error.as_ref(), now)
             }
         }
     }

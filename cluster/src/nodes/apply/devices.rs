@@ -13,18 +13,19 @@ impl Change<'_> {
             return Ok(());
         }
         let name = &node.facts.name;
-        let text = match devices.is_empty() {
-            true => message!(
+        let text = if devices.is_empty() {
+            message!(
                 "nodes.devices-revoked",
                 "Functions can no longer use the devices on {name}.",
                 name
-            ),
-            false => message!(
+            )
+        } else {
+            message!(
                 "nodes.devices-allowed",
                 "Functions can now use {devices} on {name}.",
                 devices,
                 name
-            ),
+            )
         };
         node.devices_allowed = devices;
         node.epoch = revision;

@@ -77,9 +77,10 @@ impl Hours {
         let now = Moment::new(Duration::from_secs(self.second));
         for node in self.nodes.values_mut() {
             let second = Duration::from_secs(1);
-            match node.up {
-                true => node.up_for += second,
-                false => node.silent_for += second,
+            if node.up {
+                node.up_for += second;
+            } else {
+                node.silent_for += second;
             }
         }
         for number in &self.broken {

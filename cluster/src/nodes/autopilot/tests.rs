@@ -398,9 +398,10 @@ proptest! {
                 if next == MembershipStep::Nothing {
                     break;
                 }
-                match std::mem::take(&mut cut) {
-                    true => cut_off(&mut membership, &next),
-                    false => carry_out(&mut membership, &next),
+                if std::mem::take(&mut cut) {
+                    cut_off(&mut membership, &next)
+                } else {
+                    carry_out(&mut membership, &next)
                 }
                 prop_assert!(has_majority(&membership.voters), "{next:?} loses the majority");
             }

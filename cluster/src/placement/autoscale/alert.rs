@@ -14,10 +14,11 @@ pub fn after_alert(function: &Function, fires: bool) -> u32 {
     let factor = spec.labels.get("com.openfaas.scale.factor");
     let factor = factor.and_then(|text| text.trim().parse().ok()).unwrap_or(FACTOR);
     let step = max.saturating_mul(factor.min(100)).div_ceil(100);
-    match fires && step > 0 {
-        true => function.wanted.saturating_add(step).min(max),
+    if fires && step > 0 {
+        function.wanted.saturating_add(step).min(max)
+    } else {
         // A sleeping function stays asleep.
-        false => function.wanted.min(min),
+        function.wanted.min(min)
     }
 }
 

@@ -17,9 +17,10 @@ pub(super) fn most(fits: impl Fn(u32) -> bool) -> u32 {
     let (mut good, mut bad) = (0, MAX_REPLICAS + 1);
     while bad - good > 1 {
         let middle = good.midpoint(bad);
-        match fits(middle) {
-            true => good = middle,
-            false => bad = middle,
+        if fits(middle) {
+            good = middle;
+        } else {
+            bad = middle;
         }
     }
     good

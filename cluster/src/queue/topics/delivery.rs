@@ -77,9 +77,10 @@ impl Delivery {
         if carried.is_empty() {
             // The backlog of an inherited session has no identifiers. It ends where a subscription's identifier first appears: later
             // copies without one come from stale subscriptions.
-            let is_taken = match record.inherited {
-                true => !matching.iter().any(|one| self.seen.contains(&one.id)),
-                false => message.subscriptions.is_empty(),
+            let is_taken = if record.inherited {
+                !matching.iter().any(|one| self.seen.contains(&one.id))
+            } else {
+                message.subscriptions.is_empty()
             };
             return if is_taken { all() } else { Vec::new() };
         }
@@ -112,10 +113,11 @@ fn routes(record: &Record, matching: &[&Subscription], topic: &str) -> BTreeMap<
         let filters = function.filters.iter();
         let filters: Vec<_> = filters.filter(|filter| topic::matches(filter, topic)).collect();
         let own = matching.iter().find(|one| filters.contains(&&one.filter));
-        let route = match filters.iter().any(|filter| !topic::is_shared(filter)) {
+        let route = if filters.iter().any(|filter| !topic::is_shared(filter)) {
             // Until its plain subscription exists, a function that had a shared one keeps using that.
-            true => plain.or(own).or(matching.first()),
-            false => own.or(plain),
+            plain.or(own).or(matching.first())
+        } else {
+            own.or(plain)
         };
         if let Some(route) = route.filter(|_| !filters.is_empty()) {
             routes.entry(route.id).or_default().push(name.clone());

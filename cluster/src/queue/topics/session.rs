@@ -350,10 +350,11 @@ impl Session {
             .subscriptions
             .retain(|one| one.granted || !is_refused(&one.filter) || wanted.contains(&one.filter));
         let allowed = wanted.into_iter().filter(|filter| !is_refused(filter)).collect();
-        self.desired = match self.record.identifiers {
+        self.desired = if self.record.identifiers {
             // A covered filter is needed only for its retained messages.
-            true => without_covered(allowed, &self.retained.missing),
-            false => without_overlaps(allowed, is_refused),
+            without_covered(allowed, &self.retained.missing)
+        } else {
+            without_overlaps(allowed, is_refused)
         };
         for filter in &self.desired {
             self.record.add(filter, self.removals);
@@ -421,9 +422,10 @@ impl Session {
         // The backlog may have copies only for the old subscription. A shared one cannot wait: it takes messages from other clients.
         let has_backlog = self.quiet_s == 0 && self.unchanged_s < BACKLOG_S;
         for one in &mut self.record.subscriptions {
-            let stays = match one.granted {
-                true => has_backlog && !topic::is_shared(&one.filter),
-                false => self.refused.contains_key(&one.filter),
+            let stays = if one.granted {
+                has_backlog && !topic::is_shared(&one.filter)
+            } else {
+                self.refused.contains_key(&one.filter)
             };
             if !stays && !self.desired.contains(&one.filter) {
                 self.is_unsaved |= take(&mut one.granted);

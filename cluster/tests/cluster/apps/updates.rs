@@ -92,9 +92,10 @@ impl Pis {
                 data.versions.push(version.clone());
                 data.versions.dedup();
                 data.rows += 1;
-                let phase = match version.starts_with("bad") {
-                    true => ServicePhase::Failing,
-                    false => ServicePhase::Running,
+                let phase = if version.starts_with("bad") {
+                    ServicePhase::Failing
+                } else {
+                    ServicePhase::Running
                 };
                 let service = ServiceReport {
                     phase,

@@ -343,9 +343,10 @@ impl Disk for SimDisk {
         let (pace, rng) = state.pace.as_mut()?;
         let stalls = pace.stall_one_in > 0 && rng.next().is_multiple_of(pace.stall_one_in.into());
         let percent = 80 + u32::try_from(rng.below(41)).expect("at most 40");
-        Some(match stalls {
-            true => pace.stall,
-            false => pace.usual * percent / 100,
+        Some(if stalls {
+            pace.stall
+        } else {
+            pace.usual * percent / 100
         })
     }
 }

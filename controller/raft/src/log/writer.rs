@@ -127,9 +127,10 @@ impl<C: RaftTypeConfig> WriteBatch<C> {
     /// Writes the batch and notifies the waiting tasks; returns the sender of a task that waits for the log to be
     /// closed.
     fn write(self, log_files: &mut LogFiles<C>) -> Option<oneshot::Sender<()>> {
-        let result = match self.records.is_empty() {
-            true => Ok(()),
-            false => log_files.write(self.records),
+        let result = if self.records.is_empty() {
+            Ok(())
+        } else {
+            log_files.write(self.records)
         };
         for done in self.waiting {
             done.call(result.clone().map_err(io::Error::other));
@@ -232,9 +233,10 @@ async fn run<C: RaftTypeConfig>(
             sleep(delay).await;
         }
         let write = move || (batch.write(&mut log_files), log_files);
-        let written = match disk.stalls() {
-            true => spawn_blocking(write).await,
-            false => Ok(write()),
+        let written = if disk.stalls() {
+            spawn_blocking(write).await
+        } else {
+            Ok(write())
         };
         note(None);
         match written {

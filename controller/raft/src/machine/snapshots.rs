@@ -186,9 +186,10 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
         let segments = names.iter().filter(|name| segment_number(name).is_some());
         // A segment may be purged at any time.
         let log: u64 = segments.filter_map(|name| self.disk.size_of(name).ok()).sum();
-        let enough = match sent.is_some_and(|sent| sent.elapsed() < SENDING) {
-            true => last.max(LOG_WHILE_SENDING),
-            false => last / PART_OF_SNAPSHOT,
+        let enough = if sent.is_some_and(|sent| sent.elapsed() < SENDING) {
+            last.max(LOG_WHILE_SENDING)
+        } else {
+            last / PART_OF_SNAPSHOT
         };
         let is_required =
             self.newest().map_or(0, |it| it.next_index()) < self.required.load(Ordering::Relaxed);
@@ -271,9 +272,10 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
     /// Creates the file for a snapshot of `bytes` that the leader is about to send.
     pub(crate) fn create_incoming(&self, bytes: u64) -> Result<IncomingFile, StoreError> {
         self.remove_incoming()?;
-        let created = match self.disk.has_room(bytes) {
-            true => self.disk.create(INCOMING),
-            false => Err(std::io::ErrorKind::StorageFull.into()),
+        let created = if self.disk.has_room(bytes) {
+            self.disk.create(INCOMING)
+        } else {
+            Err(std::io::ErrorKind::StorageFull.into())
         };
         let file = created.map_err(StoreError::disk("create", INCOMING))?;
         Ok(IncomingFile { file, unsynced: 0 })
@@ -338,9 +340,10 @@ impl<M: Machine, N: MemberId> Snapshots<M, N> {
 
     fn remove_if_present(&self, name: &str) -> Result<(), StoreError> {
         let names = self.disk.list().map_err(StoreError::disk("list", "snapshots"))?;
-        match names.iter().any(|present| present == name) {
-            true => self.remove(name),
-            false => Ok(()),
+        if names.iter().any(|present| present == name) {
+            self.remove(name)
+        } else {
+            Ok(())
         }
     }
 }
@@ -360,9 +363,10 @@ impl IncomingFile {
         let written = self.file.write_at(offset, bytes);
         written.map_err(StoreError::disk("write", INCOMING))?;
         self.unsynced += bytes.len();
-        match self.unsynced >= Self::SYNC_BYTES {
-            true => self.sync(),
-            false => Ok(()),
+        if self.unsynced >= Self::SYNC_BYTES {
+            self.sync()
+        } else {
+            Ok(())
         }
     }
 

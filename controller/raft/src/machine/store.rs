@@ -173,9 +173,10 @@ impl<M: Machine, N: MemberId> RaftStateMachine<Types<M, N>> for MachineStore<M, 
     /// Declines on a full disk, where a failed snapshot would stop this controller, and if a large state has had only a
     /// few changes.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Self::SnapshotBuilder> {
-        match force || self.snapshots.are_due() {
-            true => Some(self.get_snapshot_builder().await),
-            false => None,
+        if force || self.snapshots.are_due() {
+            Some(self.get_snapshot_builder().await)
+        } else {
+            None
         }
     }
 
@@ -204,9 +205,12 @@ impl<M: Machine, N: MemberId> RaftStateMachine<Types<M, N>> for MachineStore<M, 
             }
         };
         let (new_meta, new_state) = (meta.clone(), Arc::clone(&state));
-        let saved = self.snapshots.on_disk(move |snapshots| match has_file {
-            true => snapshots.adopt_incoming(&new_meta),
-            false => snapshots.save(&new_meta, &new_state),
+        let saved = self.snapshots.on_disk(move |snapshots| {
+            if has_file {
+                snapshots.adopt_incoming(&new_meta)
+            } else {
+                snapshots.save(&new_meta, &new_state)
+            }
         });
         saved.await.map_err(StoreError::into_io)?;
         self.applied = meta.last_log_id;

@@ -207,9 +207,10 @@ impl Auth {
 
     /// Without apps, the key is optional, because programs written for earlier releases do not send one.
     fn check_key(&self, token: &str, headers: &HeaderMap) -> Result<(), AuthError> {
-        match key::matches(token, headers) || !self.bramble.state().apps().have_existed() {
-            true => Ok(()),
-            false => Err(AuthError::NoSessionKey),
+        if key::matches(token, headers) || !self.bramble.state().apps().have_existed() {
+            Ok(())
+        } else {
+            Err(AuthError::NoSessionKey)
         }
     }
 

@@ -109,13 +109,12 @@ impl Sessions {
         let state = self.bramble.state();
         let id = SessionId::from_token(token);
         let leads = self.bramble.is_leader();
-        let user = match leads {
-            true => {
-                let mut memory = self.bramble.memory();
-                let user = memory.sessions.user(&state, id, self.bramble.clock.now());
-                user.map(str::to_owned)
-            }
-            false => sessions::signed_in(&state, id).map(str::to_owned),
+        let user = if leads {
+            let mut memory = self.bramble.memory();
+            let user = memory.sessions.user(&state, id, self.bramble.clock.now());
+            user.map(str::to_owned)
+        } else {
+            sessions::signed_in(&state, id).map(str::to_owned)
         };
         if let Some(user) = user {
             return Ok(user);

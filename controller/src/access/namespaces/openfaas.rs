@@ -90,9 +90,10 @@ async fn show(
 
 /// The namespace that a request is about. Its name may be in the path, in the body, or in both.
 fn read(in_path: &str, body: &[u8]) -> Result<FunctionNamespace, ApiError> {
-    let mut sent: FunctionNamespace = match body.is_empty() {
-        true => FunctionNamespace::default(),
-        false => read_openfaas_json(body)?,
+    let mut sent: FunctionNamespace = if body.is_empty() {
+        FunctionNamespace::default()
+    } else {
+        read_openfaas_json(body)?
     };
     if sent.name.is_empty() {
         in_path.clone_into(&mut sent.name);

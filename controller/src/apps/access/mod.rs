@@ -130,9 +130,10 @@ impl Apps {
             .body(body)
             .map_err(|error| ApiError::bad_request(error.to_string()))?;
         let peer = Peer { id, address };
-        let response = match frames::is_requested(request.headers()) {
-            true => Box::pin(self.bulk.upgrade(peer, request)).await,
-            false => self.bulk.request(peer, request).await,
+        let response = if frames::is_requested(request.headers()) {
+            Box::pin(self.bulk.upgrade(peer, request)).await
+        } else {
+            self.bulk.request(peer, request).await
         };
         let response = response.map_err(|_| offline())?;
         let status = response.status();

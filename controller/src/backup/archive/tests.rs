@@ -48,9 +48,10 @@ async fn read_stream(reader: &mut Reader<'_>, stream: &str) -> Result<Vec<u8>, B
 }
 
 async fn read_volumes(key: &PassphraseKey, mut file: &[u8]) -> Result<Vec<u8>, BadBackup> {
-    let opener = match file.starts_with(b"bramble") {
-        true => Opener::Own(Head::read(&mut file)?.open(key, VecDeque::new())?),
-        false => Opener::Age(age::Head::read(&mut file)?.open(key)?),
+    let opener = if file.starts_with(b"bramble") {
+        Opener::Own(Head::read(&mut file)?.open(key, VecDeque::new())?)
+    } else {
+        Opener::Age(age::Head::read(&mut file)?.open(key)?)
     };
     read_stream(&mut Reader::new(&mut upload(file), opener), STREAM).await
 }

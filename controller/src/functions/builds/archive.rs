@@ -201,13 +201,14 @@ fn clean(path: &[u8]) -> Result<String, Message> {
         .split('/')
         .filter(|part| !matches!(*part, "" | "."))
         .collect();
-    match parts.contains(&"..") {
-        true => Err(message!(
+    if parts.contains(&"..") {
+        Err(message!(
             "builds.path-outside",
             "{path} is outside the function's folder",
             path
-        )),
-        false => Ok(parts.join("/")),
+        ))
+    } else {
+        Ok(parts.join("/"))
     }
 }
 

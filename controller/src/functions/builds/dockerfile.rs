@@ -223,9 +223,10 @@ fn instructions(text: &str) -> Result<Vec<Instruction>, Message> {
     let (mut instructions, mut line) = (Vec::new(), 1);
     let mut rest = text.lines();
     while let Some(first) = rest.next() {
-        let (text, more_lines) = match is_empty(first) {
-            true => (String::new(), 0),
-            false => whole(first, &mut rest),
+        let (text, more_lines) = if is_empty(first) {
+            (String::new(), 0)
+        } else {
+            whole(first, &mut rest)
         };
         let (keyword, words) = first_word(&text);
         let takes_text = ["RUN", "COPY", "ADD"]

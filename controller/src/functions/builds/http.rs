@@ -172,9 +172,10 @@ async fn build_image(
     let log = end_of(&mut lines).await;
     let result = ended.await;
     // Clients that do not stream the log check the status first.
-    let status = match result.error.is_empty() {
-        true => StatusCode::OK,
-        false => StatusCode::UNPROCESSABLE_ENTITY,
+    let status = if result.error.is_empty() {
+        StatusCode::OK
+    } else {
+        StatusCode::UNPROCESSABLE_ENTITY
     };
     Ok((status, Json(BuildResult { log, ..result })).into_response())
 }

@@ -155,14 +155,15 @@ async fn save(
     }
     check_name(&secret.name).map_err(|error| ApiError::bad_request(error.message()))?;
     // The official client sends both; the bytes are the intended value.
-    let sent = match secret.raw_value.is_empty() {
-        true => std::mem::take(&mut secret.value).into_bytes(),
-        false => STANDARD.decode(&secret.raw_value).map_err(|_| {
+    let sent = if secret.raw_value.is_empty() {
+        std::mem::take(&mut secret.value).into_bytes()
+    } else {
+        STANDARD.decode(&secret.raw_value).map_err(|_| {
             ApiError::bad_request(message!(
                 "secrets.raw-value-invalid",
                 "rawValue is not valid base64"
             ))
-        })?,
+        })?
     };
     secret.value.zeroize();
     secret.raw_value.zeroize();

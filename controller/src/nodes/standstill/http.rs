@@ -50,15 +50,15 @@ pub(crate) async fn refuse_changes(
         return next.run(request).await;
     };
     let path = request.uri().path();
-    let mut response = match paths.needs_leader(request.method(), path) {
-        true => {
-            let error = ApiError::unavailable(noticed.standstill.message());
-            match path.starts_with("/api/v1/") {
-                true => V1Error::from(error).into_response(),
-                false => error.into_response(),
-            }
+    let mut response = if paths.needs_leader(request.method(), path) {
+        let error = ApiError::unavailable(noticed.standstill.message());
+        if path.starts_with("/api/v1/") {
+            V1Error::from(error).into_response()
+        } else {
+            error.into_response()
         }
-        false => next.run(request).await,
+    } else {
+        next.run(request).await
     };
     let age = noticed.age(bramble.clock.now()).as_secs();
     response

@@ -87,13 +87,14 @@ impl Known {
             return Err(CertificateError::InvalidPurpose);
         }
         let mut names = certificate.subject().iter_common_name();
-        match names.any(|common| {
+        if names.any(|common| {
             common
                 .as_str()
                 .is_ok_and(|common| common.eq_ignore_ascii_case(&name.to_str()))
         }) {
-            true => Ok(()),
-            false => Err(CertificateError::NotValidForName),
+            Ok(())
+        } else {
+            Err(CertificateError::NotValidForName)
         }
     }
 }
@@ -144,9 +145,10 @@ impl ServerCertVerifier for Known {
         let mut schemes = self.algorithms.mapping.iter();
         let algorithms = schemes.find(|(scheme, _)| *scheme == signed.scheme);
         let algorithms = algorithms.map_or(&[][..], |(_, algorithms)| algorithms);
-        match is_signed_by(&parse(certificate)?, algorithms, message, signed.signature()) {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
+        if is_signed_by(&parse(certificate)?, algorithms, message, signed.signature()) {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(CertificateError::BadSignature.into())
         }
     }
 

@@ -144,12 +144,13 @@ impl Packages {
         for incoming in contents {
             self.store.keep(incoming).await?;
         }
-        match self.spread_to_any(&hashes).await {
-            true => Ok(()),
-            false => Err(ApiError::unavailable(message!(
+        if self.spread_to_any(&hashes).await {
+            Ok(())
+        } else {
+            Err(ApiError::unavailable(message!(
                 "files.not-copied",
                 "no other controller could store a copy; check that the Pis are running and have free space"
-            ))),
+            )))
         }
     }
 }

@@ -79,9 +79,10 @@ impl Broker {
     /// Its address, without user and password.
     pub(super) fn place(&self) -> String {
         let scheme = if self.trust.is_some() { "mqtts" } else { "mqtt" };
-        match self.host.contains(':') {
-            true => format!("{scheme}://[{}]:{}", self.host, self.port),
-            false => format!("{scheme}://{}:{}", self.host, self.port),
+        if self.host.contains(':') {
+            format!("{scheme}://[{}]:{}", self.host, self.port)
+        } else {
+            format!("{scheme}://{}:{}", self.host, self.port)
         }
     }
 

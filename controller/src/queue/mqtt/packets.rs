@@ -135,9 +135,10 @@ impl Version {
         match self {
             Self::Five => {
                 let filter = v5::Filter {
-                    retain_forward_rule: match retained {
-                        true => v5::RetainForwardRule::OnEverySubscribe,
-                        false => v5::RetainForwardRule::Never,
+                    retain_forward_rule: if retained {
+                        v5::RetainForwardRule::OnEverySubscribe
+                    } else {
+                        v5::RetainForwardRule::Never
                     },
                     ..v5::Filter::new(filter, mqttbytes5::QoS::AtLeastOnce)
                 };

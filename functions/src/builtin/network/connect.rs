@@ -38,9 +38,10 @@ impl Target {
                 "`{address}` is not a valid URL; use one such as http://gateway:8080/healthz."
             ))
         };
-        let whole = match address.contains("://") {
-            true => address.to_owned(),
-            false => format!("http://{address}"),
+        let whole = if address.contains("://") {
+            address.to_owned()
+        } else {
+            format!("http://{address}")
         };
         let uri: Uri = whole.parse().map_err(|_| bad())?;
         let tls = match uri.scheme_str() {
@@ -106,9 +107,10 @@ impl Target {
 
     /// A connection of the kind that the address names.
     pub(super) async fn open(&self, config: &Arc<ClientConfig>) -> Result<Box<dyn Stream>, Refusal> {
-        Ok(match self.tls {
-            true => Box::new(self.tls(config.clone()).await?),
-            false => Box::new(self.tcp().await?),
+        Ok(if self.tls {
+            Box::new(self.tls(config.clone()).await?)
+        } else {
+            Box::new(self.tcp().await?)
         })
     }
 }

@@ -120,12 +120,13 @@ pub(crate) async fn ask(
 /// The whole body of an answer of `host`, which may have `most` bytes.
 pub(super) async fn whole(body: Incoming, most: usize, host: &str) -> Result<Bytes, Refusal> {
     let body = Limited::new(body, most).collect().await.map_err(|why| {
-        let sentence = match why.is::<LengthLimitError>() {
-            true => format!(
+        let sentence = if why.is::<LengthLimitError>() {
+            format!(
                 "The response from {host} is larger than this function's limit of {} MiB.",
                 most >> 20
-            ),
-            false => format!("The connection to {host} was interrupted: {why}."),
+            )
+        } else {
+            format!("The connection to {host} was interrupted: {why}.")
         };
         Refusal::with_status(502, sentence)
     })?;

@@ -40,13 +40,13 @@ pub(crate) fn answer(call: &Call) -> Reply {
     let wave = call.choice("wave", &waves, Wave::Sine)?;
     let frequency = call.number("frequency", 20.0..=10_000.0, 440.0)?;
     let seconds = call.number("seconds", 0.05..=10.0, 1.0)?;
-    let melody = match call.body.is_empty() && call.option("text").is_none() {
-        true => vec![(frequency, seconds)],
-        false => call
-            .text("notes such as C4 E4 G4:2")?
+    let melody = if call.body.is_empty() && call.option("text").is_none() {
+        vec![(frequency, seconds)]
+    } else {
+        call.text("notes such as C4 E4 G4:2")?
             .split_whitespace()
             .map(note)
-            .collect::<Result<_, _>>()?,
+            .collect::<Result<_, _>>()?
     };
     if melody.iter().map(|(_, seconds)| seconds).sum::<f64>() > LONGEST {
         return Err(Refusal::new(format!(

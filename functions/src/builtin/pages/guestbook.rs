@@ -138,17 +138,16 @@ fn page(book: &Book, is_kept: bool) -> Answer {
         entries += "<li><p>Nobody has signed the guestbook yet.</p></li>\n";
     }
     let replica = format!("<strong>{}</strong>", escaped(&replica()));
-    let note = match is_kept {
-        true => {
-            format!(
-                "The bramble stores this guestbook, so all replicas show the same entries. This page \
+    let note = if is_kept {
+        format!(
+            "The bramble stores this guestbook, so all replicas show the same entries. This page \
                  was served by {replica}."
-            )
-        }
-        false => format!(
+        )
+    } else {
+        format!(
             "Each replica keeps its own guestbook in memory. This one belongs to {replica}. Other replicas \
              show different entries, and a replica loses its entries when it stops."
-        ),
+        )
     };
     let texts = [
         ("note", note),

@@ -7,9 +7,10 @@ use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
 pub(crate) fn answer(call: &Call) -> Reply {
     let back = call.choice("mode", &[("encode", false), ("decode", true)], false)?;
-    let sent = match call.body.is_empty() {
-        true => call.text("some text")?.as_bytes(),
-        false => &call.body,
+    let sent = if call.body.is_empty() {
+        call.text("some text")?.as_bytes()
+    } else {
+        &call.body
     };
     if !back {
         return Ok(Answer::text(STANDARD.encode(sent) + "\n"));

@@ -66,9 +66,10 @@ pub(crate) fn answer(call: &Call) -> Reply {
     };
     let json = converted(&text, call)?;
     let answer = Answer::new("application/json", json);
-    Ok(match guessed {
-        true => answer.with_header("x-guessed-encoding", "windows-1252"),
-        false => answer,
+    Ok(if guessed {
+        answer.with_header("x-guessed-encoding", "windows-1252")
+    } else {
+        answer
     })
 }
 
@@ -77,12 +78,13 @@ pub(crate) fn answer(call: &Call) -> Reply {
 fn decoded(body: &[u8]) -> Result<(String, bool), Refusal> {
     let (text, doubt) = text::letters(body);
     let is_sign_of_none = |c: char| matches!(c, '\u{80}'..='\u{9f}' | '\u{fffd}');
-    match text.contains(is_sign_of_none) {
-        true => Err(Refusal::new(
+    if text.contains(is_sign_of_none) {
+        Err(Refusal::new(
             "The table's encoding is unknown: save the table as UTF-8 (in Excel, choose `CSV UTF-8`)."
                 .to_owned(),
-        )),
-        false => Ok((text.into_owned(), doubt.is_some())),
+        ))
+    } else {
+        Ok((text.into_owned(), doubt.is_some()))
     }
 }
 

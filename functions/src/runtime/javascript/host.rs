@@ -84,11 +84,12 @@ pub(super) fn object<'js>(
 
 fn write(content: Content, is_error: bool) {
     // A function whose log is gone still has work to do.
-    _ = match is_error {
-        true => io::stderr().write_all(&content.0),
-        false => io::stdout()
+    _ = if is_error {
+        io::stderr().write_all(&content.0)
+    } else {
+        io::stdout()
             .write_all(&content.0)
-            .and_then(|()| io::stdout().flush()),
+            .and_then(|()| io::stdout().flush())
     };
 }
 

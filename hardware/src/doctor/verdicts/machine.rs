@@ -167,15 +167,16 @@ pub(super) fn watchdog(facts: &Facts, findings: &mut Findings) {
     }) = &facts.machine.watchdog
     else {
         let missing = message!("doctor.no-watchdog", "No hardware watchdog was found.");
-        return match facts.machine.is_pi() {
-            true => findings.warn(
+        return if facts.machine.is_pi() {
+            findings.warn(
                 missing,
                 message!(
                     "doctor.no-watchdog-fix",
                     "Check that the kernel loads the `bcm2835_wdt` driver. Without it, a Pi that hangs must be unplugged."
                 ),
-            ),
-            false => findings.note(missing),
+            )
+        } else {
+            findings.note(missing)
         };
     };
     match (armed, timeout_s) {

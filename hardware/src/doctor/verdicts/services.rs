@@ -156,17 +156,18 @@ pub(super) fn clock(facts: &Facts, findings: &mut Findings) {
         ));
     }
     let seconds = offset.as_secs();
-    let sentence = match ahead_ms > 0 {
-        true => message!(
+    let sentence = if ahead_ms > 0 {
+        message!(
             "doctor.clock-ahead",
             "The clock is {seconds} s ahead of the leader's.",
             seconds
-        ),
-        false => message!(
+        )
+    } else {
+        message!(
             "doctor.clock-behind",
             "The clock is {seconds} s behind the leader's.",
             seconds
-        ),
+        )
     };
     findings.warn(sentence, set_clocks());
 }

@@ -102,12 +102,13 @@ impl Lamp for Led {
 /// Turns it off, then returns it to the kernel.
 impl Drop for Led {
     fn drop(&mut self) {
-        let given_back = self
-            .write_level(0)
-            .and_then(|()| match self.directory.join("trigger").exists() {
-                true => self.write("trigger", &self.before),
-                false => Ok(()),
-            });
+        let given_back = self.write_level(0).and_then(|()| {
+            if self.directory.join("trigger").exists() {
+                self.write("trigger", &self.before)
+            } else {
+                Ok(())
+            }
+        });
         if given_back.is_ok() {
             let _ = fs::remove_file(&self.memo);
         }

@@ -57,9 +57,10 @@ impl Framing {
         while matches!(self, Self::ChunkSize | Self::Chunk(0) | Self::Trailers(_)) {
             let mut line = arrived.iter().take(LONGEST_LINE);
             let Some(end) = line.position(|byte| *byte == b'\n') else {
-                return match arrived.len() < LONGEST_LINE {
-                    true => Ok(()),
-                    false => Err(Error::Invalid("an overlong line between chunks")),
+                return if arrived.len() < LONGEST_LINE {
+                    Ok(())
+                } else {
+                    Err(Error::Invalid("an overlong line between chunks"))
                 };
             };
             *self = match (*self, &arrived[..=end]) {

@@ -203,9 +203,10 @@ pub fn take_transfer_encoding(
     let is_plain = codings.all(|coding| coding.is_empty() || coding.eq_ignore_ascii_case(b"identity"));
     drop(codings);
     headers.remove(&[CONTENT_LENGTH, TRANSFER_ENCODING]);
-    match is_plain || has_no_body(method, status) {
-        true => Ok(Some(is_chunked)),
-        false => Err(Error::Encoded),
+    if is_plain || has_no_body(method, status) {
+        Ok(Some(is_chunked))
+    } else {
+        Err(Error::Encoded)
     }
 }
 

@@ -188,9 +188,10 @@ where
     pub fn poll_sent(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Error>> {
         self.upload.go_on(&mut self.stream, context)?;
         let is_over = self.remaining() == Some(0) && !self.is_kept_alive;
-        match is_over || self.upload.is_done() {
-            true => Poll::Ready(Ok(())),
-            false => Poll::Pending,
+        if is_over || self.upload.is_done() {
+            Poll::Ready(Ok(()))
+        } else {
+            Poll::Pending
         }
     }
 

@@ -114,10 +114,11 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
                 return Ok(());
             }
             let slices = [&self.before[self.written..], &self.piece, self.after].map(IoSlice::new);
-            let sent = match self.piece.is_empty() && self.after.is_empty() {
+            let sent = if self.piece.is_empty() && self.after.is_empty() {
                 // Quicker in the kernel.
-                true => Pin::new(&mut *stream).poll_write(context, &slices[0]),
-                false => Pin::new(&mut *stream).poll_write_vectored(context, &slices),
+                Pin::new(&mut *stream).poll_write(context, &slices[0])
+            } else {
+                Pin::new(&mut *stream).poll_write_vectored(context, &slices)
             };
             match sent {
                 Poll::Pending => return Ok(()),

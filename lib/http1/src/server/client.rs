@@ -116,9 +116,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
             if let Poll::Ready(output) = Pin::new(&mut future).poll(context) {
                 return Poll::Ready(Some(output));
             }
-            match self.unread.is_empty() && self.poll_more(context) == Poll::Ready(false) {
-                true => Poll::Ready(None),
-                false => Poll::Pending,
+            if self.unread.is_empty() && self.poll_more(context) == Poll::Ready(false) {
+                Poll::Ready(None)
+            } else {
+                Poll::Pending
             }
         })
         .await
@@ -126,10 +127,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
 
     /// Sends `first` and `then`, at once if that can be done; `None` if the connection broke.
     pub(super) async fn send(&mut self, first: &[u8], then: &[u8]) -> Option<()> {
-        let sent = match then.is_empty() {
+        let sent = if then.is_empty() {
             // Quicker in the kernel.
-            true => self.stream.write_all(first).await,
-            false => self.stream.write_all_buf(&mut Buf::chain(first, then)).await,
+            self.stream.write_all(first).await
+        } else {
+            self.stream.write_all_buf(&mut Buf::chain(first, then)).await
         };
         sent.ok()?;
         self.stream.flush().await.ok()

@@ -75,12 +75,11 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
         let next = tokio::select! {
             biased;
             next = client.next(takes) => next,
-            left = &mut ends => match client.has_begun() {
-                true => {
-                    patience = Some(left);
-                    client.next(takes).await
-                }
-                false => Next::Nothing,
+            left = &mut ends => if client.has_begun() {
+                patience = Some(left);
+                client.next(takes).await
+            } else {
+                Next::Nothing
             },
         };
         let request = match next {

@@ -77,9 +77,10 @@ fn read(
     if headers.contains(TRANSFER_ENCODING) || headers.contains(EXPECT) || headers.contains(UPGRADE) {
         return None;
     }
-    let body = match headers.contains(CONTENT_LENGTH) {
-        true => usize::try_from(headers.content_length()?).ok()?,
-        false => 0,
+    let body = if headers.contains(CONTENT_LENGTH) {
+        usize::try_from(headers.content_length()?).ok()?
+    } else {
+        0
     };
     let length = head.checked_add(body).filter(|length| *length <= LONGEST)?;
     let Some(body) = arrived.get(head..length) else {
@@ -89,9 +90,10 @@ fn read(
         method,
         target,
         headers,
-        body: match body.is_empty() {
-            true => Bytes::new(),
-            false => Bytes::copy_from_slice(body),
+        body: if body.is_empty() {
+            Bytes::new()
+        } else {
+            Bytes::copy_from_slice(body)
         },
     };
     Some(Parsed::Whole(request, length))

@@ -45,9 +45,10 @@ pub(super) fn prepare_request<B>(request: &mut Request<B>, client: IpAddr, setti
     let chain: Vec<_> = chain.filter_map(|value| value.to_str().ok()).collect();
     let visitor = settings.visitor(client, &chain.join(",")).to_canonical();
     let visitor = HeaderValue::try_from(visitor.to_string()).ok();
-    let is_https = match is_trusted && headers.contains_key("x-forwarded-proto") {
-        true => says_https(headers),
-        false => request.extensions().get::<OverHttps>().is_some(),
+    let is_https = if is_trusted && headers.contains_key("x-forwarded-proto") {
+        says_https(headers)
+    } else {
+        request.extensions().get::<OverHttps>().is_some()
     };
     let scheme = HeaderValue::from_static(if is_https { "https" } else { "http" });
 

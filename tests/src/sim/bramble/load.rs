@@ -26,9 +26,10 @@ impl Bramble {
     /// Other clients than before call a function at a node, each again as soon as it is answered. Often there are none.
     pub(super) fn load_changes(&mut self) {
         let (node, function) = (self.some_node(), self.some_function());
-        let clients = match self.world.happens(0.5) {
-            true => self.world.luck.u32(1..12),
-            false => 0,
+        let clients = if self.world.happens(0.5) {
+            self.world.luck.u32(1..12)
+        } else {
+            0
         };
         if let Some(agent) = &mut self.nodes[node].agent {
             agent.clients.insert(name(function), clients);

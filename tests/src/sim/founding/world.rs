@@ -288,9 +288,10 @@ impl World {
             Life::Member(bramble) => Standing::Member {
                 bramble: *bramble,
                 key: self.scene.keyed.then_some(KEY),
-                role: match self.founders[bramble] == card {
-                    true => Role::Leader(1),
-                    false => Role::Node,
+                role: if self.founders[bramble] == card {
+                    Role::Leader(1)
+                } else {
+                    Role::Node
                 },
                 modified_by_user: self.used.contains(bramble),
                 young: self.young(card),

@@ -279,9 +279,12 @@ fn a_node_reveals_nothing_to_a_rogue_bramble_reports_it_and_joins_its_own() {
     let rogue = runtime.block_on(Rogue::listen("127.0.0.1:0".parse().unwrap(), bramble, KEY));
     let peers = [table.pis[0].node_port, rogue.address].map(|address| address.to_string());
     table.pis[1].rewrite(|card| {
-        let lines = card.lines().map(|line| match line.starts_with("peers") {
-            true => format!("peers = {}", serde_json::json!(peers)),
-            false => line.to_owned(),
+        let lines = card.lines().map(|line| {
+            if line.starts_with("peers") {
+                format!("peers = {}", serde_json::json!(peers))
+            } else {
+                line.to_owned()
+            }
         });
         lines.collect::<Vec<_>>().join("\n") + "\n"
     });

@@ -98,9 +98,10 @@ fn reads_and_writes_are_linearizable_under_faults() {
     for (round, fault) in FAULTS.into_iter().cycle().take(faults).enumerate() {
         let leader = lan.wait_for_controllers(3, SOON);
         // Each fault strikes the leader first.
-        let host = match round < FAULTS.len() || fastrand::bool() {
-            true => leader,
-            false => fastrand::usize(..HOSTS),
+        let host = if round < FAULTS.len() || fastrand::bool() {
+            leader
+        } else {
+            fastrand::usize(..HOSTS)
         };
         println!("host {host} is {fault:?}, while {leader} leads");
         fault.begin(&mut lan, host);

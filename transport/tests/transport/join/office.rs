@@ -99,15 +99,16 @@ impl Admission for Office {
         let decision = if self.removed.lock().contains(&request.node) {
             Decision::Refused(Refusal::Removed)
         } else if let Some(authority) = &self.authority {
-            match request.proved || self.pressed.load(Ordering::Relaxed) {
-                true => Decision::Admitted(Grant {
+            if request.proved || self.pressed.load(Ordering::Relaxed) {
+                Decision::Admitted(Grant {
                     certificate: request.certify(authority).unwrap(),
                     name: "bramble".to_owned(),
                     controllers: vec![(self.me.announcement.node, "192.168.1.20:7443".parse().unwrap())],
-                }),
-                false => Decision::Waiting {
+                })
+            } else {
+                Decision::Waiting {
                     identify_until: *self.identify_until.lock(),
-                },
+                }
             }
         } else {
             Decision::NotYet

@@ -278,9 +278,10 @@ impl DockerEngine {
     /// Pauses or resumes a container.
     pub(crate) async fn pause_service(&self, id: &str, paused: bool) -> Result<(), EngineError> {
         let docker = self.opened()?.docker;
-        let done = match paused {
-            true => docker.pause_container(id).await,
-            false => docker.unpause_container(id).await,
+        let done = if paused {
+            docker.pause_container(id).await
+        } else {
+            docker.unpause_container(id).await
         };
         // Status 409 means that it has exited or is already paused.
         ignore_statuses(done, &[404, 409]).map_err(|error| self.app_failed(error))

@@ -163,9 +163,10 @@ pub(crate) async fn up(mut args: UpArgs, out: &Out) -> Result<(), Failure> {
 /// stack file, if one was given.
 fn enter(path: &Path) -> Result<Option<String>, Failure> {
     let shown = path.display();
-    let (folder, file) = match path.is_file() {
-        true => (path.parent().unwrap_or(path), path.file_name()),
-        false => (path, None),
+    let (folder, file) = if path.is_file() {
+        (path.parent().unwrap_or(path), path.file_name())
+    } else {
+        (path, None)
     };
     let file = file.map(|name| name.to_string_lossy().into_owned());
     if file
@@ -189,9 +190,10 @@ fn of_folder(folder: &Path) -> Result<(String, StackFunction), Failure> {
         let mut templates = templates::TEMPLATES.iter();
         templates.find(|template| template.runtime.is_some_and(|runtime| has(runtime.handler())))
     };
-    let template = match has("Dockerfile") {
-        true => templates::find("dockerfile"),
-        false => by_handler(),
+    let template = if has("Dockerfile") {
+        templates::find("dockerfile")
+    } else {
+        by_handler()
     };
     let template = template.ok_or_else(|| {
         Failure::not_found(format!(

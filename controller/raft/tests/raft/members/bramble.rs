@@ -52,13 +52,12 @@ impl Peers for Port {
                 self.lan.running.lock().get(&to).cloned()
             };
             let peer = peer.ok_or(io::ErrorKind::ConnectionRefused)?;
-            let body = match self.lan.outdated.lock().contains(&to) {
-                true => {
-                    let text = String::from_utf8(body.to_vec()).unwrap();
-                    text.replace(r#""number":7777"#, r#""numeral":"MMMMMMMDCCLXXVII""#)
-                        .into()
-                }
-                false => body,
+            let body = if self.lan.outdated.lock().contains(&to) {
+                let text = String::from_utf8(body.to_vec()).unwrap();
+                text.replace(r#""number":7777"#, r#""numeral":"MMMMMMMDCCLXXVII""#)
+                    .into()
+            } else {
+                body
             };
             peer.handle(self.me, rpc, body).await.map_err(io::Error::other)
         })
@@ -102,9 +101,10 @@ impl Bramble {
     /// Sets whether `member` lacks the update that supports [`NEW`].
     pub(crate) fn set_outdated(&self, member: NodeId, is_outdated: bool) {
         let mut outdated = self.lan.outdated.lock();
-        match is_outdated {
-            true => outdated.insert(member),
-            false => outdated.remove(&member),
+        if is_outdated {
+            outdated.insert(member);
+        } else {
+            outdated.remove(&member);
         };
     }
 

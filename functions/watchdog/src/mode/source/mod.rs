@@ -163,9 +163,12 @@ impl Source {
         let (presence, _until_dropped) = oneshot::channel();
         let client = Client::new(&mut head, presence, deadline);
         let body = Limited::new(body, MOST).collect().await;
-        let body = body.map_err(|why| match why.is::<LengthLimitError>() {
-            true => Failure::RequestTooLarge,
-            false => Failure::IncompleteRequest,
+        let body = body.map_err(|why| {
+            if why.is::<LengthLimitError>() {
+                Failure::RequestTooLarge
+            } else {
+                Failure::IncompleteRequest
+            }
         })?;
         let is_task = jobs::verify_item(&mut head, peer);
         let (pool, place) = self.choose(&head, is_task).await?;

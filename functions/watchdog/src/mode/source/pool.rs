@@ -101,9 +101,10 @@ impl Pool {
                 interpreter.set_free();
                 return Err(Failure::CallerTimedOut);
             }
-            let own = match is_starting {
-                true => limit.saturating_add(START_PATIENCE),
-                false => late.deadline() - Instant::now(),
+            let own = if is_starting {
+                limit.saturating_add(START_PATIENCE)
+            } else {
+                late.deadline() - Instant::now()
             };
             client.stamp(&mut head, own);
         }

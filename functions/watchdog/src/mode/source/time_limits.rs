@@ -126,9 +126,10 @@ impl Client {
             late.set(sleep(remaining.saturating_sub(waited.saturating_sub(unused))));
             unused = unused.saturating_sub(waited);
         }
-        match unused.is_zero() {
-            true => limit.saturating_add(self.job_limit),
-            false => limit,
+        if unused.is_zero() {
+            limit.saturating_add(self.job_limit)
+        } else {
+            limit
         }
     }
 }

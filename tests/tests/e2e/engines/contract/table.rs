@@ -163,12 +163,15 @@ impl<'a> Row<'a> {
         if answer.status != self.status {
             return Some(format!("it should be {}", self.status));
         }
-        let is_there = |text: &str| match text.starts_with(['{', '[']) {
-            true => has(
-                &answer.json(),
-                &serde_json::from_str(text).expect("it begins as JSON"),
-            ),
-            false => answer.text().contains(text),
+        let is_there = |text: &str| {
+            if text.starts_with(['{', '[']) {
+                has(
+                    &answer.json(),
+                    &serde_json::from_str(text).expect("it begins as JSON"),
+                )
+            } else {
+                answer.text().contains(text)
+            }
         };
         if let Some(text) = self.texts.iter().find(|text| !is_there(text)) {
             return Some(format!("it lacks {text}"));
