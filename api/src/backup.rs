@@ -6,8 +6,9 @@ use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    MessageId,
+    Message,
     encoding::versioned::{Versioned, decode, encode},
+    i18n,
     text::hex,
 };
 
@@ -150,11 +151,8 @@ pub struct StickReport {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub saved: bool,
     /// The reason why the backup could not be saved.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem: Option<String>,
-    /// The message id of `problem`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::problem")]
+    pub problem: Option<Message>,
     /// The apps that cannot be restored from the new backup.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_apps: Vec<String>,

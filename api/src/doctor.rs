@@ -9,7 +9,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Message, MessageId, Timestamp, encoding::versioned::Versioned, message};
+use crate::{Message, Timestamp, encoding::versioned::Versioned, i18n, message};
 
 /// The node-port path at which a controller sends an [`Order`] and receives a [`Report`].
 pub const SELF_TEST_PATH: &str = "/v1/self-test";
@@ -103,16 +103,13 @@ pub struct Check {
     #[serde(default)]
     pub verdict: Verdict,
     /// The measurements, and any problems found.
-    pub measured: String,
-    /// The message id of `measured`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub measured_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::measured")]
+    #[schemars(!flatten, with = "Message")]
+    pub measured: Message,
     /// How to fix the problems. Omitted if there are none.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub fix: String,
-    /// The message id of `fix`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fix_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::fix::or_empty")]
+    #[schemars(!flatten, with = "Message", default, skip_serializing_if = "str::is_empty")]
+    pub fix: Message,
 }
 
 /// A part of a node that the self-test covers.

@@ -44,7 +44,7 @@ pub mod words;
 pub use access::namespaces::{Egress, Quota};
 pub use functions::spec::FunctionSpec;
 pub use ids::{FunctionName, Generation, NodeId, ReplicaId, Revision, SessionId};
-pub use message::{Message, MessageId, Reason, ToMessage};
+pub use message::{Message, MessageId, Reason, ToMessage, i18n};
 pub use nodes::devices::{Device, Devices};
 pub use nodes::facts::{BoardDetails, NodeFacts, NodeVitals, Platform};
 pub use text;

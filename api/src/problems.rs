@@ -5,7 +5,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{MessageId, nodes::sensors::Severity};
+use crate::{Message, i18n, nodes::sensors::Severity};
 
 /// A description of something that needs an admin's attention.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -18,20 +18,17 @@ pub struct ProblemDetails {
     #[serde(default)]
     pub severity: Severity,
     /// A short summary.
-    pub title: String,
-    /// The message id of `title`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub title_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::title")]
+    #[schemars(!flatten, with = "Message")]
+    pub title: Message,
     /// What it means.
-    pub text: String,
-    /// The message id of `text`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub text_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::text")]
+    #[schemars(!flatten, with = "Message")]
+    pub text: Message,
     /// How to fix it.
-    pub fix: String,
-    /// The message id of `fix`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fix_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::fix")]
+    #[schemars(!flatten, with = "Message")]
+    pub fix: Message,
     /// The path of the portal page on which to fix it.
     pub link: String,
 }

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Message, MessageId, ToMessage, ids::NodeId, message};
+use crate::{Message, ToMessage, i18n, ids::NodeId, message};
 
 /// The path on the node-to-node port where a controller uploads an update file. The response is its [`UpdateId`]. Other
 /// nodes download the file from this path, followed by a slash and the id.
@@ -229,10 +229,8 @@ pub struct UpdateReport {
     /// Number of the update.
     pub number: u64,
     /// The node's progress, or the reason for the failure, as a clause about the node.
-    pub words: String,
-    /// The message id of `words`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub words_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::words")]
+    pub words: Message,
     /// Whether the update failed, in which case the node keeps running its previous version.
     #[serde(default)]
     pub failed: bool,

@@ -151,7 +151,7 @@ impl Answer {
             return "the response is a web page; open it in a browser".to_owned();
         }
         if let Ok(error) = serde_json::from_slice::<api::v1::Error>(&self.body) {
-            return error.error;
+            return error.error.into();
         }
         self.text().trim().to_owned()
     }

@@ -52,8 +52,7 @@ fn report(state: &State, node: u32, now: Duration) -> SyncRequest {
         let report = ReplicaReport {
             function: desired.spec.name,
             phase: Phase::Ready,
-            reason: String::new(),
-            reason_i18n: None,
+            reason: "".into(),
             restarts: 0,
             address: None,
             usage: None,

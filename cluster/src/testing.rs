@@ -269,7 +269,6 @@ impl World {
             variants: platforms.iter().map(variant).collect(),
             resolved_at: Timestamp::from_millis(self.clock),
             problem: None,
-            problem_i18n: None,
         };
         self.image_pinned(function, facts)
     }
@@ -438,7 +437,6 @@ pub(crate) fn report(state: &State, number: u128) -> SyncRequest {
             function: replica.function.clone(),
             phase: replica.phase,
             reason: replica.reason.clone(),
-            reason_i18n: None,
             restarts: replica.restarts,
             address: None,
             usage: None,

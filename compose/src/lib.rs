@@ -78,5 +78,5 @@ pub fn env_file(text: &str) -> Result<Vec<(String, String)>, String> {
     let mut reader = reader::Reader::new(&project);
     let variables = reader.variables_in(&yaml::Node::default(), text.as_bytes());
     let problem = reader.finish().findings.into_iter().next();
-    problem.map_or(Ok(variables), |finding| Err(finding.reason.text))
+    problem.map_or(Ok(variables), |finding| Err(finding.reason.text.into()))
 }

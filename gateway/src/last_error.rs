@@ -86,13 +86,11 @@ impl Head {
             Some(line) if self.is_explained => (self.explanation(line), None),
             line => (CallError::status_message(self.status.as_u16()), line),
         };
-        let (text, text_i18n) = message.into_parts();
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         let millis = now.unwrap_or_default().as_millis();
         CallError {
             at: Timestamp::from_millis(u64::try_from(millis).unwrap_or(u64::MAX)),
-            text,
-            text_i18n,
+            text: message,
             response,
             in_a_row: 1,
         }
@@ -233,7 +231,7 @@ mod tests {
             let failed = answer(500, &headers, format!("{sentence}\nmore\n"));
             let error = reported(&counts, failed).await.unwrap();
             assert_eq!((error.text.as_str(), error.in_a_row), (sentence, in_a_row));
-            let id = error.text_i18n.unwrap();
+            let id = error.text.id().unwrap();
             assert!(matches!(&id.args["error"], Argument::Message(inner) if inner.id == "python.name"));
         }
         let mut call = Call::begin(Arc::clone(&counts));
@@ -267,10 +265,10 @@ mod tests {
         let counts = Arc::<FunctionCounts>::default();
         let timed_out = answers::timed_out("env", Duration::from_secs(5));
         let error = reported(&counts, timed_out).await.unwrap();
-        assert_eq!(error.text_i18n.unwrap().id, "gateway.timed-out");
+        assert_eq!(error.text.id().unwrap().id, "gateway.timed-out");
 
         let nested = [(FUNCTION_ERROR_I18N, r#"{"id":"list","args":{"items":[[["a"]]]}}"#)];
         let error = reported(&counts, answer(500, &nested, "oops")).await.unwrap();
-        assert_eq!((error.text.as_str(), error.text_i18n), ("oops", None));
+        assert_eq!((error.text.as_str(), error.text.id()), ("oops", None));
     }
 }

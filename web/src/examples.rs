@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 
 use api::{
-    MessageId,
+    Message, MessageId,
     functions::source::{Runtime, Source},
+    i18n,
 };
 use axum::{Json, response::IntoResponse};
 use http::{HeaderMap, header};
@@ -45,10 +46,9 @@ const STARTER: &str = "hello";
 struct Example {
     /// The suggested function name.
     name: &'static str,
-    /// A short description.
-    title: &'static str,
-    /// The id of the title: `examples.<name>`.
-    title_i18n: MessageId,
+    /// A short description, with the id `examples.<name>`.
+    #[serde(flatten, with = "i18n::title")]
+    title: Message,
     source: Source,
     #[serde(rename = "envVars")]
     env_vars: BTreeMap<&'static str, &'static str>,
@@ -86,15 +86,16 @@ fn code(name: &str, text: &str, language: Language) -> String {
 fn all(language: Language) -> Vec<Example> {
     let example = |&(runtime, name, text): &(Runtime, &'static str, &'static str)| Example {
         name,
-        title: text
-            .lines()
-            .next()
-            .unwrap_or_default()
-            .trim_start_matches(['#', '/', ' ']),
-        title_i18n: MessageId {
-            id: format!("examples.{name}").into(),
-            args: BTreeMap::new(),
-        },
+        title: Message::from_parts(
+            text.lines()
+                .next()
+                .unwrap_or_default()
+                .trim_start_matches(['#', '/', ' ']),
+            Some(MessageId {
+                id: format!("examples.{name}").into(),
+                args: BTreeMap::new(),
+            }),
+        ),
         source: Source {
             runtime,
             files: BTreeMap::from([(runtime.handler().to_owned(), code(name, text, language))]),

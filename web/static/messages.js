@@ -1,4 +1,4 @@
-// Translates the API's messages by id (see api/src/message.rs). The API sends English in a field such as `reason`, and the id and
+// Translates the API's messages by id (see api/src/message/). The API sends English in a field such as `reason`, and the id and
 // arguments in `reason_i18n`.
 //
 // The build writes one module of translations per feature, which is the part of an id before the first dot. A page loads only

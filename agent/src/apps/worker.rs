@@ -35,8 +35,7 @@ const UNLISTED_SERVICES: &str = "";
 
 /// Shortens a message for a report.
 pub(super) fn reason(message: &impl ToMessage) -> Reason {
-    let (text, text_i18n) = bounded::into_parts(message.message());
-    Reason { text, text_i18n }
+    bounded::message(message.message()).into()
 }
 
 impl<H: Host> Shared<H> {

@@ -356,10 +356,7 @@ impl Sticks {
                 (report.name, report.saved) = (latest.name, latest.is_new);
                 report.missing_apps = latest.missing_apps;
             }
-            Err(problem) => {
-                let (text, id) = problem.into_parts();
-                (report.problem, report.problem_i18n) = (Some(text), id);
-            }
+            Err(problem) => report.problem = Some(problem),
         }
         info!(device, ?report, "finished with a USB stick");
         let request = Request::post(BACKUP_PATH).body(Body::from(encode(&report)));

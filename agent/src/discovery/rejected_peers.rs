@@ -77,8 +77,7 @@ mod tests {
             from: [192, 168, 1, number].into(),
             node: None,
             wanted: Wanted::In,
-            why: "it tries to join too often".to_owned(),
-            why_i18n: None,
+            why: "it tries to join too often".into(),
         }
     }
 

@@ -342,7 +342,7 @@ impl Sync {
             // The replica keeps serving the previous code, so its phase does not show the delay.
             let delay = self.inputs.delayed.borrow().get(&replica.function).cloned();
             if let Some(reason) = delay.filter(|_| replica.phase == Phase::Ready) {
-                (replica.reason, replica.reason_i18n) = bounded::into_parts(reason);
+                replica.reason = bounded::message(reason);
             }
         }
         let update = self.inputs.update.borrow().clone();
@@ -393,8 +393,7 @@ impl Sync {
 
     /// Combines the machine's vitals with the warnings from the controller and the engine.
     fn vitals(&self, warnings: BTreeSet<Message>) -> NodeVitals {
-        // Messages are ordered by their text, so the ids line up with the set of texts.
-        let (warnings, warnings_i18n) = warnings.into_iter().map(bounded::into_parts).unzip();
+        let warnings = warnings.into_iter().map(bounded::message).collect();
         let mut vitals = self.inputs.vitals.borrow().clone();
         let NameStatus {
             report,
@@ -411,11 +410,7 @@ impl Sync {
         vitals.problems.sort_by_key(|problem| Reverse(problem.severity));
         let warning = self.inputs.controller_warning.borrow().clone();
         vitals.problems.splice(0..0, warning);
-        NodeVitals {
-            warnings,
-            warnings_i18n,
-            ..vitals
-        }
+        NodeVitals { warnings, ..vitals }
     }
 
     /// Returns the version of the image list, and the list itself if the leader does not have it.

@@ -450,14 +450,12 @@ impl Replicas {
             } else {
                 (Phase::Draining, Message::default())
             };
-            let (reason, reason_i18n) = bounded::into_parts(reason);
             report.insert(
                 *replica,
                 ReplicaReport {
                     function,
                     phase,
-                    reason,
-                    reason_i18n,
+                    reason: bounded::message(reason),
                     restarts: known.history.restarts(),
                     address: known.address(),
                     usage: None,
@@ -470,8 +468,7 @@ impl Replicas {
             report.entry(*replica).or_insert_with(|| ReplicaReport {
                 function: desired.spec.name.clone(),
                 phase: Phase::Starting,
-                reason: String::new(),
-                reason_i18n: None,
+                reason: Message::default(),
                 restarts: 0,
                 address: None,
                 usage: None,
@@ -484,7 +481,7 @@ impl Replicas {
                 .get_mut(&replica)
                 .filter(|its| its.phase == Phase::Starting)
             {
-                (its.reason, its.reason_i18n) = admission::reason().into_parts();
+                its.reason = admission::reason();
             }
         }
         Some(report)

@@ -121,7 +121,7 @@ impl Lifecycle {
                 let outage = failure
                     .filter(is_outage)
                     .and_then(|failure| RunError::of_exit(code, Some(&failure)));
-                let outage = outage.map(|outage| Message::from_parts(outage.error, outage.error_i18n));
+                let outage = outage.map(|outage| outage.error);
                 let error = reason.or(outage).map(Into::into);
                 Exit { code, error }
             }

@@ -25,9 +25,9 @@ use std::{
 };
 
 use api::{
-    Message, MessageId,
+    Message,
     encoding::versioned::{Versioned, decode, encode_checked},
-    message,
+    i18n, message,
     text::replace,
     updates::{UpdateId, Version},
 };
@@ -64,11 +64,8 @@ struct Trial {
     #[serde(default)]
     is_good: bool,
     /// The reason why the version was abandoned, phrased to follow its name in a sentence.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    problem: Option<String>,
-    /// The message id of `problem`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    problem_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::problem")]
+    problem: Option<Message>,
 }
 
 impl Versioned for Trial {
@@ -189,12 +186,10 @@ impl KeptVersions {
     pub fn give_up(&self, version: Version, problem: Message) -> io::Result<()> {
         warn!("rolling back version {version} because it {problem}");
         let trial = self.trials().remove(&version).unwrap_or_default();
-        let (problem, problem_i18n) = problem.into_parts();
         save(
             &self.of(version),
             &Trial {
                 problem: Some(problem),
-                problem_i18n,
                 ..trial
             },
         )
@@ -229,8 +224,7 @@ impl KeptVersions {
     /// Returns the reason why `version` was abandoned after the update with this number installed it.
     pub(super) fn problem(&self, version: Version, update: u64) -> Option<Message> {
         let trial = self.trials().remove(&version)?;
-        let problem = trial.problem.filter(|_| trial.update == update)?;
-        Some(Message::from_parts(problem, trial.problem_i18n))
+        trial.problem.filter(|_| trial.update == update)
     }
 
     /// Returns the path of a stored update file.

@@ -44,11 +44,10 @@ impl Updates {
         let (version, number) = (id.version, order.number);
         let report = |status: Message, progress| {
             // The leader puts this node's name in front of the text.
-            let (words, words_i18n) = bounded::into_parts(status);
+            let words = bounded::message(status);
             let report = UpdateReport {
                 number,
                 words,
-                words_i18n,
                 failed: progress == Progress::Failed,
                 needs_reboot: progress == Progress::NeedsReboot,
             };

@@ -42,7 +42,7 @@ async fn a_node_warns_if_it_cannot_enforce_network_restrictions() {
         warnings.any(|warning| warning.contains("restrictions need Docker"))
     };
     let request = world.leader.hears("it warns", warns).await;
-    let id = request.vitals.warnings_i18n[0].as_ref().unwrap();
+    let id = request.vitals.warnings.first().unwrap().id().unwrap();
     assert_eq!(id.id, "engine.network-unrestricted");
 }
 
@@ -145,7 +145,7 @@ async fn a_crashed_replica_is_reported_and_restarted() {
     let request = world.leader.hears_phase(R1, Phase::Failing).await;
     let report = &request.replicas.unwrap()[&R1];
     assert!(report.reason.contains("exited with code 3"), "{report:?}");
-    let id = serde_json::to_string(&report.reason_i18n).unwrap();
+    let id = serde_json::to_string(&report.reason.id()).unwrap();
     assert!(id.contains("replicas.exited"), "{id}");
     let request = world.leader.hears_phase(R1, Phase::Ready).await;
     assert_eq!(request.replicas.unwrap()[&R1].restarts, 1);
@@ -257,7 +257,7 @@ async fn an_unresponsive_engine_is_reported_and_its_replicas_are_unknown() {
         .leader
         .hears("replicas are not known", |r| r.replicas.is_none())
         .await;
-    let warnings: Vec<_> = request.vitals.warnings.iter().map(String::as_str).collect();
+    let warnings: Vec<_> = request.vitals.warnings.iter().map(api::Message::as_str).collect();
     assert_eq!(warnings, ["the fake engine is not responding: simulated outage"]);
     world.engine.set_reachable(true);
     let request = world.leader.hears_phase(R1, Phase::Ready).await;

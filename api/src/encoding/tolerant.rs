@@ -311,7 +311,7 @@ impl<'de> MapAccess<'de> for Entries<'de> {
             return Ok(None);
         };
         self.value = (name, value);
-        let read = seed.deserialize(Name(name));
+        let read = seed.deserialize(Name(name, &mut self.is_map));
         read.map(Some)
             .map_err(|error| error.within(Step::Field(name.clone()), self.is_map))
     }
@@ -329,8 +329,8 @@ impl<'de> MapAccess<'de> for Entries<'de> {
     }
 }
 
-/// The name of a field or an entry. Those of entries may stand for numbers.
-struct Name<'de>(&'de str);
+/// The name of a field or an entry. Those of entries may stand for numbers. It also borrows [`Entries::is_map`].
+struct Name<'de, 'a>(&'de str, &'a mut bool);
 
 macro_rules! numbers {
     ($($method:ident)*) => {
@@ -340,11 +340,17 @@ macro_rules! numbers {
     };
 }
 
-impl<'de> Deserializer<'de> for Name<'de> {
+impl<'de> Deserializer<'de> for Name<'de, '_> {
     type Error = Unreadable;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Unreadable> {
         visitor.visit_borrowed_str(self.0)
+    }
+
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Unreadable> {
+        // A struct with a flattened field asks for a map. Unlike a real map, it reads its keys as identifiers.
+        *self.1 = false;
+        self.deserialize_any(visitor)
     }
 
     numbers! {
@@ -374,7 +380,7 @@ impl<'de> Deserializer<'de> for Name<'de> {
 
     forward_to_deserialize_any! {
         bool i128 u128 f32 f64 char str string bytes byte_buf option unit unit_struct seq tuple tuple_struct map
-        struct identifier ignored_any
+        struct ignored_any
     }
 }
 

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{MessageId, functions::openfaas::FunctionDeployment};
+use crate::{Message, functions::openfaas::FunctionDeployment, i18n};
 
 /// The maximum number of functions in one request.
 pub const MAX_FUNCTIONS: usize = 100;
@@ -30,11 +30,9 @@ pub struct Fit {
     /// The requested name if it is available, otherwise a similar name that is.
     pub free_name: String,
     /// The reason why the deployment would be rejected, apart from its name and secrets.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem: Option<String>,
-    /// The message id of `problem`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::problem")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub problem: Option<Message>,
     /// The secrets that the function uses but that do not exist in its namespace.
     pub missing_secrets: Vec<String>,
     /// The capacity for its replicas. Omitted if the deployment cannot be parsed.
@@ -91,11 +89,9 @@ pub struct NodeRoom {
     /// The maximum number of replicas on this node, including existing ones.
     pub most: u32,
     /// The reason why no replica fits on this node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
-    /// The message id of `reason`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::reason")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub reason: Option<Message>,
     /// Free memory in bytes. Present only if the node has too little.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub free_bytes: Option<u64>,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Message, MessageId, message};
+use crate::{Message, i18n, message};
 
 /// The size limit for one item and for one result, in bytes.
 pub const MAX_ITEM_BYTES: usize = 1 << 20;
@@ -140,10 +140,8 @@ pub struct JobSpan {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobFailure {
     /// The cause and the fix.
-    pub error: String,
-    /// The message id of `error`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::error")]
+    pub error: Message,
     /// The HTTP status that describes the cause.
     pub status: u16,
 }
@@ -151,16 +149,9 @@ pub struct JobFailure {
 impl JobFailure {
     /// Creates a failure.
     pub fn new(status: u16, message: Message) -> Self {
-        let (error, error_i18n) = message.into_parts();
         Self {
-            error,
-            error_i18n,
+            error: message,
             status,
         }
-    }
-
-    /// Returns its message.
-    pub fn message(&self) -> Message {
-        Message::from_parts(&self.error, self.error_i18n.clone())
     }
 }

@@ -24,7 +24,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Message, MessageId, ToMessage,
+    Message, ToMessage,
     access::namespaces::Egress,
     encoding::versioned::Versioned,
     functions::{
@@ -33,6 +33,7 @@ use crate::{
         spec::FunctionSpec,
     },
     gateway::GatewaySettings,
+    i18n,
     ids::{FunctionName, Generation, NodeId, ReplicaId, SessionId},
     leader::totals::Totals,
     nodes::{
@@ -183,10 +184,8 @@ pub struct RejectedPeer {
     #[serde(default)]
     pub wanted: Wanted,
     /// The reason, as a clause.
-    pub why: String,
-    /// The message id of `why`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub why_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::why")]
+    pub why: Message,
 }
 
 /// The purpose of a rejected connection.
@@ -209,11 +208,8 @@ pub struct ReplicaReport {
     #[serde(default)]
     pub phase: Phase,
     /// The reason for the phase, or empty if none is needed.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub reason: String,
-    /// The message id of `reason`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::reason::or_empty")]
+    pub reason: Message,
     /// How often it was restarted after it died.
     #[serde(default)]
     pub restarts: u32,
@@ -275,10 +271,8 @@ pub struct CallError {
     /// When, by the clock of the node that was asked.
     pub at: Timestamp,
     /// The explanation from a runtime or a gateway, or else the status.
-    pub text: String,
-    /// The message id of `text`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub text_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::text")]
+    pub text: Message,
     /// The first line of the function's own response. It may contain a caller's data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub response: Option<String>,
@@ -300,7 +294,7 @@ impl CallError {
 
 impl ToMessage for CallError {
     fn message(&self) -> Message {
-        Message::from_parts(&self.text, self.text_i18n.clone())
+        self.text.clone()
     }
 }
 

@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    MessageId,
+    Message, i18n,
     ids::ReplicaId,
     nodes::{
         devices::Devices,
@@ -238,10 +238,8 @@ pub struct NodeVitals {
     /// Temperature of the processor, in degrees Celsius.
     pub temperature_c: Option<f64>,
     /// Problems with the replicas and software on this node, each with its fix.
-    pub warnings: BTreeSet<String>,
-    /// The message ids of `warnings`, in the same order, for translation.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings_i18n: Vec<Option<MessageId>>,
+    #[serde(flatten, with = "i18n::warnings")]
+    pub warnings: BTreeSet<Message>,
     /// Readings of its sensors.
     #[serde(default, skip_serializing_if = "Sensors::is_empty")]
     pub sensors: Sensors,

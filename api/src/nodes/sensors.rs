@@ -7,7 +7,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Message, MessageId, ToMessage, nodes::light::LightSignal};
+use crate::{Message, ToMessage, i18n, nodes::light::LightSignal};
 
 /// The approximate number of devices that a Pi's Wi-Fi chip supports as an access point.
 pub const ACCESS_POINT_LIMIT: usize = 8;
@@ -163,15 +163,13 @@ pub struct Warning {
     #[serde(default)]
     pub severity: Severity,
     /// The problem, in one sentence.
-    pub sentence: String,
-    /// The message id of `sentence`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub sentence_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::sentence")]
+    #[schemars(!flatten, with = "Message")]
+    pub sentence: Message,
     /// How to fix it.
-    pub cure: String,
-    /// The message id of `cure`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cure_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::cure")]
+    #[schemars(!flatten, with = "Message")]
+    pub cure: Message,
     /// The signal that the status light shows for this problem, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub light: Option<LightSignal>,
@@ -180,15 +178,11 @@ pub struct Warning {
 impl Warning {
     /// Creates a warning without a light signal.
     pub fn new(code: &str, severity: Severity, sentence: Message, cure: Message) -> Self {
-        let (sentence, sentence_i18n) = sentence.into_parts();
-        let (cure, cure_i18n) = cure.into_parts();
         Self {
             code: code.to_owned(),
             severity,
             sentence,
-            sentence_i18n,
             cure,
-            cure_i18n,
             light: None,
         }
     }
@@ -197,9 +191,7 @@ impl Warning {
 /// The problem, followed by the fix.
 impl ToMessage for Warning {
     fn message(&self) -> Message {
-        let sentence = Message::from_parts(&self.sentence, self.sentence_i18n.clone());
-        let cure = Message::from_parts(&self.cure, self.cure_i18n.clone());
-        Message::join(" ", [sentence, cure])
+        Message::join(" ", [self.sentence.clone(), self.cure.clone()])
     }
 }
 

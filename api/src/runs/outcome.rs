@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Message, MessageId, message, message::Argument};
+use crate::{Message, MessageId, i18n, message, message::Argument};
 
 /// The most characters of an error, and the most bytes of its message id and of its file's name.
 const MAX_ERROR_CHARS: usize = 400;
@@ -33,10 +33,9 @@ impl From<Option<RunError>> for RunOutcome {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RunError {
     /// The explanation, in one line.
-    pub error: String,
-    /// The message id of `error`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::error")]
+    #[schemars(!flatten, with = "Message")]
+    pub error: Message,
     /// The file in which it occurred.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
@@ -47,10 +46,8 @@ pub struct RunError {
 
 impl From<Message> for RunError {
     fn from(message: Message) -> Self {
-        let (error, error_i18n) = message.into_parts();
         Self {
-            error,
-            error_i18n,
+            error: message,
             ..Self::default()
         }
     }
@@ -86,9 +83,9 @@ impl RunError {
         let place = place.and_then(|place| place.rsplit_once(':'));
         let rest = place.and_then(|(file, line)| body.strip_prefix(&format!("{file}, line {line}: ")));
         let id = headers.get("x-function-error-i18n");
+        let id = id.and_then(|id| MessageId::from_header(id.as_bytes()));
         let error = Self {
-            error: rest.unwrap_or(body).to_owned(),
-            error_i18n: id.and_then(|id| MessageId::from_header(id.as_bytes())),
+            error: Message::from_parts(rest.unwrap_or(body), id),
             file: place.map(|(file, _)| file.to_owned()),
             line: place.and_then(|(_, line)| line.parse().ok()),
         };
@@ -104,9 +101,9 @@ impl RunError {
             id.args.values().all(|value| matches!(value, Argument::Text(_)))
                 && id.to_header().is_some_and(|json| json.len() <= MAX_ID_BYTES)
         };
+        let id = self.error.id().cloned().filter(is_small);
         Self {
-            error: line.replace(char::is_control, " "),
-            error_i18n: self.error_i18n.filter(is_small),
+            error: Message::from_parts(line.replace(char::is_control, " "), id),
             file: self.file.filter(|file| file.len() <= MAX_FILE_BYTES),
             line: self.line,
         }
@@ -115,14 +112,11 @@ impl RunError {
     /// Turns an explanation into a sentence. A language's own error, which has no id, stays as it is.
     #[must_use]
     pub fn sentence(self) -> Self {
-        if self.error_i18n.is_none() {
+        if self.error.id().is_none() {
             return self;
         }
-        let message = Message::from_parts(self.error, self.error_i18n);
-        let (error, error_i18n) = message.sentence().into_parts();
         Self {
-            error,
-            error_i18n,
+            error: self.error.sentence(),
             ..self
         }
     }
@@ -146,7 +140,7 @@ mod tests {
         assert_eq!(RunError::of_exit(0, Some(&event)), None);
         let error = RunError::of_exit(1, Some(&event)).unwrap();
         assert_eq!((error.file.as_deref(), error.line), (Some("dice.py"), Some(3)));
-        assert_eq!(error.error_i18n.as_ref().unwrap().id, "python.memory");
+        assert_eq!(error.error.id().unwrap().id, "python.memory");
         assert_eq!(error.sentence().error, "No memory.");
     }
 
@@ -159,7 +153,7 @@ mod tests {
         ] {
             let error = RunError::of_exit(1, Some(&failure(&id, &long))).unwrap();
             assert_eq!(error.error.chars().count(), MAX_ERROR_CHARS);
-            assert_eq!(error.error_i18n, None);
+            assert_eq!(error.error.id(), None);
         }
     }
 }

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::MessageId;
+use crate::{Message, i18n};
 
 /// Longest name of the portal, in characters: a headline on a phone.
 pub const MAX_NAME: usize = 40;
@@ -44,9 +44,7 @@ pub struct Mqtt {
     /// Whether the leader is connected to the broker. It connects only while a function has a topic.
     pub is_connected: bool,
     /// The reason why it is not connected.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub problem: Option<String>,
-    /// The message id of `problem`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::problem")]
+    #[schemars(!flatten, with = "Option<Message>", skip_serializing_if = "Option::is_none")]
+    pub problem: Option<Message>,
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::MessageId;
+use crate::{Message, i18n};
 
 /// The header that carries the percent-encoded passphrase for POST `/api/v1/restore`.
 pub const PASSPHRASE_HEADER: &str = "x-bramble-passphrase";
@@ -62,15 +62,13 @@ pub struct Restored {
     /// The time when the backup was created, in RFC 3339 format.
     pub made: String,
     /// A summary of the restored items, such as `2 functions`.
-    pub added: Vec<String>,
-    /// The message ids of `added`, in the same order, for translation.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub added_i18n: Vec<Option<MessageId>>,
+    #[serde(flatten, with = "i18n::added")]
+    #[schemars(!flatten, with = "Vec<Message>")]
+    pub added: Vec<Message>,
     /// The items that already existed and were left unchanged.
-    pub kept: Vec<String>,
-    /// The message ids of `kept`, in the same order, for translation.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub kept_i18n: Vec<Option<MessageId>>,
+    #[serde(flatten, with = "i18n::kept")]
+    #[schemars(!flatten, with = "Vec<Message>")]
+    pub kept: Vec<Message>,
     /// Images that the functions need but that the backup does not contain. Push or rebuild any that are not in a
     /// registry.
     pub images: Vec<String>,

@@ -4,8 +4,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    MessageId,
+    Message,
     clocks::{ClockOutcome, ClockSource},
+    i18n,
 };
 
 /// One item of the response to GET `/api/v1/clock`.
@@ -19,10 +20,9 @@ pub struct NodeClock {
     /// The source of the time.
     pub source: ClockSource,
     /// The same information as a sentence.
-    pub text: String,
-    /// The message id of `text`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub text_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::text")]
+    #[schemars(!flatten, with = "Message")]
+    pub text: Message,
 }
 
 /// Body of PUT `/api/v1/clock`.
@@ -40,8 +40,7 @@ pub struct ClockResult {
     /// The result for this node.
     pub outcome: ClockOutcome,
     /// A description of the result, including the fix for any problem.
-    pub text: String,
-    /// The message id of `text`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub text_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::text")]
+    #[schemars(!flatten, with = "Message")]
+    pub text: Message,
 }

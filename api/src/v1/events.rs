@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::MessageId;
+use crate::{Message, i18n};
 
 /// An entry in the activity log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -19,8 +19,7 @@ pub struct Event {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// The description, as a sentence.
-    pub text: String,
-    /// The message id of `text`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub text_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::text")]
+    #[schemars(!flatten, with = "Message")]
+    pub text: Message,
 }

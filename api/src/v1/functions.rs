@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Event, Pupil, SourceInUse, Trigger};
 use crate::{
-    MessageId,
+    Message,
     functions::openfaas::FunctionStatus,
+    i18n,
     ids::{NodeId, ReplicaId},
     leader::sync::Phase,
 };
@@ -37,24 +38,20 @@ pub struct Function {
     /// The reason why each node cannot take another replica. Empty if all replicas can be placed.
     pub refusals: Vec<Refusal>,
     /// The status in human-readable sentences.
-    pub sentences: Vec<String>,
-    /// The message ids of `sentences`, in the same order, for translation.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub sentences_i18n: Vec<Option<MessageId>>,
+    #[serde(flatten, with = "i18n::sentences")]
+    #[schemars(!flatten, with = "Vec<Message>")]
+    pub sentences: Vec<Message>,
     /// A detailed explanation of the status with suggested fixes. Includes `sentences`.
-    pub why: Vec<String>,
-    /// The message ids of `why`, in the same order, for translation.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub why_i18n: Vec<Option<MessageId>>,
+    #[serde(flatten, with = "i18n::why")]
+    #[schemars(!flatten, with = "Vec<Message>")]
+    pub why: Vec<Message>,
     /// Whether the function's invocations are failing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub failing: bool,
     /// The last error, if the function is failing or no invocation has succeeded since.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
-    /// The message id of `error`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::error")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub error: Option<Message>,
     /// The first line of the response behind `error`, if the function wrote it. Only for users who may change the
     /// function.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,10 +78,9 @@ pub struct FunctionSummary {
     /// The function's status.
     pub status: FunctionPhase,
     /// The status as a human-readable sentence.
-    pub sentence: String,
-    /// The message id of `sentence`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub sentence_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::sentence")]
+    #[schemars(!flatten, with = "Message")]
+    pub sentence: Message,
     /// The number of ready replicas.
     pub ready: u32,
     /// The name of each replica's node.
@@ -94,11 +90,9 @@ pub struct FunctionSummary {
     /// Completed invocations per second, averaged over the last few seconds.
     pub rate: f64,
     /// The last error, if the function is failing or no invocation has succeeded since.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
-    /// The message id of `error`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::error")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub error: Option<Message>,
     /// The pupil who owns the function, if it is part of a lesson.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pupil: Option<Pupil>,
@@ -148,10 +142,9 @@ pub struct Placement {
     /// The replica's phase.
     pub phase: Phase,
     /// The reason for the phase, or empty if none is needed.
-    pub reason: String,
-    /// The message id of `reason`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::reason")]
+    #[schemars(!flatten, with = "Message")]
+    pub reason: Message,
     /// The number of restarts after a crash.
     pub restarts: u32,
     /// The version of the function that the replica runs.
@@ -170,8 +163,7 @@ pub struct Refusal {
     /// The node's name.
     pub node: String,
     /// The reason, as a sentence.
-    pub reason: String,
-    /// The message id of `reason`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::reason")]
+    #[schemars(!flatten, with = "Message")]
+    pub reason: Message,
 }

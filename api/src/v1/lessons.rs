@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Quota;
-use crate::{MessageId, ids::FunctionName};
+use crate::{Message, i18n, ids::FunctionName};
 
 /// One lesson in GET `/api/v1/lessons`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -94,11 +94,9 @@ pub struct Copied {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unrelated: Vec<String>,
     /// The pupils for whom copying failed, each with the reason.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub refused: BTreeMap<String, String>,
-    /// The message ids of `refused`, with the same keys, for translation.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub refused_i18n: BTreeMap<String, MessageId>,
+    #[serde(flatten, with = "i18n::refused::or_empty")]
+    #[schemars(!flatten, with = "BTreeMap<String, Message>", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub refused: BTreeMap<String, Message>,
 }
 
 /// Body of POST `/api/v1/join`.

@@ -23,7 +23,7 @@ mod users;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Message, MessageId};
+use crate::{Message, i18n};
 
 pub use app_updates::{AppRollback, AppUpdateCheck, AppUpdateProgress, AppUpdates, ImageChange, UpdateApp};
 pub use apps::{
@@ -71,15 +71,13 @@ pub const STALE: &str = "x-bramble-stale";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Error {
     /// The error and how to fix it, in English.
-    pub error: String,
-    /// The message id of `error`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::error")]
+    #[schemars(!flatten, with = "Message")]
+    pub error: Message,
 }
 
 impl From<Message> for Error {
     fn from(message: Message) -> Self {
-        let (error, error_i18n) = message.into_parts();
-        Self { error, error_i18n }
+        Self { error: message }
     }
 }

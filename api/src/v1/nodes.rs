@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    MessageId,
+    Message, i18n,
     ids::NodeId,
     nodes::{
         devices::Devices,
@@ -88,10 +88,9 @@ pub struct Node {
     #[serde(default)]
     pub apps: usize,
     /// The node's problems and how to fix them, most severe first.
-    pub warnings: Vec<String>,
-    /// The message ids of `warnings`, in the same order, for translation.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings_i18n: Vec<Option<MessageId>>,
+    #[serde(flatten, with = "i18n::warnings")]
+    #[schemars(!flatten, with = "Vec<Message>")]
+    pub warnings: Vec<Message>,
     /// The node's hardware and controller problems, in structured form.
     #[serde(default)]
     pub problems: Vec<Warning>,
@@ -136,15 +135,13 @@ pub struct NodeInWords {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Fact {
     /// The label, such as `Power supply`.
-    pub title: String,
-    /// The message id of `title`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub title_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::title")]
+    #[schemars(!flatten, with = "Message")]
+    pub title: Message,
     /// The value, as human-readable text.
-    pub words: String,
-    /// The message id of `words`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub words_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::words")]
+    #[schemars(!flatten, with = "Message")]
+    pub words: Message,
 }
 
 /// Body of PUT `/api/v1/nodes/{name}/devices`.

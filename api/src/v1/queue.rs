@@ -5,16 +5,15 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::MessageId;
+use crate::{Message, i18n};
 
 /// The schedule, topics and events that invoke a function automatically.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Trigger {
     /// A human-readable description of the triggers.
-    pub by: String,
-    /// The message id of `by`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub by_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::by")]
+    #[schemars(!flatten, with = "Message")]
+    pub by: Message,
     /// The time of the last run. Omitted before the first run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last: Option<String>,
@@ -22,17 +21,13 @@ pub struct Trigger {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
     /// Problems that prevent the function from running as configured, separated by full stops.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem: Option<String>,
-    /// The message id of `problem`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::problem")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub problem: Option<Message>,
     /// A limitation that may be intended, such as a topic without a broker.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub notice: Option<String>,
-    /// The message id of `notice`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub notice_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::notice")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub notice: Option<Message>,
     /// The runs that could not be queued since the current leader took over, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dropped: Option<DroppedRuns>,
@@ -46,10 +41,9 @@ pub struct DroppedRuns {
     /// The time of the last dropped run.
     pub last: String,
     /// The reason why the last run was dropped.
-    pub reason: String,
-    /// The message id of `reason`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::reason")]
+    #[schemars(!flatten, with = "Message")]
+    pub reason: Message,
 }
 
 /// One queued call or dead letter in GET `/api/v1/calls`.
@@ -68,17 +62,13 @@ pub struct QueuedCall {
     /// The number of attempts so far.
     pub attempts: u32,
     /// The reason why the call failed permanently.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub reason: String,
-    /// The message id of `reason`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::reason::or_empty")]
+    #[schemars(!flatten, with = "Message", default, skip_serializing_if = "str::is_empty")]
+    pub reason: Message,
     /// The error of the last attempt. Omitted if there was none under the current leader.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
-    /// The message id of `error`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::error")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub error: Option<Message>,
     /// The first line of the response behind `error`, if the function wrote it. Only for users who may change the
     /// function.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -6,8 +6,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    MessageId,
+    Message,
     functions::source::{DataFiles, Runtime},
+    i18n,
 };
 
 /// The language and version of the source code that a function runs.
@@ -89,10 +90,9 @@ pub struct SourceSaved {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SourceConflict {
     /// A description of the conflict, in English.
-    pub error: String,
-    /// The message id of `error`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::error")]
+    #[schemars(!flatten, with = "Message")]
+    pub error: Message,
     /// The current version.
     pub version: u64,
     /// The user who saved the current version.

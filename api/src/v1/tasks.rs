@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{MessageId, ids::FunctionName};
+use crate::{Message, i18n, ids::FunctionName};
 
 /// One task in GET `/api/v1/tasks`, and the response to an import.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -17,11 +17,9 @@ pub struct Task {
     /// Whether it has a model answer.
     pub has_answer: bool,
     /// The reason why it cannot be handed out. Pupils never get it, because it may quote a check.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem: Option<String>,
-    /// The message id of `problem`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::problem")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub problem: Option<Message>,
 }
 
 /// Response to GET `/api/v1/functions/{namespace}/{name}/task`.

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::MessageId;
+use crate::{Message, i18n};
 
 /// Response to GET `/api/v1/updates`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -17,10 +17,9 @@ pub struct Updates {
     /// The phase of the update.
     pub phase: UpdatePhase,
     /// The progress in human-readable sentences, including any problems and how to fix them.
-    pub sentences: Vec<String>,
-    /// The message ids of `sentences`, in the same order, for translation.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub sentences_i18n: Vec<Option<MessageId>>,
+    #[serde(flatten, with = "i18n::sentences")]
+    #[schemars(!flatten, with = "Vec<Message>")]
+    pub sentences: Vec<Message>,
     /// The version on each node, sorted by name.
     pub nodes: Vec<NodeVersion>,
     /// A newer version found on a USB stick. POST `/api/v1/updates/stick` installs it on all nodes.

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::{FunctionName, MessageId, ids::SessionId};
+use crate::{FunctionName, Message, i18n, ids::SessionId};
 
 /// One user in GET `/api/v1/users`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -167,11 +167,9 @@ pub struct Token {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub functions: BTreeSet<FunctionName>,
     /// The reason why the token is currently rejected. Omitted if it is valid.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem: Option<String>,
-    /// The message id of `problem`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::problem")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub problem: Option<Message>,
 }
 
 #[cfg(test)]

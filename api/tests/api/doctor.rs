@@ -24,10 +24,8 @@ fn report() -> Report {
         checks: vec![Check {
             part: Part::Card,
             verdict: Verdict::Failed,
-            measured: "The write test failed.".to_owned(),
-            measured_i18n: None,
-            fix: "Replace the card.".to_owned(),
-            fix_i18n: None,
+            measured: "The write test failed.".into(),
+            fix: "Replace the card.".into(),
         }],
         light_unconfirmed: true,
     }

@@ -91,7 +91,6 @@ fn image() -> ImageFacts {
         variants: BTreeMap::from([("linux/arm64".parse().unwrap(), variant)]),
         resolved_at: Timestamp::from_millis(1_795_228_830_000),
         problem: None,
-        problem_i18n: None,
     }
 }
 
@@ -155,8 +154,7 @@ fn a_sync_request_is_written_as_it_always_was() {
             disk_total_bytes: 8_000_000_000,
             disk_free_bytes: 6_000_000_000,
             temperature_c: Some(51.5),
-            warnings: BTreeSet::from(["The power supply is too weak.".to_owned()]),
-            warnings_i18n: Vec::new(),
+            warnings: BTreeSet::from(["The power supply is too weak.".into()]),
             sensors: Sensors {
                 frequency_mhz: Some(1400),
                 under_voltage: Some(true),
@@ -194,10 +192,8 @@ fn a_sync_request_is_written_as_it_always_was() {
             problems: vec![Warning {
                 code: "power-low".to_owned(),
                 severity: Severity::Serious,
-                sentence: "The power supply of this Pi is too weak.".to_owned(),
-                sentence_i18n: None,
-                cure: "Use another one.".to_owned(),
-                cure_i18n: None,
+                sentence: "The power supply of this Pi is too weak.".into(),
+                cure: "Use another one.".into(),
                 light: Some(LightSignal::WarningPower),
             }],
         },
@@ -210,8 +206,7 @@ fn a_sync_request_is_written_as_it_always_was() {
             ReplicaReport {
                 function: name(),
                 phase: Phase::Failing,
-                reason: "exits with code 1 right after its start".to_owned(),
-                reason_i18n: None,
+                reason: "exits with code 1 right after its start".into(),
                 restarts: 4,
                 address: Some("172.18.0.2:8080".parse().unwrap()),
                 usage: None,
@@ -237,8 +232,7 @@ fn a_sync_request_is_written_as_it_always_was() {
             from: "192.168.1.66".parse().unwrap(),
             node: Some(NodeId::from_number(9)),
             wanted: Wanted::In,
-            why: "the join key is another".to_owned(),
-            why_i18n: None,
+            why: "the join key is another".into(),
         }],
         update: None,
         update_on_stick: None,
@@ -259,8 +253,7 @@ fn a_sync_request_is_written_as_it_always_was() {
     let with_update = SyncRequest {
         update: Some(UpdateReport {
             number: 17,
-            words: "went back to 0.5.0, because 0.6.0 ended three times".to_owned(),
-            words_i18n: None,
+            words: "went back to 0.5.0, because 0.6.0 ended three times".into(),
             failed: true,
             needs_reboot: false,
         }),
@@ -280,8 +273,7 @@ fn a_sync_request_is_written_as_it_always_was() {
     let mut with_system = SyncRequest {
         update: Some(UpdateReport {
             number: 17,
-            words: "is ready to reboot".to_owned(),
-            words_i18n: None,
+            words: "is ready to reboot".into(),
             failed: false,
             needs_reboot: true,
         }),
@@ -659,7 +651,6 @@ fn the_beginning_of_a_backup_is_written_as_it_always_was() {
         name: header.name,
         saved: true,
         problem: None,
-        problem_i18n: None,
         missing_apps: Vec::new(),
     };
     matches_golden("stick-report", &report);

@@ -563,10 +563,8 @@ mod tests {
         let mut restored = Restored {
             bramble: "class-4b".to_owned(),
             made: "2026-11-21T10:20:30Z".to_owned(),
-            added: list(&["2 functions", "1 user"]),
-            added_i18n: Vec::new(),
-            kept: list(&["user admin"]),
-            kept_i18n: Vec::new(),
+            added: vec!["2 functions".into(), "1 user".into()],
+            kept: vec!["user admin".into()],
             images: list(&["team/till:1"]),
             skipped_apps: list(&["shop"]),
             ..Restored::default()

@@ -115,7 +115,7 @@ pub(crate) async fn run(args: RunArgs, out: &Out) -> Result<(), Failure> {
     let lost = seen
         .has_gap
         .then(|| "some output was lost while the connection was down".to_owned());
-    let problem = exit.error.map(|error| error.text).or(lost);
+    let problem = exit.error.map(|error| error.text.into()).or(lost);
     match (u8::try_from(exit.code).unwrap_or(u8::MAX), problem) {
         (0, None) => Ok(()),
         (code, problem) => Err(Failure::new(

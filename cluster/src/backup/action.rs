@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use api::{Message, MessageId, NodeId, Revision};
+use api::{Message, NodeId, Revision, i18n};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -29,10 +29,8 @@ pub enum BackupAction {
     /// Add an event about a backup or a USB stick to the activity list.
     NoteBackup {
         /// A sentence.
-        text: String,
-        /// The message id of `text`, for translation.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        text_i18n: Option<MessageId>,
+        #[serde(flatten, with = "i18n::text")]
+        text: Message,
         /// The node with the USB stick, if the event concerns one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         node: Option<NodeId>,
@@ -74,10 +72,8 @@ impl BackupAction {
         saved: bool,
         missing_apps: Vec<String>,
     ) -> Self {
-        let (text, text_i18n) = stored(text);
         Self::NoteBackup {
-            text,
-            text_i18n,
+            text: stored(text),
             node,
             saved,
             missing_apps,
@@ -91,12 +87,11 @@ impl FeatureAction for BackupAction {
             Self::Restore { revision, items } => change.restore(revision, items),
             Self::NoteBackup {
                 text,
-                text_i18n,
                 node,
                 saved,
                 missing_apps,
             } => {
-                change.note_backup(Message::from_parts(text, text_i18n), node, saved, missing_apps);
+                change.note_backup(text, node, saved, missing_apps);
                 Ok(())
             }
             Self::ExcludeVolume {

@@ -228,7 +228,6 @@ fn a_backup_lists_manually_pushed_images() {
     let found = |source: ImageSource| ImageFacts {
         source,
         problem: None,
-        problem_i18n: None,
         ..ImageFacts::nowhere(String::new(), Timestamp::default())
     };
     let pushed = ImageSource::Pushed("pi-4b-7f2a".to_owned());

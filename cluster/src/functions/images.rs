@@ -192,14 +192,7 @@ fn facts_of(state: &State, found: &[Found<'_>], digest: String, node: NodeId, no
         variants: variants.collect(),
         resolved_at: now,
         problem: None,
-        problem_i18n: None,
     }
-}
-
-/// Returns the reason why an image was not found.
-pub(crate) fn problem(facts: &ImageFacts) -> Option<Message> {
-    let text = facts.problem.as_ref()?;
-    Some(Message::from_parts(text, facts.problem_i18n.clone()))
 }
 
 /// The facts of an image that some node holds.
@@ -224,7 +217,6 @@ pub fn pushed(state: &State, name: &str, image: &HeldImage, node: NodeId, now: T
         variants,
         resolved_at: now,
         problem: None,
-        problem_i18n: None,
     }
 }
 

@@ -577,7 +577,6 @@ fn with_preconditions(state: &State, action: Action) -> Action {
         name,
         replicas,
         reason,
-        reason_i18n,
     }) = action
     else {
         return action;
@@ -590,14 +589,12 @@ fn with_preconditions(state: &State, action: Action) -> Action {
                 name,
                 replicas,
                 reason,
-                reason_i18n,
             })
         }
         _ => Action::Placement(PlacementAction::ScaleFunction {
             name,
             replicas,
             reason,
-            reason_i18n,
         }),
     }
 }

@@ -137,10 +137,7 @@ fn phases(state: &State, from: NodeId, node: &Node, request: &SyncRequest) -> Op
 fn change(replica: &Replica, report: Option<&ReplicaReport>) -> Option<PhaseChange> {
     let (phase, reason, restarts) = match report {
         Some(report) if report.phase == Phase::Draining => return None,
-        Some(report) => {
-            let reason = Message::from_parts(&report.reason, report.reason_i18n.clone());
-            (report.phase, reason, report.restarts)
-        }
+        Some(report) => (report.phase, report.reason.clone(), report.restarts),
         None => (Phase::Starting, Message::default(), replica.restarts),
     };
     ((phase, restarts) != (replica.phase, replica.restarts))

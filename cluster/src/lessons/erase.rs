@@ -94,7 +94,7 @@ impl Change<'_> {
             .calls()
             .filter(|(_, call, _)| is_its(&call.function));
         let calls: BTreeSet<u64> = calls.map(|(number, ..)| number).collect();
-        self.settle_calls(&calls, BTreeMap::new(), BTreeMap::new());
+        self.settle_calls(&calls, BTreeMap::new());
         self.delete_namespace(namespace);
         let user = self
             .state

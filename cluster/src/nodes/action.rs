@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use api::{
-    Devices, FunctionName, Message, MessageId, NodeFacts, NodeId, Timestamp,
+    Devices, FunctionName, Message, NodeFacts, NodeId, Timestamp, i18n,
     nodes::{join::BrambleId, power::PowerAction},
 };
 use serde::{Deserialize, Serialize};
@@ -54,10 +54,8 @@ pub enum NodeAction {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         function: Option<FunctionName>,
         /// A sentence, such as which node was rejected and why.
-        text: String,
-        /// The message id of `text`, for translation.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        text_i18n: Option<MessageId>,
+        #[serde(flatten, with = "i18n::text")]
+        text: Message,
     },
     /// Start or stop the controller of a node.
     SetController {
@@ -173,21 +171,17 @@ pub enum NodeAction {
 impl NodeAction {
     /// Creates a [`Self::NoteAttempt`].
     pub fn note_attempt(text: impl Into<Message>) -> Self {
-        let (text, text_i18n) = stored(text.into());
         Self::NoteAttempt {
             function: None,
-            text,
-            text_i18n,
+            text: stored(text.into()),
         }
     }
 
     /// Creates a [`Self::NoteAttempt`] about `function`.
     pub(crate) fn note_about(function: &FunctionName, text: Message) -> Self {
-        let (text, text_i18n) = stored(text);
         Self::NoteAttempt {
             function: Some(function.clone()),
-            text,
-            text_i18n,
+            text: stored(text),
         }
     }
 }
@@ -209,15 +203,11 @@ impl FeatureAction for NodeAction {
                 change.refuse_node(id, &name);
                 Ok(())
             }
-            Self::NoteAttempt {
-                function,
-                text,
-                text_i18n,
-            } => {
+            Self::NoteAttempt { function, text } => {
                 if let Some(function) = &function {
                     change.emit_health(function, &text);
                 }
-                change.record(function, None, Message::from_parts(text, text_i18n));
+                change.record(function, None, text);
                 Ok(())
             }
             Self::SetController { id, controller } => change.set_controller(id, controller),

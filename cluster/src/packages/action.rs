@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use api::{FunctionName, Message, MessageId, message, packages::WheelsByTarget};
+use api::{FunctionName, Message, i18n, message, packages::WheelsByTarget};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -63,27 +63,21 @@ pub enum PackageAction {
         /// The function.
         function: FunctionName,
         /// A sentence.
-        text: String,
-        /// The message id of `text`, for translation.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        text_i18n: Option<MessageId>,
+        #[serde(flatten, with = "i18n::text")]
+        text: Message,
     },
 }
 
 impl PackageAction {
     /// Creates a [`Self::NotePackages`].
     pub fn unavailable(function: FunctionName, reason: Message) -> Self {
-        let (text, text_i18n) = stored(message!(
+        let text = stored(message!(
             "packages.unavailable",
             "The packages of {name} are not available on every Pi: {reason}",
             name = function,
             reason
         ));
-        Self::NotePackages {
-            function,
-            text,
-            text_i18n,
-        }
+        Self::NotePackages { function, text }
     }
 }
 
@@ -101,11 +95,7 @@ impl FeatureAction for PackageAction {
             Self::PutWheel { sha256, wheel, evict } => change.put_wheel(sha256, wheel, &evict),
             Self::RemoveWheel { file } => return change.remove_wheel(&file),
             Self::SetPackageIndex { index } => change.set_package_index(index),
-            Self::NotePackages {
-                function,
-                text,
-                text_i18n,
-            } => change.record(Some(function), None, Message::from_parts(text, text_i18n)),
+            Self::NotePackages { function, text } => change.record(Some(function), None, text),
         }
         Ok(())
     }

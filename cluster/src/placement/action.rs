@@ -5,7 +5,7 @@ use std::{
     fmt,
 };
 
-use api::{FunctionName, Message, MessageId, NodeId, ReplicaId};
+use api::{FunctionName, Message, NodeId, ReplicaId, i18n};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -27,11 +27,8 @@ pub enum PlacementAction {
         /// The number; 0 is allowed.
         replicas: u32,
         /// The load that requires this number. Empty if a user set it or a call woke the function.
-        #[serde(default, skip_serializing_if = "String::is_empty")]
-        reason: String,
-        /// The message id of `reason`, for translation.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        reason_i18n: Option<MessageId>,
+        #[serde(flatten, with = "i18n::reason::or_empty")]
+        reason: Message,
     },
     /// Scale a function automatically. Refused if the function has changed since the decision, so that a user's change
     /// takes precedence.
@@ -45,11 +42,8 @@ pub enum PlacementAction {
         /// The number; 0 is allowed.
         replicas: u32,
         /// The load that requires this number. Empty if a call woke the function.
-        #[serde(default, skip_serializing_if = "String::is_empty")]
-        reason: String,
-        /// The message id of `reason`, for translation.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        reason_i18n: Option<MessageId>,
+        #[serde(flatten, with = "i18n::reason::or_empty")]
+        reason: Message,
     },
     /// Place some replicas and drain others, if the plan's preconditions still hold.
     Assign {
@@ -74,12 +68,10 @@ pub enum PlacementAction {
 impl PlacementAction {
     /// Creates a [`Self::ScaleFunction`].
     pub fn scale(name: FunctionName, replicas: u32, reason: impl Into<Message>) -> Self {
-        let (reason, reason_i18n) = stored(reason.into());
         Self::ScaleFunction {
             name,
             replicas,
-            reason,
-            reason_i18n,
+            reason: stored(reason.into()),
         }
     }
 }
@@ -91,18 +83,16 @@ impl FeatureAction for PlacementAction {
                 name,
                 replicas,
                 reason,
-                reason_i18n,
-            } => change.scale_function(&name, replicas, &Message::from_parts(reason, reason_i18n)),
+            } => change.scale_function(&name, replicas, &reason),
             Self::Rescale {
                 name,
                 relies_on,
                 scaled_by_load,
                 replicas,
                 reason,
-                reason_i18n,
             } => {
                 change.check_unchanged(&name, relies_on, scaled_by_load)?;
-                change.scale_function(&name, replicas, &Message::from_parts(reason, reason_i18n))
+                change.scale_function(&name, replicas, &reason)
             }
             Self::Assign {
                 relies_on,

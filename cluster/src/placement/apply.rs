@@ -133,8 +133,7 @@ impl Change<'_> {
             memory: placement.memory,
             cpu: placement.cpu,
             phase: Phase::Starting,
-            reason: String::new(),
-            reason_i18n: None,
+            reason: Message::default(),
             restarts: 0,
             since: self.at,
         };
@@ -223,13 +222,13 @@ impl Change<'_> {
         }
         let replica = Arc::make_mut(replica);
         let before = std::mem::replace(&mut replica.phase, change.phase);
-        replica.set_reason(Message::from_parts(change.reason, change.reason_i18n));
+        replica.set_reason(change.reason);
         replica.restarts = change.restarts;
         if before == change.phase {
             return;
         }
         replica.since = self.at;
-        let (function, reason) = (replica.function.clone(), replica.reason());
+        let (function, reason) = (replica.function.clone(), replica.reason.clone());
         if before == Phase::Ready || change.phase == Phase::Ready {
             self.route_changed(&function);
         }

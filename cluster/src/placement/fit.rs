@@ -50,10 +50,8 @@ pub fn fit(state: &State, reports: &Reports, user: &str, question: &FitQuestion)
 }
 
 fn with_problem(fit: Fit, problem: &impl ToMessage) -> Fit {
-    let (problem, problem_i18n) = problem.message().into_parts();
     Fit {
-        problem: Some(problem),
-        problem_i18n,
+        problem: Some(problem.message()),
         ..fit
     }
 }
@@ -78,7 +76,6 @@ impl Trial<'_> {
             name: names::judge(self.before, &written.service, namespace),
             free_name: names::free(self.before, &written.service, namespace),
             problem: None,
-            problem_i18n: None,
             missing_secrets: Vec::new(),
             room: None,
         };
@@ -192,7 +189,6 @@ impl Trial<'_> {
             variants: variants.collect(),
             resolved_at: at,
             problem: None,
-            problem_i18n: None,
         };
         (Some(assumed), false)
     }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{Cpu, FunctionName, Memory, Message, MessageId, NodeId, ReplicaId, Timestamp, leader::sync::Phase};
+use api::{Cpu, FunctionName, Memory, Message, NodeId, ReplicaId, Timestamp, i18n, leader::sync::Phase};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -26,11 +26,8 @@ pub struct Replica {
     /// Its phase; [`Phase::Draining`] is final.
     pub phase: Phase,
     /// The reason for the phase, as a sentence. May be empty.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub reason: String,
-    /// The message id of `reason`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::reason::or_empty")]
+    pub reason: Message,
     /// How often its node restarted it.
     #[serde(default)]
     pub restarts: u32,
@@ -39,13 +36,8 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Returns the reason for the phase, which may be empty.
-    pub(crate) fn reason(&self) -> Message {
-        Message::from_parts(&self.reason, self.reason_i18n.clone())
-    }
-
     pub(crate) fn set_reason(&mut self, reason: Message) {
-        (self.reason, self.reason_i18n) = stored(reason);
+        self.reason = stored(reason);
     }
 
     /// Whether it is draining: no longer desired, but its node has not yet reported it gone.
@@ -75,11 +67,8 @@ pub struct PhaseChange {
     /// Its phase.
     pub phase: Phase,
     /// The reason, in a plain sentence; may be empty.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub reason: String,
-    /// The message id of `reason`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::reason::or_empty")]
+    pub reason: Message,
     /// How often it was restarted after it died.
     #[serde(default)]
     pub restarts: u32,
@@ -88,11 +77,9 @@ pub struct PhaseChange {
 impl PhaseChange {
     /// Creates a change. `reason` may be empty.
     pub fn new(phase: Phase, reason: impl Into<Message>, restarts: u32) -> Self {
-        let (reason, reason_i18n) = stored(reason.into());
         Self {
             phase,
-            reason,
-            reason_i18n,
+            reason: stored(reason.into()),
             restarts,
         }
     }

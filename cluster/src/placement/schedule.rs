@@ -23,7 +23,7 @@ use api::{
 pub use reason::Reason;
 
 use crate::{
-    functions::{Function, images},
+    functions::Function,
     nodes::{Node, NodePhase, reports::Reports},
     placement::{
         Replica,
@@ -322,7 +322,7 @@ pub fn not_found(request: PlacementRequest<'_>) -> Option<Reason> {
     if request.is_built_in() || request.found().is_some() {
         return None;
     }
-    let problem = request.image.and_then(images::problem);
+    let problem = request.image.and_then(|image| image.problem.clone());
     Some(problem.map_or(Reason::ImageUnknown, Reason::NoImage))
 }
 

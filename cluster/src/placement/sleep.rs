@@ -151,7 +151,7 @@ mod tests {
         actions.into_iter().next().map(|action| match action {
             Action::Placement(PlacementAction::ScaleFunction {
                 replicas: 0, reason, ..
-            }) => reason,
+            }) => reason.into(),
             other => panic!("{other}"),
         })
     }

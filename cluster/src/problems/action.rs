@@ -145,7 +145,11 @@ impl Change<'_> {
         if self.state.problems.open.contains_key(&problem.key) {
             return;
         }
-        let text = message!("problems.began", "Problem: {title}.", title = problem.title());
+        let text = message!(
+            "problems.began",
+            "Problem: {title}.",
+            title = problem.details.title
+        );
         self.emit_for_problem(EventKind::ProblemBegan, &problem, &text);
         self.record(problem.function.clone(), problem.node, text);
         let problems = self.problems();
@@ -178,7 +182,11 @@ impl Change<'_> {
         if announced && !was_muted && problems.receiver.is_some() {
             problems.queue(problem.clone(), at, true);
         }
-        let text = message!("problems.ended", "Resolved: {title}.", title = problem.title());
+        let text = message!(
+            "problems.ended",
+            "Resolved: {title}.",
+            title = problem.details.title
+        );
         self.emit_for_problem(EventKind::ProblemEnded, &problem, &text);
         self.record(problem.function, problem.node, text);
     }
@@ -217,7 +225,7 @@ impl Change<'_> {
         let text = message!(
             "problems.muted",
             "A problem was muted: {title}.",
-            title = problem.title()
+            title = problem.details.title
         );
         self.record(problem.function.clone(), problem.node, text);
         self.problems().muted.insert(problem.key.clone(), mute);
@@ -228,7 +236,7 @@ impl Change<'_> {
             let text = message!(
                 "problems.unmuted",
                 "A problem was unmuted: {title}.",
-                title = problem.title()
+                title = problem.details.title
             );
             self.record(problem.function, problem.node, text);
             self.problems().queue_alerts();

@@ -17,7 +17,7 @@ mod tracker;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::{
-    FunctionName, Message, MessageId, NodeId, Reason, Revision, Timestamp,
+    FunctionName, Message, NodeId, Reason, Revision, Timestamp,
     nodes::sensors::Severity,
     problems::{NotificationFormat, ProblemDetails},
 };
@@ -61,7 +61,7 @@ pub struct Problem {
 impl Problem {
     /// Creates a problem from its id, its page in the portal, and its title, meaning and fix.
     pub fn new(id: &str, severity: Severity, link: &str, texts: [Message; 3]) -> Self {
-        let [(title, title_i18n), (text, text_i18n), (fix, fix_i18n)] = texts.map(bounded);
+        let [title, text, fix] = texts.map(bounded);
         Self {
             key: id.to_owned(),
             details: ProblemDetails {
@@ -69,31 +69,21 @@ impl Problem {
                 kind: id.split_once(':').map_or(id, |(kind, _)| kind).to_owned(),
                 severity,
                 title,
-                title_i18n,
                 text,
-                text_i18n,
                 fix,
-                fix_i18n,
                 link: link.to_owned(),
             },
             node: None,
             function: None,
         }
     }
-
-    fn title(&self) -> Message {
-        Message::from_parts(&self.details.title, self.details.title_i18n.clone())
-    }
 }
 
-fn bounded(text: Message) -> (String, Option<MessageId>) {
+fn bounded(text: Message) -> Message {
     if text.len() <= MAX_TEXT_BYTES {
         return stored(text);
     }
-    (
-        format!("{}…", &text[..text.floor_char_boundary(MAX_TEXT_BYTES)]),
-        None,
-    )
+    format!("{}…", &text[..text.floor_char_boundary(MAX_TEXT_BYTES)]).into()
 }
 
 /// A problem that has begun.

@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use api::{FunctionName, Message, MessageId, Timestamp};
+use api::{FunctionName, Message, Timestamp, i18n};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -52,11 +52,8 @@ pub enum QueueAction {
         /// Calls that are done, or deleted by a user.
         done: BTreeSet<u64>,
         /// The calls that failed permanently, with the reasons.
-        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-        failed: BTreeMap<u64, String>,
-        /// The message ids of `failed`, for translation.
-        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-        failed_i18n: BTreeMap<u64, MessageId>,
+        #[serde(flatten, with = "i18n::failed::or_empty")]
+        failed: BTreeMap<u64, Message>,
     },
     /// Retry dead letters.
     RetryCalls {
@@ -73,17 +70,11 @@ pub enum QueueAction {
 impl QueueAction {
     /// Creates a [`Self::SettleCalls`].
     pub fn settle(done: BTreeSet<u64>, reasons: BTreeMap<u64, Message>) -> Self {
-        let (mut failed, mut failed_i18n) = (BTreeMap::new(), BTreeMap::new());
-        for (number, reason) in reasons {
-            let (text, id) = stored(reason);
-            failed.insert(number, text);
-            failed_i18n.extend(id.map(|id| (number, id)));
-        }
-        Self::SettleCalls {
-            done,
-            failed,
-            failed_i18n,
-        }
+        let failed = reasons
+            .into_iter()
+            .map(|(number, reason)| (number, stored(reason)))
+            .collect();
+        Self::SettleCalls { done, failed }
     }
 }
 
@@ -106,11 +97,7 @@ impl FeatureAction for QueueAction {
                 change.advance_cursors(handled)?;
                 change.queue_calls(file, bytes, calls, fired);
             }
-            Self::SettleCalls {
-                done,
-                failed,
-                failed_i18n,
-            } => change.settle_calls(&done, failed, failed_i18n),
+            Self::SettleCalls { done, failed } => change.settle_calls(&done, failed),
             Self::RetryCalls { calls } => change.retry_calls(&calls),
             Self::RecordMqtt { record } => change.state.mqtt = Some(record),
         }

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use api::{FunctionName, Message, MessageId, Timestamp, message, queue::events::EventKind};
+use api::{FunctionName, Message, Timestamp, message, queue::events::EventKind};
 
 use crate::{
     queue::{CallBatch, Queue, QueuedCall},
@@ -41,27 +41,19 @@ impl Change<'_> {
         }
     }
 
-    pub(crate) fn settle_calls(
-        &mut self,
-        done: &BTreeSet<u64>,
-        failed: BTreeMap<u64, String>,
-        mut ids: BTreeMap<u64, MessageId>,
-    ) {
+    pub(crate) fn settle_calls(&mut self, done: &BTreeSet<u64>, failed: BTreeMap<u64, Message>) {
         for number in done {
             self.change_call(*number, |_| None);
         }
         for (number, reason) in failed {
-            let reason = Message::from_parts(reason, ids.remove(&number));
             let text = message!(
                 "queue.dead-letter",
                 "A queued call failed permanently: {reason}.",
                 reason
             );
-            let (reason, failed_i18n) = stored(reason);
             let function = self.change_call(number, |call| {
                 Some(QueuedCall {
-                    failed: Some(reason),
-                    failed_i18n,
+                    failed: Some(stored(reason)),
                     ..call
                 })
             });

@@ -24,7 +24,7 @@ pub mod triggers;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{FunctionName, Message, MessageId, Revision, Timestamp, message::Argument};
+use api::{FunctionName, Message, Revision, Timestamp, i18n, message::Argument};
 use serde::{Deserialize, Serialize};
 
 use crate::state::State;
@@ -76,11 +76,8 @@ pub struct QueuedCall {
     /// The function.
     pub function: FunctionName,
     /// The reason for the failure, if this is a dead letter.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failed: Option<String>,
-    /// The message id of `failed`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failed_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::failed")]
+    pub failed: Option<Message>,
 }
 
 impl QueuedCall {
@@ -90,19 +87,17 @@ impl QueuedCall {
             id,
             function,
             failed: None,
-            failed_i18n: None,
         }
     }
 
     /// Returns the reason to show if this is a dead letter. It contains no credentials.
     pub fn failure(&self) -> Option<Message> {
-        let reason = Message::from_parts(self.failed.as_ref()?, self.failed_i18n.clone());
-        Some(without_credentials(reason))
+        self.failed.clone().map(without_credentials)
     }
 
     /// Returns the number of attempts that a dead letter's reason mentions.
     fn recorded_attempts(&self) -> Option<u32> {
-        match self.failed_i18n.as_ref()?.args.get("count")? {
+        match self.failed.as_ref()?.id()?.args.get("count")? {
             Argument::Text(count) => count.parse().ok(),
             _ => None,
         }

@@ -4,7 +4,7 @@ mod recency;
 
 use std::{sync::Arc, time::Duration};
 
-use api::{FunctionName, Message, MessageId, NodeId, Timestamp, ToMessage};
+use api::{FunctionName, Message, NodeId, Timestamp, i18n};
 use serde::{Deserialize, Serialize};
 
 use crate::state::{State, apply::Change, command::Actor, message_ids::stored};
@@ -29,16 +29,8 @@ pub struct Event {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<NodeId>,
     /// The description, as a sentence.
-    pub text: String,
-    /// The message id of `text`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub text_i18n: Option<MessageId>,
-}
-
-impl ToMessage for Event {
-    fn message(&self) -> Message {
-        Message::from_parts(&self.text, self.text_i18n.clone())
-    }
+    #[serde(flatten, with = "i18n::text")]
+    pub text: Message,
 }
 
 impl State {
@@ -55,7 +47,7 @@ impl Change<'_> {
     /// Repeats are recognised by their text, since commands from a release have no ids. When you reword an event, keep its
     /// arguments, so that the same events count as repeats.
     pub(crate) fn record(&mut self, function: Option<FunctionName>, node: Option<NodeId>, message: Message) {
-        let (text, text_i18n) = stored(message);
+        let text = stored(message);
         let is_repeat = |event: &Event| event.text == text && self.is_recent(event);
         if *self.actor == Actor::Bramble && self.state.activity().rev().take(16).any(is_repeat) {
             return;
@@ -70,7 +62,6 @@ impl Change<'_> {
             function,
             node,
             text,
-            text_i18n,
         }));
     }
 }

@@ -11,10 +11,9 @@ const MAX_BYTES: usize = 1536;
 /// The size that is counted for the JSON around each value. It also keeps the nesting depth within what a snapshot can hold.
 const OVERHEAD: usize = 32;
 
-/// Splits `message` into the two fields that the state stores. An id that is too large is dropped.
-pub(crate) fn stored(message: Message) -> (String, Option<MessageId>) {
-    let (text, id) = message.into_parts();
-    (text, id.filter(|id| size(id) <= MAX_BYTES))
+/// Prepares `message` to be stored in the state. An id that is too large is dropped.
+pub(crate) fn stored(message: Message) -> Message {
+    message.filter_id(|id| size(id) <= MAX_BYTES)
 }
 
 fn size(id: &MessageId) -> usize {
@@ -45,8 +44,10 @@ mod tests {
         let long = "x".repeat(MAX_BYTES);
         let deep = (0..50).fold(Message::from("x"), |inner, _| wrapped(inner));
 
-        assert!(stored(wrapped("x".repeat(1000).into())).1.is_some());
-        assert_eq!(stored(wrapped(long.as_str().into())), (long, None));
-        assert_eq!(stored(deep), ("x".to_owned(), None));
+        assert!(stored(wrapped("x".repeat(1000).into())).id().is_some());
+        for (message, text) in [(wrapped(long.as_str().into()), long.as_str()), (deep, "x")] {
+            let message = stored(message);
+            assert_eq!((message.as_str(), message.id()), (text, None));
+        }
     }
 }

@@ -50,11 +50,7 @@ pub fn hand_out(
             Holding::Unrelated => report.unrelated.push(name),
             Holding::Nothing | Holding::Starter => match try_copy(&mut trial, task, namespace) {
                 Ok(()) => pupils.push(namespace.to_owned()),
-                Err(reason) => {
-                    let (reason, id) = reason.into_parts();
-                    report.refused_i18n.extend(id.map(|id| (name.clone(), id)));
-                    report.refused.insert(name, reason);
-                }
+                Err(reason) => _ = report.refused.insert(name, reason),
             },
         }
     }

@@ -1,7 +1,7 @@
 //! State transitions for updates.
 
 use api::{
-    Message, NodeId, message,
+    NodeId, message,
     queue::events::EventKind,
     updates::{Architecture, Version},
 };
@@ -44,15 +44,9 @@ impl Change<'_> {
                     self.record(None, Some(node), text);
                 }
             }
-            UpdateChange::Stop {
-                number,
-                reason,
-                reason_i18n,
-            } => {
+            UpdateChange::Stop { number, reason } => {
                 if let Some(update) = self.update(number) {
-                    let reason = Message::from_parts(reason, reason_i18n);
-                    let (stopped, id) = stored(reason.clone());
-                    (update.stopped, update.stopped_i18n) = (Some(stopped), id);
+                    update.stopped = Some(stored(reason.clone()));
                     let version = update.version;
                     let text = message!(
                         "updates.stopped",
@@ -77,7 +71,6 @@ impl Change<'_> {
             source,
             turn: None,
             stopped: None,
-            stopped_i18n: None,
         });
         let text = match system {
             Some(architecture) => message!(

@@ -20,7 +20,7 @@ mod view;
 use std::{collections::BTreeSet, time::Duration};
 
 use api::{
-    FunctionName, Message, MessageId, NodeId, ToMessage as _, message,
+    FunctionName, Message, NodeId, ToMessage as _, i18n, message,
     nodes::power::PowerAction,
     updates::{Architecture, UpdateId, UpdateOrder, UpdateReport, Version},
 };
@@ -107,11 +107,8 @@ pub struct Update {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub turn: Option<NodeId>,
     /// The reason why the update stopped, as a sentence without a full stop.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stopped: Option<String>,
-    /// The message id of `stopped`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stopped_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::stopped")]
+    pub stopped: Option<Message>,
 }
 
 impl Update {
@@ -166,10 +163,8 @@ pub enum UpdateChange {
         /// Number of the update.
         number: u64,
         /// The reason, as a sentence without a full stop.
-        reason: String,
-        /// The message id of `reason`, for translation.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        reason_i18n: Option<MessageId>,
+        #[serde(flatten, with = "i18n::reason")]
+        reason: Message,
     },
     /// Set the URL that is checked for newer versions.
     SetAddress {
@@ -194,11 +189,9 @@ impl UpdateChange {
 
     /// Creates a [`Self::Stop`].
     pub fn stop(number: u64, reason: impl Into<Message>) -> Self {
-        let (reason, reason_i18n) = stored(reason.into());
         Self::Stop {
             number,
-            reason,
-            reason_i18n,
+            reason: stored(reason.into()),
         }
     }
 }
@@ -256,8 +249,12 @@ fn unserved_without(state: &State, node: NodeId) -> Option<&FunctionName> {
 
 /// Returns a node's report as a clause about the node `name`.
 fn progress(name: &str, report: &UpdateReport) -> Message {
-    let report = Message::from_parts(&report.words, report.words_i18n.clone());
-    message!("updates.node-report", "{name} {report}", name, report)
+    message!(
+        "updates.node-report",
+        "{name} {report}",
+        name,
+        report = report.words
+    )
 }
 
 /// Returns the leader's next step at `now`.

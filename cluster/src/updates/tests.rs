@@ -68,8 +68,7 @@ fn after(world: &World, members: &Membership, number: u128, words: &str, failed:
     let mut request = report(&world.state, number);
     request.update = Some(UpdateReport {
         number: world.state.updates().latest.as_ref().unwrap().number,
-        words: words.to_owned(),
-        words_i18n: None,
+        words: words.into(),
         failed,
         needs_reboot: false,
     });
@@ -269,7 +268,7 @@ fn a_newer_version_on_a_usb_stick_is_offered_and_announced_once() {
     assert_eq!(with_stick(&world, &mut memory, Some("0.8.0")), []);
     let shown = view(&world.state, &memory.reports, &members, moment(0));
     assert_eq!(shown.on_stick.as_deref(), Some("0.8.0"));
-    assert_eq!(shown.sentences.last(), Some(&sentence));
+    assert_eq!(shown.sentences.last().unwrap(), &sentence);
 
     let mut next_leader = LeaderMemory::new(&world.state, moment(0));
     assert_eq!(with_stick(&world, &mut next_leader, Some("0.8.0")), []);

@@ -35,7 +35,6 @@ pub fn view(state: &State, reports: &Reports, members: &Membership, now: Moment)
     let on_stick = on_stick(state, reports);
     let mut sentences = latest.map_or_else(Vec::new, |update| sentences(state, update, &next));
     sentences.extend(on_stick.map(|(id, node)| stick_sentence(state, id, node)));
-    let (sentences, sentences_i18n) = Message::unzip(sentences);
     v1::Updates {
         version: latest.map(|update| update.version.to_string()),
         system: latest
@@ -43,7 +42,6 @@ pub fn view(state: &State, reports: &Reports, members: &Membership, now: Moment)
             .map(|it| it.name().to_owned()),
         phase,
         sentences,
-        sentences_i18n,
         nodes: nodes.collect(),
         on_stick: on_stick.map(|(id, _)| id.version.to_string()),
         address: updates.address.clone(),
@@ -82,7 +80,6 @@ fn sentences(state: &State, update: &Update, next: &UpdateStep) -> Vec<Message> 
         sentences.push(words.clone());
     }
     if let Some(reason) = &update.stopped {
-        let reason = Message::from_parts(reason, update.stopped_i18n.clone());
         sentences.push(message!(
             "updates.no-further-nodes",
             "No more Pis will be updated: {reason}.",

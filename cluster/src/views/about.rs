@@ -32,15 +32,9 @@ struct Facts(Vec<Fact>);
 impl Facts {
     /// Adds a fact that lists `parts`, unless there are none.
     fn add(&mut self, title: Message, parts: impl IntoIterator<Item = impl Into<Message>>) {
-        let (title, title_i18n) = title.into_parts();
-        let (words, words_i18n) = Message::join(", ", parts.into_iter().map(Into::into)).into_parts();
+        let words = Message::join(", ", parts.into_iter().map(Into::into));
         if !words.is_empty() {
-            self.0.push(Fact {
-                title,
-                title_i18n,
-                words,
-                words_i18n,
-            });
+            self.0.push(Fact { title, words });
         }
     }
 
@@ -300,7 +294,7 @@ mod tests {
         change(&mut node);
         about(&node)
             .into_iter()
-            .map(|fact| (fact.title, fact.words))
+            .map(|fact| (fact.title.into(), fact.words.into()))
             .collect()
     }
 

@@ -12,7 +12,7 @@ mod why;
 use std::{collections::BTreeMap, time::Duration};
 
 use api::{
-    FunctionName, Message, MessageId, NodeId, NodeVitals, Timestamp, ToMessage,
+    FunctionName, Message, NodeId, NodeVitals, Timestamp, ToMessage,
     functions::openfaas::{FunctionNumbers, FunctionStatus, FunctionUsage},
     leader::sync::{Phase, ReplicaReport},
     message,
@@ -25,7 +25,7 @@ use crate::{
         permissions::{Permission, allows},
         visibility::is_private_function,
     },
-    functions::{Function, images},
+    functions::Function,
     leader::{memory::LeaderMemory, usage},
     nodes::{Node, NodePhase},
     placement::{
@@ -84,14 +84,12 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
     let function = state.function(name)?;
     let placements = state.replicas_of(name).map(|(id, replica)| {
         let report = memory.report(replica.node, id);
-        let (reason, reason_i18n) = reason(state, replica, report).into_parts();
         v1::Placement {
             replica: id,
             node: state.node_name(replica.node),
             node_id: replica.node,
             phase: replica.phase,
-            reason,
-            reason_i18n,
+            reason: reason(state, replica, report),
             restarts: replica.restarts,
             version: replica.version,
             address: report
@@ -104,9 +102,6 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
         .activity()
         .rev()
         .filter(|event| event.function.as_ref() == Some(name));
-    let (sentences, sentences_i18n) = Message::unzip(sentences(state, memory, name));
-    let (why, why_i18n) = Message::unzip(why::why(state, memory, name, function));
-    let (error, error_i18n) = last_error(memory, name, function);
     Some(v1::Function {
         status: FunctionStatus {
             usage: function_usage(state, memory, name),
@@ -115,13 +110,10 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
         version: function.version,
         placements: placements.collect(),
         refusals: refusals(state, memory, name, function),
-        sentences,
-        sentences_i18n,
-        why,
-        why_i18n,
+        sentences: sentences(state, memory, name),
+        why: why::why(state, memory, name, function),
         failing: memory.failures.failing(name, function).is_some(),
-        error,
-        error_i18n,
+        error: last_error(memory, name, function),
         error_response: None,
         events: about.take(EVENTS_SHOWN).map(|one| event(state, one)).collect(),
         invocations_by_code: memory.ended_by_code(name, function),
@@ -134,14 +126,9 @@ pub fn function(state: &State, memory: &LeaderMemory, name: &FunctionName) -> Op
 }
 
 /// Returns the text and id of a function's last error.
-fn last_error(
-    memory: &LeaderMemory,
-    name: &FunctionName,
-    function: &Function,
-) -> (Option<String>, Option<MessageId>) {
+fn last_error(memory: &LeaderMemory, name: &FunctionName, function: &Function) -> Option<Message> {
     let error = memory.failures.last_error(name, function);
-    let (text, id) = error.map(|error| error.message.clone().into_parts()).unzip();
-    (text, id.flatten())
+    error.map(|error| error.message.clone())
 }
 
 /// Returns the start of the response behind a function's last error, if `user` may change the function.
@@ -159,7 +146,7 @@ pub fn error_response(
 /// Returns the reason for a replica's phase, which may be empty. Its node's `report` is more recent than the state.
 fn reason(state: &State, replica: &Replica, report: Option<&ReplicaReport>) -> Message {
     if let Some(report) = report.filter(|report| report.phase == replica.phase) {
-        return Message::from_parts(&report.reason, report.reason_i18n.clone());
+        return report.reason.clone();
     }
     match state.node(replica.node) {
         Some(Node {
@@ -170,7 +157,7 @@ fn reason(state: &State, replica: &Replica, report: Option<&ReplicaReport>) -> M
             Some(_) => message!("status.node-switched-off", "its Pi is switched off"),
             None => message!("status.node-offline", "its Pi is unplugged or unreachable"),
         },
-        _ => replica.reason(),
+        _ => replica.reason.clone(),
     }
 }
 
@@ -209,13 +196,9 @@ fn refusals(
     name: &FunctionName,
     function: &Function,
 ) -> Vec<v1::Refusal> {
-    let refusal = |(node, reason): (&NodeId, &Reason)| {
-        let (reason, reason_i18n) = reason.message().into_parts();
-        v1::Refusal {
-            node: state.node_name(*node),
-            reason,
-            reason_i18n,
-        }
+    let refusal = |(node, reason): (&NodeId, &Reason)| v1::Refusal {
+        node: state.node_name(*node),
+        reason: reason.message(),
     };
     unplaceable(state, memory, name, function)
         .iter()
@@ -334,7 +317,7 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
         .replicas_of(name)
         .filter(|(_, replica)| replica.phase == Phase::Failing)
     {
-        let (node, reason) = (state.node_name(replica.node), replica.reason());
+        let (node, reason) = (state.node_name(replica.node), replica.reason.clone());
         sentences.push(if reason.is_empty() {
             message!("status.failing", "A replica is failing on {node}.", node)
         } else {
@@ -370,14 +353,16 @@ pub fn sentences(state: &State, memory: &LeaderMemory, name: &FunctionName) -> V
         ));
     }
     if function.lacks_image() && !state.nodes().is_empty() {
-        sentences.push(match function.image.as_deref().and_then(images::problem) {
-            Some(problem) => message!(
-                "status.waiting-for-image",
-                "It is waiting for its image: {problem}.",
-                problem
-            ),
-            None => message!("status.looking-up-image", "Its image is being looked up."),
-        });
+        sentences.push(
+            match function.image.as_deref().and_then(|image| image.problem.clone()) {
+                Some(problem) => message!(
+                    "status.waiting-for-image",
+                    "It is waiting for its image: {problem}.",
+                    problem
+                ),
+                None => message!("status.looking-up-image", "Its image is being looked up."),
+            },
+        );
         return sentences;
     }
     let refusals = unplaceable(state, memory, name, function);
@@ -440,7 +425,6 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
         let facts = &node.facts;
         let vitals = memory.reports.vitals(*id).filter(|_| node.phase == NodePhase::Up);
         let problems = problems::node_warnings(memory, *id, node);
-        let (warnings, warnings_i18n) = Message::unzip(warnings(&problems, vitals));
         v1::Node {
             name: facts.name.clone(),
             id: *id,
@@ -483,8 +467,7 @@ pub fn nodes(state: &State, memory: &LeaderMemory) -> Vec<v1::Node> {
             address: facts.address.to_string(),
             version: facts.version.clone(),
             replicas: count(state.replicas_on(*id).count()),
-            warnings,
-            warnings_i18n,
+            warnings: warnings(&problems, vitals),
             problems,
             sensors: vitals.map(|vitals| vitals.sensors.clone()),
             replaces: state
@@ -517,7 +500,7 @@ fn light(state: &State, memory: &LeaderMemory, node: NodeId) -> Option<api::node
 fn warnings(problems: &[Warning], vitals: Option<&NodeVitals>) -> Vec<Message> {
     let software = vitals
         .into_iter()
-        .flat_map(|vitals| Message::zip(&vitals.warnings, &vitals.warnings_i18n));
+        .flat_map(|vitals| vitals.warnings.iter().cloned());
     problems.iter().map(ToMessage::message).chain(software).collect()
 }
 
@@ -528,14 +511,12 @@ pub fn events(state: &State) -> Vec<v1::Event> {
 
 fn event(state: &State, event: &Event) -> v1::Event {
     let node = event.node.and_then(|id| state.node(id));
-    let (text, text_i18n) = crate::queue::without_credentials(event.message()).into_parts();
     v1::Event {
         time: event.time.to_rfc3339(),
         actor: event.actor.to_string(),
         function: event.function.as_ref().map(ToString::to_string),
         node: node.map(|node| node.facts.name.clone()),
-        text,
-        text_i18n,
+        text: crate::queue::without_credentials(event.text.clone()),
     }
 }
 

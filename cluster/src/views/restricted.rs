@@ -75,7 +75,6 @@ fn outline(summary: &v1::FunctionSummary) -> v1::FunctionSummary {
         "privacy.outline",
         "This function is private. You can call it, but only its owner and the teacher can open it."
     );
-    let (sentence, sentence_i18n) = sentence.into_parts();
     v1::FunctionSummary {
         function: FunctionStatus {
             name: summary.function.name.clone(),
@@ -85,13 +84,11 @@ fn outline(summary: &v1::FunctionSummary) -> v1::FunctionSummary {
         },
         status: v1::FunctionPhase::ScaledToZero,
         sentence,
-        sentence_i18n,
         ready: 0,
         nodes: Vec::new(),
         placements: Vec::new(),
         rate: 0.0,
         error: None,
-        error_i18n: None,
         pupil: summary.pupil.clone(),
         private: true,
     }
@@ -116,7 +113,7 @@ pub fn events(state: &State) -> Vec<Restricted<v1::Event>> {
 
 /// Events do not record which user or namespace they mention, so any that could is treated as if it did.
 fn may_name_pupil(event: &Event) -> bool {
-    let feature = event.text_i18n.as_ref().and_then(|id| id.id.split('.').next());
+    let feature = event.text.id().and_then(|id| id.id.split('.').next());
     event.node.is_none() && !feature.is_some_and(|feature| IMPERSONAL.contains(&feature))
 }
 

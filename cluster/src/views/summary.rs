@@ -46,8 +46,6 @@ pub fn function_summaries_where<'a>(
             Some(failing) => (v1::FunctionPhase::Failing, failing),
             None => (phase, sentence(state, memory, name)),
         };
-        let (sentence, sentence_i18n) = sentence.into_parts();
-        let (error, error_i18n) = last_error(memory, name, function);
         v1::FunctionSummary {
             function: FunctionStatus {
                 usage: used.get(name).map(roughly),
@@ -55,7 +53,6 @@ pub fn function_summaries_where<'a>(
             },
             status: phase,
             sentence,
-            sentence_i18n,
             ready: count(ready),
             nodes: its.iter().map(|replica| state.node_name(replica.node)).collect(),
             placements: its
@@ -66,8 +63,7 @@ pub fn function_summaries_where<'a>(
                 })
                 .collect(),
             rate: (memory.rates.rate(name) * 10.0).round() / 10.0,
-            error,
-            error_i18n,
+            error: last_error(memory, name, function),
             pupil: owner(state, name.namespace()),
             private: false,
         }

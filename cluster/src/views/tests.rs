@@ -363,20 +363,23 @@ fn every_sentence_reason_and_event_of_a_function_has_an_id() {
     let memory = heard(&world);
     let shown = function(&world.state, &memory, &name("env")).unwrap();
 
-    assert_eq!(
-        shown.sentences_i18n.iter().flatten().count(),
-        shown.sentences.len()
+    assert!(
+        shown
+            .sentences
+            .iter()
+            .chain(&shown.why)
+            .all(|it| it.id().is_some())
     );
-    assert_eq!(shown.why_i18n.iter().flatten().count(), shown.why.len());
-    assert!(!shown.refusals.is_empty() && shown.refusals.iter().all(|it| it.reason_i18n.is_some()));
-    assert!(events(&world.state).iter().all(|event| event.text_i18n.is_some()));
+    assert!(!shown.refusals.is_empty() && shown.refusals.iter().all(|it| it.reason.id().is_some()));
+    assert!(events(&world.state).iter().all(|event| event.text.id().is_some()));
     assert!(
         function_summaries(&world.state, &memory)[0]
-            .sentence_i18n
+            .sentence
+            .id()
             .is_some()
     );
     let facts = about(&nodes(&world.state, &memory)[0]);
-    assert!(facts.iter().all(|fact| fact.title_i18n.is_some()));
+    assert!(facts.iter().all(|fact| fact.title.id().is_some()));
 }
 
 #[test]

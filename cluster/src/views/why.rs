@@ -1,6 +1,6 @@
 //! Explains a function's status to users, with causes and fixes.
 
-use api::{FunctionName, Message, ToMessage, leader::sync::Phase, message};
+use api::{FunctionName, Message, leader::sync::Phase, message};
 
 use super::{health_check, reason, sentences};
 use crate::{
@@ -116,5 +116,5 @@ fn scaling(state: &State, name: &FunctionName, function: &Function) -> Option<Me
     // Events that a release stored have no id, so this matches the text.
     let event = events
         .find(|event| event.function.as_ref() == Some(name) && event.text.contains(" was scaled from "))?;
-    (event.actor == Actor::Bramble).then(|| event.message())
+    (event.actor == Actor::Bramble).then(|| event.text.clone())
 }

@@ -96,7 +96,7 @@ fn reason() -> Message {
 }
 
 fn last_event_id(state: &State) -> Value {
-    json!(views::events(state)[0].text_i18n)
+    json!(views::events(state)[0].text.id())
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn a_reason_keeps_its_id_in_the_event_and_in_the_state() {
         },
     );
     assert_eq!(last_event_id(&failing)["args"]["reason"], id);
-    assert_eq!(json!(failing.replica(ReplicaId(1)).unwrap().reason_i18n), id);
+    assert_eq!(json!(failing.replica(ReplicaId(1)).unwrap().reason.id()), id);
 
     let settled = applied(
         "state-queue",
@@ -142,5 +142,6 @@ fn a_reason_keeps_its_id_in_the_event_and_in_the_state() {
     let change = UpdateChange::stop(number, reason());
     let stopped = applied("state-update", UpdateAction::ChangeUpdate { change });
     assert_eq!(last_event_id(&stopped)["args"]["reason"], id);
-    assert_eq!(json!(stopped.updates().latest.as_ref().unwrap().stopped_i18n), id);
+    let update = stopped.updates().latest.as_ref().unwrap();
+    assert_eq!(json!(update.stopped.as_ref().unwrap().id()), id);
 }

@@ -1,6 +1,6 @@
 //! Manages the tokens that programs sign in with. Users manage their own tokens, and admins manage all.
 
-use api::{Message, SessionId, Timestamp, ToMessage, message, v1};
+use api::{SessionId, Timestamp, ToMessage, message, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -52,7 +52,6 @@ async fn list(
     let tokens = tokens.filter(|(_, token)| may_see(&state, &user, &token.user));
     let tokens = tokens.map(|(id, token)| {
         let problem = tokens::check(token, now).err().map(|problem| problem.message());
-        let (problem, problem_i18n) = problem.map(Message::into_parts).unzip();
         v1::Token {
             id: *id,
             user: token.user.clone(),
@@ -61,7 +60,6 @@ async fn list(
             expires: token.expires.map(Timestamp::to_rfc3339),
             functions: token.functions.clone(),
             problem,
-            problem_i18n: problem_i18n.flatten(),
         }
     });
     Json(tokens.collect())

@@ -149,12 +149,10 @@ impl Backups {
         };
         let released = release_taken_ports(&self.bramble.state(), name, &mut app.definition.model);
 
-        let (added, added_i18n) = Message::unzip([message!("backup.app", "app {name}", name)]);
         let mut restored = v1::Restored {
             bramble: about.bramble,
             made: about.at.to_rfc3339(),
-            added,
-            added_i18n,
+            added: vec![message!("backup.app", "app {name}", name)],
             ..v1::Restored::default()
         };
         let place = v1::AppPlace { node, disk };

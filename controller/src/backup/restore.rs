@@ -391,15 +391,11 @@ impl Backups {
                 .change(user, BackupAction::Restore { revision, items })
                 .await?;
         }
-        let (added, added_i18n) = Message::unzip(changes.added);
-        let (kept, kept_i18n) = Message::unzip(changes.kept);
         Ok(v1::Restored {
             bramble: backup.about.bramble,
             made,
-            added,
-            added_i18n,
-            kept,
-            kept_i18n,
+            added: changes.added,
+            kept: changes.kept,
             images: backup.about.images.into_iter().collect(),
             ..v1::Restored::default()
         })

@@ -85,9 +85,8 @@ impl Backups {
         reader.end().await?;
         if done < wanted.len() {
             // The last item is the number of apps that the manifest promised.
-            let mut added: Vec<_> = Message::zip(&restored.added, &restored.added_i18n).collect();
-            added.pop();
-            (restored.added, restored.added_i18n) = Message::unzip(added.into_iter().chain(count(done)));
+            restored.added.pop();
+            restored.added.extend(count(done));
         }
         Ok(restored)
     }

@@ -125,7 +125,7 @@ fn sentence(node: &str, report: &StickReport) -> Message {
             "backup.stick-not-saved",
             "No backup was saved to the USB stick in {node}: {problem}.",
             node,
-            problem = Message::from_parts(problem, report.problem_i18n.clone())
+            problem
         ),
         (None, true) if !report.missing_apps.is_empty() => message!(
             "backup.stick-saved-without",
@@ -171,7 +171,7 @@ mod tests {
         assert!(sentence("pi-4b-7f2a", &report).contains("without these apps: shop."));
         report.saved = false;
         assert!(sentence("pi-4b-7f2a", &report).contains("can be removed"));
-        report.problem = Some("it is full".to_owned());
+        report.problem = Some("it is full".into());
         let full = sentence("pi-4b-7f2a", &report);
         assert!(full.ends_with("pi-4b-7f2a: it is full."), "{full}");
     }

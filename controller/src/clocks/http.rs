@@ -36,14 +36,13 @@ pub(super) fn routes() -> Vec<Route<Exchange>> {
 
 async fn show(State(exchange): State<Exchange>) -> Json<Vec<v1::NodeClock>> {
     let clock = |node: Observed| {
-        let (text, text_i18n) = sentences::status(&node).into_parts();
+        let text = sentences::status(&node);
         let reading = node.reading.ok();
         v1::NodeClock {
             node: node.name,
             time: reading.map(|reading| reading.time.to_rfc3339()),
             source: reading.map_or(ClockSource::Unknown, |reading| reading.source),
             text,
-            text_i18n,
         }
     };
     Json(exchange.read_all().await.into_iter().map(clock).collect())
@@ -83,14 +82,10 @@ async fn set(
         outcomes
     });
     let outcomes = task.await.map_err(|_| ProposeError::Unconfirmed)?;
-    let results = outcomes.into_iter().map(|(node, outcome)| {
-        let (text, text_i18n) = sentences::outcome(&node, outcome).into_parts();
-        v1::ClockResult {
-            node,
-            outcome,
-            text,
-            text_i18n,
-        }
+    let results = outcomes.into_iter().map(|(node, outcome)| v1::ClockResult {
+        text: sentences::outcome(&node, outcome),
+        node,
+        outcome,
     });
     Ok(Json(results.collect()))
 }

@@ -90,8 +90,7 @@ impl<E: Into<ApiError>> From<E> for V1Error {
 impl IntoResponse for V1Error {
     fn into_response(self) -> Response {
         let (status, message) = self.0.into_parts();
-        let (error, error_i18n) = message.into_parts();
-        (status, Json(v1::Error { error, error_i18n })).into_response()
+        (status, Json(v1::Error::from(message))).into_response()
     }
 }
 

@@ -11,16 +11,18 @@ pub(crate) struct PlainText(pub(crate) Message);
 impl PlainText {
     /// Creates a body that ends in a line break.
     pub(crate) fn line(message: Message) -> Self {
-        let (text, id) = message.into_parts();
-        Self(Message::from_parts(text + "\n", id))
+        Self(Message::from_parts(format!("{message}\n"), message.id().cloned()))
     }
 }
 
 impl IntoResponse for PlainText {
     fn into_response(self) -> Response {
-        let (text, id) = self.0.into_parts();
-        let mut response = text.into_response();
-        if let Some(id) = id.and_then(|id| HeaderValue::try_from(id.to_header()?).ok()) {
+        let id = self
+            .0
+            .id()
+            .and_then(|id| HeaderValue::try_from(id.to_header()?).ok());
+        let mut response = String::from(self.0).into_response();
+        if let Some(id) = id {
             response.headers_mut().insert(HEADER, id);
         }
         response

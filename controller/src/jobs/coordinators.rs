@@ -143,7 +143,7 @@ async fn admit(
     let memory = &mut *bramble.memory();
     memory.jobs.admit(&state, &ticket, from, now).map_err(|failure| {
         let status = StatusCode::from_u16(failure.status).unwrap_or(StatusCode::BAD_REQUEST);
-        ApiError::with_status(status, failure.message())
+        ApiError::with_status(status, failure.error)
     })?;
     memory.jobs.update(&state, &memory.reports, now);
     bramble.wake.notify_one();

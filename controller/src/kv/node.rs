@@ -171,9 +171,9 @@ fn bad_request(reason: Message) -> KvError {
 impl IntoResponse for KvError {
     fn into_response(self) -> Response {
         let status = self.status();
-        let (text, id) = self.message().into_parts();
-        let mut response =
-            ApiError::with_status(status, Message::from_parts(text + "\n", id)).into_response();
+        let message = self.message();
+        let line = Message::from_parts(format!("{message}\n"), message.id().cloned());
+        let mut response = ApiError::with_status(status, line).into_response();
         if let Self::Refused(Refused::TooOften(wait)) = self {
             let seconds = wait.as_secs() + 1;
             response.headers_mut().insert(header::RETRY_AFTER, seconds.into());

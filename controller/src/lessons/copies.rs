@@ -113,11 +113,7 @@ async fn copy(
         match copied {
             None => answer.kept.push(pupil),
             Some(Ok(_)) => answer.copied += 1,
-            Some(Err(error)) => {
-                let (reason, id) = error.into_parts().1.into_parts();
-                answer.refused_i18n.extend(id.map(|id| (pupil.clone(), id)));
-                answer.refused.insert(pupil, reason);
-            }
+            Some(Err(error)) => _ = answer.refused.insert(pupil, error.into_parts().1),
         }
     }
     Ok(Json(answer))

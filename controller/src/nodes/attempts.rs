@@ -42,19 +42,18 @@ impl NoticeLimiter {
             return None;
         }
         self.0.push((now, rejected_peer.clone()));
-        let reason = Message::from_parts(why, rejected_peer.why_i18n.clone());
         let notice = match wanted {
             Wanted::In => message!(
                 "nodes.attempt-not-admitted",
                 "A node at {from} was not admitted: {reason}.",
                 from,
-                reason
+                reason = why
             ),
             Wanted::Trust => message!(
                 "nodes.attempt-not-trusted",
                 "A bramble at {from} was not trusted: {reason}.",
                 from,
-                reason
+                reason = why
             ),
         };
         let last = (self.0.len() == MOST).then(|| {
@@ -99,7 +98,7 @@ impl RejectedPeers {
             recorded.limiter.notice(rejected_peer, Instant::now())
         };
         let Some(text) = text else { return };
-        info!(from = %rejected_peer.from, why = rejected_peer.why, "refused an attempt to join");
+        info!(from = %rejected_peer.from, why = rejected_peer.why.as_str(), "refused an attempt to join");
         let (bramble, action) = (bramble.clone(), Action::Node(NodeAction::note_attempt(text)));
         tokio::spawn(async move { bramble.propose_and_log(action).await });
     }
@@ -114,8 +113,7 @@ mod tests {
             from: [192, 168, 1, number].into(),
             node: None,
             wanted: Wanted::In,
-            why: why.to_owned(),
-            why_i18n: None,
+            why: why.into(),
         }
     }
 
@@ -157,10 +155,9 @@ mod tests {
 
     #[test]
     fn a_notice_keeps_the_id_of_its_reason() {
-        let (why, why_i18n) = message!("example.too-often", "too many attempts").into_parts();
         let peer = RejectedPeer {
-            why_i18n,
-            ..at(9, &why)
+            why: message!("example.too-often", "too many attempts"),
+            ..at(9, "")
         };
         let notice = NoticeLimiter::default().notice(&peer, Instant::now()).unwrap();
         let id = serde_json::to_value(notice.id()).unwrap();

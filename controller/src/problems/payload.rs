@@ -72,7 +72,7 @@ impl<'a> Notification<'a> {
         match self.notices {
             [] => "Test notification".to_owned(),
             [one] if one.resolved => format!("Resolved: {}", one.problem.details.title),
-            [one] => one.problem.details.title.clone(),
+            [one] => one.problem.details.title.to_string(),
             [first, ..] if first.resolved => format!("{} problems resolved", self.notices.len()),
             all => format!("{} problems", all.len()),
         }
@@ -101,7 +101,7 @@ impl<'a> Notification<'a> {
             if titles.len() + title.len() > MAX_MESSAGE_BYTES {
                 return format!("{titles}… and {} more", self.notices.len() - shown);
             }
-            titles.extend([title, "\n"]);
+            titles.extend([title.as_str(), "\n"]);
         }
         titles
     }

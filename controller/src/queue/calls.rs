@@ -128,10 +128,9 @@ impl<'a> Found<'a> {
     /// A response can repeat anything in the request, so only users who may change the function see it.
     fn view(&self, queue: &Queue, may_change: bool) -> v1::QueuedCall {
         let attempts = queue.dispatcher().attempts_of(self.number, self.call);
-        let (reason, reason_i18n) = self.call.failure().unwrap_or_default().into_parts();
-        let (error, error_i18n, response) = match attempts.error {
-            Some(error) => (Some(error.text), error.text_i18n, error.response),
-            None => (None, None, None),
+        let (error, response) = match attempts.error {
+            Some(error) => (Some(error.text), error.response),
+            None => (None, None),
         };
         let delay = attempts.next.map(|next| next.since(queue.bramble.clock.now()));
         v1::QueuedCall {
@@ -141,10 +140,8 @@ impl<'a> Found<'a> {
             queued_at: self.batch.at.to_rfc3339(),
             state: self.state,
             attempts: attempts.count,
-            reason,
-            reason_i18n,
+            reason: self.call.failure().unwrap_or_default(),
             error,
-            error_i18n,
             error_response: response.filter(|_| may_change),
             next_attempt_seconds: delay.map(|delay| delay.as_secs() + 1),
         }

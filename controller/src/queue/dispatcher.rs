@@ -260,11 +260,9 @@ async fn read_to_end(mut body: gateway::Body) -> Option<Bytes> {
 
 /// Returns the error for an attempt that failed without a usable response.
 fn own_error(queue: &Queue, message: Message) -> Box<CallError> {
-    let (text, text_i18n) = message.into_parts();
     Box::new(CallError {
         at: queue.bramble.clock.wall(),
-        text,
-        text_i18n,
+        text: message,
         response: None,
         in_a_row: 1,
     })

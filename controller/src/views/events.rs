@@ -210,8 +210,8 @@ async fn next(listener: &mut Listener, clock: Clock) -> Option<Event> {
                 changed.ok()?;
                 let noticed = standstill.borrow_and_update();
                 let said = noticed.as_ref().map(|noticed| {
-                    let (message, id) = noticed.standstill.message().into_parts();
-                    json!({"words": message, "words_i18n": id, "seconds": noticed.age(clock.now()).as_secs()})
+                    let message = noticed.standstill.message();
+                    json!({"words": message, "words_i18n": message.id(), "seconds": noticed.age(clock.now()).as_secs()})
                 });
                 return Some(Event::default().event("standstill").data(json!(said).to_string()));
             }

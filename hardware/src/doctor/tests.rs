@@ -98,7 +98,7 @@ fn healthy() -> Facts {
 fn others(facts: &Facts) -> Vec<(Part, Verdict)> {
     let checks = report(facts).checks;
     for check in &checks {
-        assert!(check.measured_i18n.is_some(), "{check:?}");
+        assert!(check.measured.id().is_some(), "{check:?}");
         assert_eq!(check.fix.is_empty(), check.verdict < Warning, "{check:?}");
     }
     let verdicts = checks.into_iter().map(|check| (check.part, check.verdict));

@@ -113,7 +113,7 @@ pub(crate) async fn start(
     let results = job.start(body).await.map_err(|failure| {
         refusal(
             StatusCode::from_u16(failure.status).unwrap_or(StatusCode::BAD_REQUEST),
-            &failure.message(),
+            &failure.error,
         )
     })?;
     let response = Response::builder()

@@ -85,8 +85,7 @@ pub(crate) fn rejected_peer(attempt: &Attempt) -> RejectedPeer {
         from: attempt.from.ip(),
         node: attempt.node,
         wanted: Wanted::In,
-        why: attempt.why.to_string(),
-        why_i18n: attempt.why.id().cloned(),
+        why: attempt.why.clone(),
     }
 }
 
@@ -442,13 +441,11 @@ async fn try_join(
             Ok(Answer::Waiting(_)) => bootstrap::Answer::Unreachable,
             Err(error) if error.is_distrust() => {
                 warn!(%error, address = %to, "the responding node is not trusted");
-                let (why, why_i18n) = error.message().into_parts();
                 rejected_peers.note(RejectedPeer {
                     from: to.ip(),
                     node: Some(node),
                     wanted: Wanted::Trust,
-                    why,
-                    why_i18n,
+                    why: error.message(),
                 });
                 bootstrap::Answer::Distrusted
             }

@@ -8,8 +8,9 @@ use std::{
 };
 
 use api::{
-    Message, MessageId,
+    Message,
     encoding::versioned::{Versioned, decode, encode_checked},
+    i18n,
     text::replace,
     updates::{Architecture, Version},
 };
@@ -77,11 +78,8 @@ pub struct Attempt {
     #[serde(default)]
     pub phase: Phase,
     /// The reason for the failure, as a clause.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    problem: Option<String>,
-    /// The message id of `problem`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    problem_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::problem")]
+    problem: Option<Message>,
 }
 
 impl Versioned for Attempt {
@@ -96,7 +94,6 @@ impl Attempt {
             slot,
             phase: Phase::Writing,
             problem: None,
-            problem_i18n: None,
         }
     }
 
@@ -108,20 +105,15 @@ impl Attempt {
     }
 
     pub(super) fn failed(&self, problem: Message) -> Self {
-        let (problem, problem_i18n) = problem.into_parts();
         Self {
             problem: Some(problem),
-            problem_i18n,
             ..self.in_phase(Phase::Failed)
         }
     }
 
     /// Returns the reason for the failure, if there was one.
     pub fn problem(&self) -> Option<Message> {
-        Some(Message::from_parts(
-            self.problem.clone()?,
-            self.problem_i18n.clone(),
-        ))
+        self.problem.clone()
     }
 }
 

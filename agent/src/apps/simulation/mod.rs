@@ -106,7 +106,7 @@ impl History {
         }
         let ids = events
             .iter()
-            .filter_map(|event| Some(json!(event.text_i18n)["id"].as_str()?.to_owned()));
+            .filter_map(|event| Some(json!(event.text.id())["id"].as_str()?.to_owned()));
         Ok(ids.collect())
     }
 

@@ -221,8 +221,7 @@ impl History {
             });
             request.update = Some(UpdateReport {
                 number: update.number,
-                words: String::new(),
-                words_i18n: None,
+                words: "".into(),
                 failed: false,
                 needs_reboot: true,
             });

@@ -133,7 +133,6 @@ fn wanted(world: &World, content: &str) -> DesiredReplica {
         variants: [(world.engine_facts.platforms[0].clone(), variant)].into(),
         resolved_at: Timestamp::default(),
         problem: None,
-        problem_i18n: None,
     };
     DesiredReplica {
         image: Some(Arc::new(facts)),

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Message, MessageId, encoding::versioned::Versioned, functions::health_check::HealthCheckKind,
+    Message, encoding::versioned::Versioned, functions::health_check::HealthCheckKind, i18n,
     nodes::facts::Platform, units::Timestamp,
 };
 
@@ -73,11 +73,8 @@ pub struct ImageFacts {
     /// When it was looked up.
     pub resolved_at: Timestamp,
     /// The reason why the image was not found, and how to fix it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem: Option<String>,
-    /// The message id of `problem`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::problem")]
+    pub problem: Option<Message>,
 }
 
 /// Where an image was found. A source from a newer version is treated like a registry, so the node copies the image
@@ -114,14 +111,12 @@ pub struct ImageVariant {
 impl ImageFacts {
     /// The result for an image that was not found, and the reason.
     pub fn nowhere(problem: impl Into<Message>, at: Timestamp) -> Self {
-        let (problem, problem_i18n) = problem.into().into_parts();
         Self {
             digest: String::new(),
             source: ImageSource::Nowhere,
             variants: BTreeMap::new(),
             resolved_at: at,
-            problem: Some(problem),
-            problem_i18n,
+            problem: Some(problem.into()),
         }
     }
 
@@ -312,7 +307,6 @@ mod tests {
             variants: [(Platform::new("linux", "arm64", ""), variant)].into(),
             resolved_at: Timestamp::default(),
             problem: None,
-            problem_i18n: None,
         };
         for same in [
             held("sha256:config", "", &[]),

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Stack, StackFunction, unused_keys};
 use crate::{
-    Message, MessageId,
+    Message,
     encoding::yaml,
     functions::{fit::MAX_FUNCTIONS, openfaas::FunctionDeployment},
-    message,
+    i18n, message,
 };
 
 /// Longest stack file that a bramble reads, in bytes.
@@ -22,16 +22,13 @@ pub struct StackListing {
     /// The file's text, converted to UTF-8.
     pub text: String,
     /// The reason why the file cannot be parsed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem: Option<String>,
-    /// The message id of `problem`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::problem")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub problem: Option<Message>,
     /// Warnings about guessed encodings and likely typos.
-    pub notes: Vec<String>,
-    /// The message ids of `notes`, in the same order, for translation.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub notes_i18n: Vec<Option<MessageId>>,
+    #[serde(flatten, with = "i18n::notes")]
+    #[schemars(!flatten, with = "Vec<Message>")]
+    pub notes: Vec<Message>,
     /// The variables used in `${…}` substitutions. They are all unset, so their defaults apply.
     pub variables: BTreeSet<String>,
     /// The functions, sorted by name.
@@ -54,7 +51,7 @@ impl StackListing {
     /// Reads the bytes of a stack file, and nothing else.
     pub fn of(bytes: &[u8]) -> Self {
         let (text, guesses) = yaml::understood(bytes);
-        let (notes, notes_i18n) = Message::unzip(guesses.into_iter().chain(unused_keys(&text)));
+        let notes = guesses.into_iter().chain(unused_keys(&text)).collect();
         let variables = RefCell::new(BTreeSet::new());
         let unset = |name: &str| {
             variables.borrow_mut().insert(name.to_owned());
@@ -64,13 +61,10 @@ impl StackListing {
             Ok(functions) => (functions, None),
             Err(problem) => (Vec::new(), Some(problem)),
         };
-        let (problem, problem_i18n) = problem.map(Message::into_parts).unzip();
         Self {
             text,
             problem,
-            problem_i18n: problem_i18n.flatten(),
             notes,
-            notes_i18n,
             variables: variables.into_inner(),
             functions,
         }

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::MessageId;
+use crate::{Message, i18n};
 
 /// When a function will run next, and whether it can receive MQTT messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -15,17 +15,13 @@ pub struct TriggerPreview {
     /// The next three scheduled runs, in the same format. Empty if there is no schedule or the times are unknown.
     pub runs: Vec<String>,
     /// The reason why the schedule is invalid.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
-    /// The message id of `error`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::error")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub error: Option<Message>,
     /// The reason why a valid schedule may not run on time, such as a clock that is not set.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub warning: Option<String>,
-    /// The message id of `warning`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub warning_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::warning")]
+    #[schemars(!flatten, with = "Option<Message>")]
+    pub warning: Option<Message>,
     /// Whether the schedule is off until it is saved again, because it was deployed before Bramble 0.7.
     pub is_dormant: bool,
     /// Whether an MQTT broker is configured.

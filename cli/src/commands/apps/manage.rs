@@ -143,7 +143,7 @@ pub(super) async fn watch(
                                 human::bytes(step.done_bytes),
                                 human::bytes(step.total_bytes)
                             ),
-                            None => app.sentence.text,
+                            None => app.sentence.text.into(),
                         },
                     },
                 ));

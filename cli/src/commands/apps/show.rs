@@ -120,7 +120,7 @@ pub(super) async fn list(listing: &Listing, out: &Out) -> Result<(), Failure> {
                 .unwrap_or_default(),
             allowed.join(", "),
             standby,
-            app.sentence.text.clone(),
+            app.sentence.text.to_string(),
         ]
     });
     out.table(&tabulate(
@@ -143,7 +143,7 @@ pub(super) async fn store(listing: &Listing, out: &Out) -> Result<(), Failure> {
         };
         let note = entry
             .does_not_fit
-            .map_or(internet.to_owned(), |reason| reason.text);
+            .map_or(internet.to_owned(), |reason| reason.text.into());
         [entry.name, entry.title, entry.memory_bytes.to_string(), note]
     });
     out.table(&tabulate(["NAME", "TITLE", "MEMORY", "NOTE"], rows))

@@ -241,9 +241,9 @@ async fn advise_on_health_check(api: &Api, name: &FunctionName, out: &Out) {
     let Ok(function): Result<api::v1::Function, _> = api.get(&describe::path(name)).await else {
         return;
     };
-    for (sentence, id) in function.why.iter().zip(&function.why_i18n) {
-        if id
-            .as_ref()
+    for sentence in &function.why {
+        if sentence
+            .id()
             .is_some_and(|id| id.id.starts_with("status.health-check-"))
         {
             out.note(format!("{}: {sentence}", connect::of(name)));

@@ -68,7 +68,7 @@ pub(crate) async fn why(args: WhyArgs, out: &Out) -> Result<(), Failure> {
     let api = args.function.target.connect(None).await?;
     let function = read(&api, &name).await?;
     if args.json {
-        return out.line(serde_json::Value::from(function.why).to_string());
+        return out.line(serde_json::json!(function.why).to_string());
     }
     sentences(&function)
         .iter()
@@ -76,7 +76,7 @@ pub(crate) async fn why(args: WhyArgs, out: &Out) -> Result<(), Failure> {
 }
 
 /// Returns the explanation of a function's state.
-pub(crate) fn sentences(function: &v1::Function) -> &[String] {
+pub(crate) fn sentences(function: &v1::Function) -> &[api::Message] {
     if function.why.is_empty() {
         &function.sentences
     } else {

@@ -36,7 +36,7 @@ const PACKAGE_FAILURES: [&str; 6] = [
 fn package_failure(function: &v1::Function) -> Option<String> {
     let mut ready = function.placements.iter().filter(|one| one.phase == Phase::Ready);
     let failed = ready.find(|one| {
-        let id = one.reason_i18n.as_ref();
+        let id = one.reason.id();
         id.is_some_and(|id| PACKAGE_FAILURES.contains(&&*id.id))
     })?;
     Some(format!(
@@ -212,14 +212,14 @@ mod tests {
             runtime: Runtime::Python,
             version: 12,
         });
-        behind.placements[0].reason = "disk full".to_owned();
         let working = Progress::Working { ready: 0, wanted: 1 };
         for (id, expected) in [
             ("installing-packages", working),
             ("install-failed", Progress::Stuck),
         ] {
             let id = serde_json::json!({"id": format!("replicas.{id}")});
-            behind.placements[0].reason_i18n = serde_json::from_value(id).unwrap();
+            behind.placements[0].reason =
+                api::Message::from_parts("disk full", serde_json::from_value(id).unwrap());
             assert_eq!(progress(&behind), expected);
         }
         assert_eq!(

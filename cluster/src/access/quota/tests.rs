@@ -200,8 +200,8 @@ fn a_refusal_that_the_leader_sent_gets_its_id_back() {
         refusal
             .with_message_id(&world.state, command.clone())
             .message()
-            .into_parts()
-            .1
+            .id()
+            .cloned()
     };
 
     assert_eq!(

@@ -71,8 +71,7 @@ fn a_late_scaling_decision_does_not_override_a_user() {
             relies_on: FunctionPrecondition::of(function),
             scaled_by_load: function.scaled_by_load,
             replicas,
-            reason: "9 requests in flight, 3 for each replica".to_owned(),
-            reason_i18n: None,
+            reason: "9 requests in flight, 3 for each replica".into(),
         })
     };
     let mut world = bramble().deployed("env").scaled("env", 3);

@@ -8,7 +8,6 @@ use api::{
     message,
 };
 
-use super::problem;
 use crate::state::{
     apply::Change,
     outcome::{Refusal, Stale},
@@ -33,7 +32,7 @@ impl Change<'_> {
             return Err(Refusal::Stale(Stale::Function(name.clone())));
         }
         let had_a_problem = before.is_some_and(|before| before.problem.is_some());
-        let problem = problem(&facts);
+        let problem = facts.problem.clone();
         let image = function.spec.image.clone();
         Arc::make_mut(function).image = Some(facts);
         match problem {

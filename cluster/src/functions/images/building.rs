@@ -107,7 +107,6 @@ pub fn built(state: &State, images: &BTreeMap<NodeId, HeldImage>, now: Timestamp
             .collect(),
         resolved_at: now,
         problem: None,
-        problem_i18n: None,
     }
 }
 

@@ -341,7 +341,6 @@ fn a_late_lookup_overwrites_neither_a_newer_version_nor_a_pinned_image() {
                 variants: BTreeMap::new(),
                 resolved_at: at(),
                 problem: None,
-                problem_i18n: None,
             }),
         })
     };

@@ -54,8 +54,7 @@ impl Scene {
         self.count(gateway, 500, calls);
         self.gateways[gateway].error = Some(CallError {
             at: self.world.state.activity().last().unwrap().time,
-            text: "handler.py, line 3: oops".to_owned(),
-            text_i18n: None,
+            text: "handler.py, line 3: oops".into(),
             response: Some("private".to_owned()),
             in_a_row: calls,
         });

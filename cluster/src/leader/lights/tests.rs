@@ -48,10 +48,8 @@ fn problem(says: LightSignal) -> Warning {
     Warning {
         code: "x".to_owned(),
         severity: Severity::Serious,
-        sentence: String::new(),
-        sentence_i18n: None,
-        cure: String::new(),
-        cure_i18n: None,
+        sentence: "".into(),
+        cure: "".into(),
         light: Some(says),
     }
 }

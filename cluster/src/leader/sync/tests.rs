@@ -82,7 +82,7 @@ fn a_new_phase_is_written_but_a_new_progress_message_is_not() {
     let world = bramble().nodes(1).deployed("env").planned();
     let mut request = report(&world.state, 1);
     let replicas = request.replicas.as_mut().unwrap();
-    replicas.get_mut(&ReplicaId(1)).unwrap().reason = "41 % of the image fetched".to_owned();
+    replicas.get_mut(&ReplicaId(1)).unwrap().reason = "41 % of the image fetched".into();
     assert_eq!(actions_for(&world, 1, &request), Ok(vec![]));
     let replicas = request.replicas.as_mut().unwrap();
     replicas.get_mut(&ReplicaId(1)).unwrap().phase = Phase::Ready;

@@ -78,7 +78,7 @@ impl Scaled {
     }
 
     fn last_event(&self) -> String {
-        self.world.state.activity().next_back().unwrap().text.clone()
+        self.world.state.activity().next_back().unwrap().text.to_string()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use api::{
-    Cpu, FunctionName, Memory, Message, NodeId, ToMessage,
+    Cpu, FunctionName, Memory, NodeId, ToMessage,
     functions::{fit::NodeRoom, spec::MAX_REPLICAS},
 };
 
@@ -69,8 +69,7 @@ impl<'a> Nodes<'a> {
                     Some(Reason::Memory { free, .. }) => Some(free.bytes()),
                     _ => None,
                 },
-                reason_i18n: message.as_ref().and_then(Message::id).cloned(),
-                reason: message.map(String::from),
+                reason: message,
             }
         };
         let mut all: Vec<_> = self.places(request, stays).into_iter().map(room).collect();

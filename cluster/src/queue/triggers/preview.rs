@@ -3,7 +3,7 @@
 use std::{iter, sync::Arc};
 
 use api::{
-    FunctionName, Message, Timestamp, ToMessage,
+    FunctionName, Timestamp, ToMessage,
     queue::schedule::{self, TriggerPreview, local_time},
 };
 
@@ -32,12 +32,8 @@ pub fn preview(
         has_broker: topics::has_broker(state),
         ..TriggerPreview::default()
     };
-    let parts = |message: Option<Message>| {
-        let (text, id) = message.map(Message::into_parts).unzip();
-        (text, id.flatten())
-    };
     if let Err(error) = function.spec.check_schedule() {
-        (preview.error, preview.error_i18n) = parts(Some(error.message()));
+        preview.error = Some(error.message());
     } else if let Some(schedule) = function.spec.schedule() {
         let (last, after) = since(state, memory, name, function, clock.now);
         // An interval that is overdue runs immediately.
@@ -46,7 +42,7 @@ pub fn preview(
         let following = |time: &Timestamp| schedule.next_after(*time, after.map(|_| *time), clock.zone);
         let runs = iter::successors(first, following).take(RUNS);
         preview.runs = runs.map(|time| local_time(time, clock.zone)).collect();
-        (preview.warning, preview.warning_i18n) = parts(clock_problem(&schedule, first, clock));
+        preview.warning = clock_problem(&schedule, first, clock);
     }
     Some(preview)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::{
-    FunctionName, FunctionSpec, Message, MessageId, Timestamp, ToMessage, message,
+    FunctionName, FunctionSpec, Message, Timestamp, ToMessage, message,
     queue::{schedule::Schedule, topic},
     v1::{DroppedRuns, Trigger},
 };
@@ -62,13 +62,11 @@ impl Memory {
         now: Timestamp,
         reason: impl Into<Message>,
     ) {
-        let (reason, reason_i18n) = reason.into().into_parts();
         let dropped = &mut self.runs_mut(state, name).dropped;
         *dropped = Some(DroppedRuns {
             count: dropped.as_ref().map_or(0, |dropped| dropped.count) + 1,
             last: now.to_rfc3339(),
-            reason,
-            reason_i18n,
+            reason: reason.into(),
         });
     }
 
@@ -166,20 +164,13 @@ pub fn trigger(state: &State, memory: &Memory, name: &FunctionName, clock: Clock
             topics
         )
     });
-    let (by, by_i18n) = by
-        .unwrap_or_else(|| message!("triggers.by-cron-topic", "the cron topic"))
-        .into_parts();
-    let (problem, problem_i18n) = joined(found.problems);
-    let (notice, notice_i18n) = joined(found.notices);
+    let by = by.unwrap_or_else(|| message!("triggers.by-cron-topic", "the cron topic"));
     Some(Trigger {
         by,
-        by_i18n,
         last: last.map(Timestamp::to_rfc3339),
         next: next.map(Timestamp::to_rfc3339),
-        problem,
-        problem_i18n,
-        notice,
-        notice_i18n,
+        problem: joined(found.problems),
+        notice: joined(found.notices),
         dropped: runs.and_then(|runs| runs.dropped.clone()),
     })
 }
@@ -208,10 +199,9 @@ pub(super) fn clock_problem(schedule: &Schedule, next: Option<Timestamp>, clock:
     }
 }
 
-/// Joins `parts` into an optional text and its id.
-fn joined(parts: Vec<Message>) -> (Option<String>, Option<MessageId>) {
-    let (text, id) = Message::join(". ", parts).into_parts();
-    (Some(text).filter(|text| !text.is_empty()), id)
+/// Joins `parts` into one message, unless it would be empty.
+fn joined(parts: Vec<Message>) -> Option<Message> {
+    Some(Message::join(". ", parts)).filter(|text| !text.is_empty())
 }
 
 impl Findings {

@@ -51,8 +51,7 @@ fn when_staged(world: &World, members: &Membership) -> UpdateStep {
     let mut request = report(&world.state, 2);
     request.update = Some(UpdateReport {
         number: world.state.updates().latest.as_ref().unwrap().number,
-        words: "is about to reboot".to_owned(),
-        words_i18n: None,
+        words: "is about to reboot".into(),
         failed: false,
         needs_reboot: true,
     });

@@ -156,11 +156,7 @@ fn from_warning(id: NodeId, its: &Node, warning: Warning) -> Problem {
             ),
         ),
     };
-    let texts = [
-        title,
-        Message::from_parts(warning.sentence, warning.sentence_i18n),
-        Message::from_parts(warning.cure, warning.cure_i18n),
-    ];
+    let texts = [title, warning.sentence, warning.cure];
     about_node(kind, id, its, warning.severity, texts)
 }
 

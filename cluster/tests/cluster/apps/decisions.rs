@@ -40,7 +40,6 @@ fn images() -> Images {
         variants: [("linux/arm64".parse().unwrap(), variant)].into(),
         resolved_at: Timestamp::default(),
         problem: None,
-        problem_i18n: None,
     };
     [("mariadb:11".to_owned(), Arc::new(facts))].into()
 }

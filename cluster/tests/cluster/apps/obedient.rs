@@ -140,7 +140,10 @@ impl Leader {
 
     pub(super) fn warnings(&self) -> String {
         let warnings = view::app(self.nodes(), "shop", self.shop(), self.wall()).warnings;
-        warnings.into_iter().map(|warning| warning.text).collect()
+        warnings
+            .into_iter()
+            .map(|warning| warning.text.to_string())
+            .collect()
     }
 
     pub(super) fn recover(&self) -> Result<AppChange, Message> {

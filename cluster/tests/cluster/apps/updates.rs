@@ -40,7 +40,6 @@ fn edition(version: &str) -> Edition {
         variants: [("linux/arm64".parse().unwrap(), variant)].into(),
         resolved_at: Timestamp::default(),
         problem: None,
-        problem_i18n: None,
     };
     let mut outline = outline(64);
     outline.services.get_mut("db").unwrap().image = "db".to_owned();

@@ -156,7 +156,6 @@ fn found_image() -> Arc<ImageFacts> {
         variants: BTreeMap::from([("linux/arm64".parse().unwrap(), variant)]),
         resolved_at: Timestamp::from_millis(1_795_228_830_000),
         problem: None,
-        problem_i18n: None,
     })
 }
 
@@ -438,8 +437,7 @@ fn queueing() -> Vec<(&'static str, Action)> {
     });
     let settle = Action::Queue(QueueAction::SettleCalls {
         done: [0].into(),
-        failed: [(1, "it failed once".to_owned()), (2, "it failed once".to_owned())].into(),
-        failed_i18n: BTreeMap::new(),
+        failed: [(1, "it failed once".into()), (2, "it failed once".into())].into(),
     });
     let retry = Action::Queue(QueueAction::RetryCalls { calls: [2].into() });
     vec![
@@ -585,8 +583,7 @@ fn every_command_matches_its_golden_file() {
         },
         scaled_by_load: true,
         replicas: 4,
-        reason: "10 requests in flight, 3 for each replica".to_owned(),
-        reason_i18n: None,
+        reason: "10 requests in flight, 3 for each replica".into(),
     });
     let others = [
         ("dissolve", dissolve),

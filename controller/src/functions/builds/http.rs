@@ -4,7 +4,7 @@
 
 use std::{collections::VecDeque, convert::Infallible};
 
-use api::{Message, MessageId, ids::DEFAULT_NAMESPACE, message, text::unhex};
+use api::{Message, i18n, ids::DEFAULT_NAMESPACE, message, text::unhex};
 use axum::{
     Extension, Json,
     body::Body,
@@ -53,11 +53,8 @@ struct BuildResult {
     #[serde(skip_serializing_if = "String::is_empty")]
     image: String,
     status: &'static str,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    error: String,
-    /// The message id of `error`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    error_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::error::or_empty")]
+    error: Message,
 }
 
 pub(crate) fn routes() -> Vec<Route<Functions>> {
@@ -85,8 +82,7 @@ impl From<Result<String, Message>> for BuildResult {
                 ..Self::default()
             },
             Err(error) => Self {
-                error_i18n: error.id().cloned(),
-                error: error.into(),
+                error,
                 status: "failed",
                 ..Self::default()
             },

@@ -235,7 +235,6 @@ impl Visit<'_> {
             variants,
             resolved_at: now,
             problem: None,
-            problem_i18n: None,
         })
     }
 

@@ -164,10 +164,8 @@ async fn save(
             let Refusal::SourceChanged { version, by, .. } = &refusal else {
                 return Err(refusal.into());
             };
-            let (error, error_i18n) = refusal.message().into_parts();
             let conflict = v1::SourceConflict {
-                error,
-                error_i18n,
+                error: refusal.message(),
                 version: *version,
                 by: by.to_string(),
             };

@@ -8,7 +8,7 @@ mod tag;
 
 use std::sync::Arc;
 
-use api::jobs::JSON_LINES;
+use api::{i18n::describe_ids, jobs::JSON_LINES};
 use axum::{Json, extract::State};
 use http::HeaderMap;
 use schemars::{Schema, SchemaGenerator, generate::SchemaSettings, transform::RecursiveTransform};
@@ -39,7 +39,12 @@ async fn document(State(endpoints): State<Arc<[Endpoint]>>, headers: HeaderMap) 
 }
 
 fn describe(endpoints: &[Endpoint]) -> Value {
-    let settings = SchemaSettings::openapi3().with(|settings| settings.meta_schema = None);
+    let settings = SchemaSettings::openapi3().with(|settings| {
+        settings.meta_schema = None;
+        settings
+            .transforms
+            .insert(0, Box::new(RecursiveTransform(describe_ids)));
+    });
     let mut schemas = settings
         .with_transform(RecursiveTransform(list_values))
         .into_generator();

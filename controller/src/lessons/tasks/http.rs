@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use api::{FunctionName, FunctionSpec, Message, ToMessage, functions::source::DataFile, message, tasks, v1};
+use api::{FunctionName, FunctionSpec, ToMessage, functions::source::DataFile, message, tasks, v1};
 use axum::{
     Extension, Json,
     body::Bytes,
@@ -64,15 +64,13 @@ fn function_name(namespace: &str, name: &str) -> Result<FunctionName, ApiError> 
 fn view(task: Task<'_>) -> v1::FunctionTask {
     let source = &task.source.source;
     let instructions = markup::read(tasks::instructions(source));
-    let (problem, problem_i18n) = task.problem().map(Message::into_parts).unzip();
     v1::FunctionTask {
         task: v1::Task {
             function: task.name.clone(),
             title: instructions.title.unwrap_or_else(|| task.name.name().to_owned()),
             checks: tasks::checks(source).map_or(0, |checks| checks.len()),
             has_answer: tasks::answer(source).is_some(),
-            problem,
-            problem_i18n: problem_i18n.flatten(),
+            problem: task.problem(),
         },
         instructions: instructions.body,
     }
@@ -92,7 +90,7 @@ async fn show(
     let task = state.function(&function).and(state.task_of(&function));
     let mut shown = view(task.ok_or_else(|| no_such_task(&name))?);
     if shown.task.function != function {
-        (shown.task.problem, shown.task.problem_i18n) = (None, None);
+        shown.task.problem = None;
     }
     Ok(Json(shown))
 }

@@ -282,23 +282,17 @@ async fn show(State(queue): State<Queue>) -> Json<Mqtt> {
         Ok(Some(broker)) => {
             let is_wanted = queue.bramble.is_followed() && topics::are_wanted(&queue.bramble.state());
             let problem = queue.triggers().broker_problem().filter(|_| is_wanted);
-            let (problem, problem_i18n) = problem.map(Message::into_parts).unzip();
             Mqtt {
                 is_set: true,
                 broker: Some(broker.place()),
                 is_connected: is_wanted && problem.is_none(),
                 problem,
-                problem_i18n: problem_i18n.flatten(),
             }
         }
-        Err(problem) => {
-            let (problem, problem_i18n) = problem.into_parts();
-            Mqtt {
-                is_set: true,
-                problem: Some(problem),
-                problem_i18n,
-                ..Mqtt::default()
-            }
-        }
+        Err(problem) => Mqtt {
+            is_set: true,
+            problem: Some(problem),
+            ..Mqtt::default()
+        },
     })
 }

@@ -99,15 +99,11 @@ pub fn report(facts: &Facts) -> Report {
                 _ => findings.problem(verdict, sentence, fix),
             }
         }
-        let (measured, measured_i18n) = Message::join(" ", findings.measured).into_parts();
-        let (fix, fix_i18n) = Message::join(" ", findings.fixes).into_parts();
         Check {
             part,
             verdict: findings.verdict,
-            measured,
-            measured_i18n,
-            fix,
-            fix_i18n,
+            measured: Message::join(" ", findings.measured),
+            fix: Message::join(" ", findings.fixes),
         }
     };
     let machine = &facts.machine;

@@ -1,14 +1,16 @@
 //! User-facing messages: English text, plus an id and arguments that let the portal translate it.
 //!
-//! Create one with [`message!`](crate::message!). A type that is stored or sent keeps the English text in one field, such as
+//! Create one with [`message!`](crate::message!). In JSON, the [`i18n`] adapter keeps the English text in one field, such as
 //! `reason`, and the [`MessageId`] in an optional field beside it, `reason_i18n`. Older versions ignore the second field.
 //! Translations are in `web/texts/<language>/messages/`.
 
+pub mod i18n;
+
 use std::{
-    borrow::Cow,
+    borrow::{Borrow, Cow},
     collections::BTreeMap,
     fmt::{self, Write as _},
-    iter,
+    hash::{Hash, Hasher},
     ops::Deref,
 };
 
@@ -62,7 +64,7 @@ macro_rules! message {
 
 /// English text for users, with its id if it has one. Text from elsewhere, such as an error from Docker, has none.
 ///
-/// Comparison and serialisation use only the text.
+/// Comparison uses only the text. So does serialisation, unless the field has an [`i18n`] adapter.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Message {
@@ -168,7 +170,7 @@ impl Message {
         }
     }
 
-    /// Rebuilds a message from the two fields of a stored or sent value.
+    /// Creates a message from a text and an id that arrived separately, such as a body and its [`HEADER`].
     pub fn from_parts(text: impl Into<String>, id: Option<MessageId>) -> Self {
         Self {
             text: text.into(),
@@ -176,30 +178,11 @@ impl Message {
         }
     }
 
-    /// Splits the message into the two fields of a stored or sent value.
-    pub fn into_parts(self) -> (String, Option<MessageId>) {
-        (self.text, self.id)
-    }
-
-    /// Splits messages into a list of texts and its `_i18n` list, which is empty if no message has an id.
-    pub fn unzip(messages: impl IntoIterator<Item = Self>) -> (Vec<String>, Vec<Option<MessageId>>) {
-        let (texts, mut ids): (Vec<_>, Vec<_>) = messages.into_iter().map(Self::into_parts).unzip();
-        if ids.iter().all(Option::is_none) {
-            ids.clear();
-        }
-        (texts, ids)
-    }
-
-    /// Rebuilds messages from a list of texts and its `_i18n` list, which older versions leave empty.
-    pub fn zip<'a>(
-        texts: impl IntoIterator<Item = &'a String>,
-        ids: &'a [Option<MessageId>],
-    ) -> impl Iterator<Item = Self> {
-        let ids = ids.iter().cloned().chain(iter::repeat(None));
-        texts
-            .into_iter()
-            .zip(ids)
-            .map(|(text, id)| Self::from_parts(text, id))
+    /// Drops the id unless `keep` accepts it.
+    #[must_use]
+    pub fn filter_id(mut self, keep: impl FnOnce(&MessageId) -> bool) -> Self {
+        self.id = self.id.filter(keep);
+        self
     }
 
     /// Returns the English text.
@@ -241,22 +224,20 @@ impl<T: ToMessage + ?Sized> ToMessage for Box<T> {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Reason {
     /// The message in English.
-    pub text: String,
-    /// The message id of `text`, for translation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub text_i18n: Option<MessageId>,
+    #[serde(flatten, with = "i18n::text")]
+    #[schemars(!flatten, with = "Message")]
+    pub text: Message,
 }
 
 impl From<Message> for Reason {
     fn from(message: Message) -> Self {
-        let (text, text_i18n) = message.into_parts();
-        Self { text, text_i18n }
+        Self { text: message }
     }
 }
 
 impl ToMessage for Reason {
     fn message(&self) -> Message {
-        Message::from_parts(&self.text, self.text_i18n.clone())
+        self.text.clone()
     }
 }
 
@@ -343,6 +324,18 @@ impl<T: AsRef<str> + ?Sized> PartialEq<T> for Message {
 
 impl Eq for Message {}
 
+impl Hash for Message {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.text.hash(state);
+    }
+}
+
+impl Borrow<str> for Message {
+    fn borrow(&self) -> &str {
+        &self.text
+    }
+}
+
 impl PartialOrd for Message {
     fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
@@ -376,7 +369,7 @@ mod tests {
 
     #[test]
     fn the_header_is_printable_ascii_and_bounded() {
-        let id = |name: &str| message!("example.named", "{name}", name).into_parts().1.unwrap();
+        let id = |name: &str| message!("example.named", "{name}", name).id.unwrap();
         let value = id("Jörg 🍓\n\x7f").to_header().unwrap();
 
         assert!(value.bytes().all(|byte| matches!(byte, b' '..=b'~')), "{value}");
@@ -385,20 +378,6 @@ mod tests {
             Some(id("Jörg 🍓\n\x7f"))
         );
         assert_eq!(id(&"ö".repeat(400)).to_header(), None);
-    }
-
-    #[test]
-    fn a_list_keeps_its_ids_in_order_and_can_be_read_without_them() {
-        let (texts, ids) = Message::unzip(["from Docker".into(), message!("example.off", "it is off")]);
-        let has_id = |ids| {
-            Message::zip(&texts, ids)
-                .map(|it| it.id().is_some())
-                .collect::<Vec<_>>()
-        };
-
-        assert_eq!(has_id(&ids), [false, true]);
-        assert_eq!(has_id(&[]), [false, false]);
-        assert_eq!(Message::unzip(["from Docker".into()]).1, []);
     }
 
     #[test]
@@ -417,7 +396,7 @@ mod tests {
             message!("example.off", "it is off").sentence(),
             "Docker says no".into(),
         ];
-        let (text, id) = Message::join(" ", parts).into_parts();
+        let Message { text, id } = Message::join(" ", parts);
         let sent = serde_json::to_string(&id).unwrap();
 
         assert_eq!(text, "It is off. Docker says no");
