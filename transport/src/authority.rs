@@ -1,7 +1,7 @@
-//! The bramble's own certificate authority.
+//! The bramble's certificate authority.
 //!
-//! Each bramble has one, and its nodes trust no other. It certifies one thing: that the node whose id is the hash of
-//! this key was admitted to this bramble once. Of a certificate request, only the key is used.
+//! Each bramble has one authority, and its nodes trust no other. A certificate states only that the node with this key
+//! was admitted to the bramble at some point. Everything in a certificate request except the key is ignored.
 
 use api::NodeId;
 use rcgen::{
@@ -12,7 +12,7 @@ use rustls_pki_types::{CertificateDer, CertificateSigningRequestDer, pem::PemObj
 
 use crate::verify::san_of;
 
-/// Errors of the authority's own key, or of a request to it.
+/// An error in creating or loading the authority, or in issuing a certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
     /// The authority could not be created.
@@ -27,12 +27,12 @@ pub enum AuthorityError {
     /// The certificate request is corrupt, or not signed by the key that it names.
     #[error("failed to read a node's certificate request")]
     Request(#[source] rcgen::Error),
-    /// The request names another key than the one that its sender proved to hold.
+    /// The requested key is not the key that the sender authenticated with.
     #[error("node {asked} requested a certificate for the key of {named}")]
     AnotherKey {
         /// The sender.
         asked: NodeId,
-        /// The node whose key it names.
+        /// The node that owns the requested key.
         named: NodeId,
     },
     /// Signing failed.
@@ -59,8 +59,7 @@ impl std::fmt::Debug for Authority {
     }
 }
 
-/// Sets the dates that all certificates of a bramble have. They are ignored (see the `tls` module); these are the
-/// widest that other tools still read.
+/// Sets the widest validity period that other tools can parse. Nodes ignore these dates (see the `tls` module).
 fn dateless(params: &mut CertificateParams) {
     params.not_before = date_time_ymd(2000, 1, 1);
     params.not_after = date_time_ymd(9999, 12, 31);
@@ -86,10 +85,10 @@ impl Authority {
         })
     }
 
-    /// Reads an authority back from [`certificate_pem`](Self::certificate_pem) and [`key_pem`](Self::key_pem).
+    /// Loads an authority from the output of [`certificate_pem`](Self::certificate_pem) and [`key_pem`](Self::key_pem).
     ///
     /// # Errors
-    /// [`AuthorityError::Read`] if either is corrupt, [`AuthorityError::NotAPair`] if they do not belong together.
+    /// [`AuthorityError::Read`] if either is corrupt, [`AuthorityError::KeyMismatch`] if they do not match.
     pub fn from_pem(certificate_pem: &str, key_pem: &str) -> Result<Self, AuthorityError> {
         let key = KeyPair::from_pem(key_pem).map_err(AuthorityError::Read)?;
         let certificate = CertificateDer::from_pem_slice(certificate_pem.as_bytes())
@@ -140,23 +139,23 @@ impl Authority {
         Ok(certificate.der().clone())
     }
 
-    /// The authority's certificate, DER: nodes recognise each other by it.
+    /// Returns the authority's certificate as DER. Nodes use it to verify each other.
     pub fn certificate(&self) -> &CertificateDer<'static> {
         &self.certificate
     }
 
-    /// The authority's certificate, PEM.
+    /// Returns the authority's certificate as PEM.
     pub fn certificate_pem(&self) -> &str {
         &self.certificate_pem
     }
 
-    /// The authority's private key, PEM. Its holder can admit nodes.
+    /// Returns the authority's private key as PEM. Anyone who has this key can admit nodes.
     pub fn key_pem(&self) -> String {
         self.issuer.key().serialize_pem()
     }
 }
 
-/// A distinguished name of one common name.
+/// Builds a distinguished name that contains only a common name.
 fn name(common: &str) -> DistinguishedName {
     let mut name = DistinguishedName::new();
     name.push(DnType::CommonName, common);

@@ -1,7 +1,7 @@
-//! The one body type of requests between nodes.
+//! The body type for requests between nodes.
 //!
-//! A pooled HTTP/2 connection carries bodies of a single type. The two most frequent cost nothing extra: an empty
-//! body, and one passed on from a listener.
+//! A pooled HTTP/2 connection needs a single body type. The two most common cases, an empty body and a body forwarded
+//! from a listener, need no allocation.
 
 use std::{
     error::Error,
@@ -14,7 +14,7 @@ use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use hyper::body::Incoming;
 
-/// Any error, of a body or a service.
+/// A boxed error from a body or a service.
 pub type BoxError = Box<dyn Error + Send + Sync>;
 
 /// The body of a request to another node.
@@ -37,12 +37,12 @@ impl fmt::Debug for Body {
 }
 
 impl Body {
-    /// No body.
+    /// Creates an empty body.
     pub const fn empty() -> Self {
         Self(Kind::Empty)
     }
 
-    /// A body of any other type, boxed.
+    /// Boxes a body of any other type.
     pub fn other<B>(body: B) -> Self
     where
         B: HttpBody<Data = Bytes, Error = BoxError> + Send + 'static,

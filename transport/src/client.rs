@@ -27,11 +27,11 @@ use crate::{
     verify::{san_of, server_name},
 };
 
-/// Time limit for connecting to a peer, TCP and TLS together. A node that is up answers within milliseconds; the
-/// worst case seen is half a second of handshake on a busy Pi 2.
+/// The timeout for connecting to a peer, including the TLS handshake. A running node responds within milliseconds. The
+/// slowest handshake measured took half a second, on a busy Pi 2.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
 
-/// How long a peer's first address is tried alone, and the delay before each further one.
+/// The delay before a peer's second address is tried. Further addresses follow at shorter intervals.
 const HEAD_START: Duration = Duration::from_millis(300);
 const NEXT_ADDRESS: Duration = Duration::from_millis(100);
 
@@ -44,14 +44,14 @@ const THERE_LIMIT: Duration = Duration::from_millis(1500);
 /// A path that no node serves. Any response proves that the peer is alive.
 const NOWHERE: &str = "/v1/there";
 
-/// HTTP/2 connections to one peer for small calls. Each is one task at either end, so that two keep two cores busy;
-/// the second opens only when the first is busy enough.
+/// The number of HTTP/2 connections per peer for small calls. Each runs as one task at either end, so two connections
+/// can use two cores. The second opens only when the first is busy.
 const CALL_CONNECTIONS: usize = 2;
 
 /// A node and its address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Peer {
-    /// The expected node: the connection is refused if another key answers.
+    /// The expected node id. The connection is refused if the peer presents a different key.
     pub id: NodeId,
     /// The address of its node-to-node port.
     pub address: SocketAddr,
@@ -60,19 +60,19 @@ pub struct Peer {
 /// Why a peer could not be reached.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// Nothing listens there, or the network rejects the connection.
+    /// Nothing is listening at the address, or the network rejected the connection.
     #[error("failed to connect")]
     Tcp(#[source] std::io::Error),
-    /// Another node answers, or we are rejected.
+    /// A different node responded, or the peer rejected this node.
     #[error("the TLS handshake failed")]
     Tls(#[source] std::io::Error),
     /// The HTTP connection could not be set up.
     #[error("the HTTP handshake failed")]
     Http(#[source] BoxError),
-    /// It is blocked ([`Client::block`]).
+    /// The peer is blocked (see [`Client::block`]).
     #[error("the node was removed from the bramble")]
     Blocked,
-    /// The time limit is over.
+    /// The connection attempt timed out.
     #[error("no response within {} s", CONNECT_LIMIT.as_secs())]
     TimedOut,
 }
@@ -81,7 +81,7 @@ pub enum ConnectError {
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{}", self.message())]
 pub enum ClientError {
-    /// No connection: nothing was sent.
+    /// Connecting failed, so nothing was sent.
     Connect {
         /// The peer.
         peer: Peer,
@@ -97,7 +97,7 @@ pub enum ClientError {
         #[source]
         source: Arc<dyn std::error::Error + Send + Sync>,
     },
-    /// The connection broke, or the peer gave up, after the request was sent: it may have been processed.
+    /// The connection or stream failed after the request was sent, so the request may have been processed.
     Broken {
         /// The peer.
         peer: Peer,
@@ -147,7 +147,7 @@ pub struct Client {
     pools: Arc<RwLock<Pools>>,
     connections_per_peer: usize,
     runtime: Option<Handle>,
-    /// Places for serial connections.
+    /// Limits the number of serial connections.
     serial: Arc<Semaphore>,
 }
 
@@ -156,7 +156,7 @@ struct Pools {
     open: HashMap<NodeId, Arc<PeerPool>>,
     /// Blocked nodes. None of them has an open pool.
     blocked: BTreeSet<NodeId>,
-    /// The addresses at which this node saw others, the best first.
+    /// The addresses at which this node discovered each peer, best first.
     seen: HashMap<NodeId, Vec<SocketAddr>>,
 }
 
@@ -165,8 +165,8 @@ impl Pools {
         self.seen.get(&node).map_or(&[], Vec::as_slice)
     }
 
-    /// Replaces the peer's address by the one seen from here, if any, which is more reliable: a node on two networks
-    /// is reported with one address only.
+    /// Replaces the peer's address with the locally discovered address, if there is one. That is more reliable, because
+    /// a node on two networks is reported with only one address.
     fn placed(&self, peer: Peer) -> Peer {
         let address = self.seen(peer.id).first().copied().unwrap_or(peer.address);
         Peer { address, ..peer }
@@ -195,7 +195,7 @@ impl Client {
         }
     }
 
-    /// Uses this network.
+    /// Sets the network to connect over.
     #[must_use]
     pub fn over(self, network: &Network) -> Self {
         Self {
@@ -204,7 +204,7 @@ impl Client {
         }
     }
 
-    /// Makes its handshakes and drives its HTTP/2 connections on `runtime`, on whichever its requests are made.
+    /// Runs handshakes and HTTP/2 connections on `runtime`, regardless of which runtime sends the requests.
     #[must_use]
     pub fn driven_by(self, runtime: Handle) -> Self {
         Self {
@@ -213,13 +213,13 @@ impl Client {
         }
     }
 
-    /// The id of this node, which sends the requests.
+    /// Returns the local node's id.
     pub fn id(&self) -> NodeId {
         self.identity.id()
     }
 
-    /// Blocks these nodes and unblocks all others: open connections to blocked nodes are cut at once, whatever they
-    /// carry, and requests to them fail.
+    /// Blocks `nodes` and unblocks all others. Connections to a blocked node are closed immediately, even if they are
+    /// in use, and new requests to it fail.
     pub fn block(&self, nodes: &BTreeSet<NodeId>) {
         let mut pools = self.pools.write();
         if pools.blocked == *nodes {
@@ -233,13 +233,13 @@ impl Client {
         }
     }
 
-    /// Unblocks this node.
+    /// Unblocks `node`.
     pub fn unblock(&self, node: NodeId) {
         let mut pools = self.pools.write();
         pools.blocked.remove(&node);
     }
 
-    /// Tries `node` at these addresses first from now on, and then at the address in the request.
+    /// Sets the addresses at which `node` was discovered. The first takes priority over the address in a request.
     pub fn seen_at(&self, node: NodeId, addresses: &[SocketAddr]) {
         let addresses = &addresses[..addresses.len().min(MAX_SEEN)];
         let mut pools = self.pools.write();
@@ -253,11 +253,11 @@ impl Client {
         }
     }
 
-    /// Sends `request`, whose URI is a plain path such as `/v1/sync`, to `peer`. There is no time limit for an
-    /// answer; a dead peer is noticed within seconds.
+    /// Sends `request` to `peer`. The URI must be a plain path, such as `/v1/sync`. There is no response timeout, but a
+    /// dead peer is detected within seconds.
     ///
     /// # Errors
-    /// [`ClientError`]; see [`ClientError::nothing_was_begun`].
+    /// [`ClientError`]; see [`ClientError::is_safe_to_retry`].
     pub async fn request(
         &self,
         peer: Peer,
@@ -271,15 +271,15 @@ impl Client {
         pool.send(&self.identity, request).await
     }
 
-    /// Whether `peer` answers anything at all within a moment.
+    /// Returns whether `peer` responds to a probe within 1.5 seconds.
     pub async fn is_there(&self, peer: Peer) -> bool {
         let request = Request::get(NOWHERE).body(Body::empty());
         let answer = self.request(peer, request.expect("a constant path"));
         matches!(timeout(THERE_LIMIT, answer).await, Ok(Ok(_)))
     }
 
-    /// Opens a serial connection to `peer`; `None` if it takes none, or one of the two has as many as it may. Reading it fails
-    /// within seconds when the peer is dead, and at once when it is blocked.
+    /// Opens a serial connection to `peer`. Returns `None` if the peer does not accept serial connections, or if either
+    /// node has reached its limit. Reads fail within seconds if the peer dies, and immediately if it is blocked.
     pub async fn serial(&self, peer: Peer) -> Option<Box<dyn Stream>> {
         let place = self.serial.clone().try_acquire_owned().ok()?;
         let opened = self.pool(peer).ok()?.serial(&self.identity, place).await;
@@ -288,11 +288,11 @@ impl Client {
             .ok()
     }
 
-    /// Sends `request`, which asks for an upgrade, to `peer`: over a separate HTTP/1.1 connection. After a 101,
-    /// `hyper::upgrade::on(answer)` returns that connection.
+    /// Sends an upgrade request to `peer` over a separate HTTP/1.1 connection. After a 101,
+    /// `hyper::upgrade::on(response)` returns that connection.
     ///
     /// # Errors
-    /// [`ClientError`]; see [`ClientError::nothing_was_begun`].
+    /// [`ClientError`]; see [`ClientError::is_safe_to_retry`].
     pub async fn upgrade(
         &self,
         peer: Peer,
@@ -327,7 +327,7 @@ impl Client {
             .await
             .unwrap_or(Err(ConnectError::TimedOut))
             .map_err(unreachable)?;
-        // Ends with the connection, or once it is handed over.
+        // The task exits when the connection is closed or upgraded.
         tokio::spawn(connection.with_upgrades());
         let name = san_of(peer.id)
             .try_into()
@@ -342,7 +342,7 @@ impl Client {
             })
     }
 
-    /// The connections to `peer`; new ones if its address changed.
+    /// Returns the connection pool for `peer`, replacing it if the peer's address has changed.
     fn pool(&self, peer: Peer) -> Result<Arc<PeerPool>, ClientError> {
         {
             let pools = self.pools.read();
@@ -360,7 +360,7 @@ impl Client {
         }
         let cut = match pools.open.get(&peer.id) {
             Some(pool) if pool.peer == peer => return Ok(pool.clone()),
-            // Requests still in progress to the old address are cut along with the rest.
+            // Share the token, so that blocking the peer also aborts requests to its old address.
             Some(pool) => pool.cut.clone(),
             None => CancellationToken::new(),
         };
@@ -393,8 +393,8 @@ pub(crate) enum Alpn {
     Serial,
 }
 
-/// Connects to `peer` and verifies its identity. Each alternative address is tried after a moment, or as soon as an attempt
-/// fails. The first one that proves to be the peer is used.
+/// Connects to `peer` and verifies its identity. Each alternative address is tried after a short delay, or as soon as
+/// an attempt fails. Returns the first connection that passes verification.
 pub(crate) async fn dial(
     identity: &Identity,
     network: &Network,

@@ -16,12 +16,12 @@ use http_body::{Body as _, Frame, SizeHint};
 
 use crate::{Body, BoxError};
 
-/// The last piece of a body is queued without waiting for flow control if it is at most this long.
+/// A final chunk of up to this size is queued without waiting for flow control.
 const SMALL_BYTES: usize = 4096;
 
 /// Why an exchange has no response.
 pub(crate) enum Unanswered {
-    /// The connection had ended; returns the request.
+    /// The connection was already closed. Holds the unsent request.
     Untouched(Box<Request<Body>>, h2::Error),
     /// The peer did not process the request.
     NotTaken(h2::Error),
@@ -91,15 +91,16 @@ fn was_refused(error: &h2::Error) -> bool {
 struct Upload {
     send: SendStream<Bytes>,
     body: Body,
-    /// A piece that waits for flow control, and whether it is the last.
+    /// The chunk that is waiting for flow control, and whether it is the last.
     piece: Option<(Bytes, bool)>,
 }
 
 impl Upload {
-    /// Sends what is ready. Ends when all is sent or the peer wants no more; fails if the body does.
+    /// Sends the available data. Completes when the body is sent or the peer resets the stream, and fails if reading
+    /// the body fails.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         loop {
-            // A peer that answered early resets the stream: its response is valid, although it did not read everything.
+            // A peer that responds before reading the whole request resets the stream. Its response is still valid.
             if self.send.poll_reset(context).is_ready() {
                 return Poll::Ready(Ok(()));
             }
@@ -123,7 +124,7 @@ impl Upload {
             }
             match ready!(Pin::new(&mut self.body).poll_frame(context)) {
                 None => {
-                    // The stream may be gone already, which is an end too.
+                    // The stream may already be closed, which is fine.
                     _ = self.send.send_data(Bytes::new(), true);
                     return Poll::Ready(Ok(()));
                 }
@@ -134,13 +135,13 @@ impl Upload {
                 Some(Ok(frame)) => match frame.into_data() {
                     Ok(piece) if piece.is_empty() => {}
                     Ok(piece) => {
-                        // Any free capacity is enough: the rest of the piece waits in h2, which also asks for more.
+                        // Any free capacity is enough, because h2 buffers the rest of the chunk and requests more.
                         self.send.reserve_capacity(1);
                         self.piece = Some((piece, self.body.is_end_stream()));
                     }
                     Err(frame) => {
                         if let Ok(trailers) = frame.into_trailers() {
-                            // As above: a stream that is gone has ended.
+                            // The stream may already be closed, which is fine.
                             _ = self.send.send_trailers(trailers);
                             return Poll::Ready(Ok(()));
                         }
@@ -151,7 +152,7 @@ impl Upload {
     }
 }
 
-/// Receives a response's body, and sends the rest of the request's.
+/// Receives the response body while sending the rest of the request body.
 pub(crate) struct Download {
     receive: RecvStream,
     data_ended: bool,
@@ -180,7 +181,7 @@ impl Download {
                     self.remaining = self.remaining.map(|bytes| bytes.saturating_sub(length as u64));
                     return Poll::Ready(Some(Ok(Frame::data(data))));
                 }
-                // The peer ended the stream without an error: it just did not want the rest of the request.
+                // `NO_ERROR` only means that the peer does not need the rest of the request.
                 Some(Err(error)) if error.reason() == Some(Reason::NO_ERROR) => return Poll::Ready(None),
                 Some(Err(error)) => return Poll::Ready(Some(Err(error.into()))),
                 None => self.data_ended = true,

@@ -10,7 +10,7 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, copy_bidirectional_with_sizes};
 use tokio_util::codec::{Decoder, FramedRead};
 
-/// The buffer for each direction of a forwarded stream.
+/// The buffer size for each direction of a forwarded stream.
 const BUFFER: usize = 32 << 10;
 
 /// Returns the headers of a request for a stream, and of the response that accepts it.
@@ -77,7 +77,7 @@ pub fn read<R: AsyncRead>(source: R) -> Frames<R> {
 /// Sends a frame, or several if the payload is too large for one.
 ///
 /// # Errors
-/// The connection has failed.
+/// If the connection fails.
 pub async fn write(sink: &mut (impl AsyncWrite + Unpin), kind: Kind, mut payload: &[u8]) -> io::Result<()> {
     loop {
         let (piece, rest) = payload.split_at(payload.len().min(MAX_PAYLOAD));

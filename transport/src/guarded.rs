@@ -1,5 +1,5 @@
-//! A connection that can be cut even after it was handed over: an upgraded connection no longer belongs to its server
-//! task.
+//! A connection that can be closed from another task. This is needed after an upgrade, when the server task no longer
+//! owns the connection.
 
 use std::{
     io,
@@ -12,14 +12,14 @@ use std::{
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// The connection, for its new owner.
+/// A connection that its [`Guard`] can close.
 #[derive(Debug)]
 pub(crate) struct Guarded<S> {
     stream: S,
     _gone: DropGuard,
 }
 
-/// Remains with the previous owner, to cut the connection.
+/// A handle for closing a connection that another task owns.
 #[derive(Debug)]
 pub(crate) struct Guard {
     socket: Socket,
@@ -35,7 +35,7 @@ pub(crate) fn hold(socket: &impl AsFd) -> io::Result<OwnedFd> {
 }
 
 impl<S> Guarded<S> {
-    /// Wraps the connection over `socket`; returns it with its guard.
+    /// Wraps `stream`, which runs over `socket`, and returns it with its guard.
     pub(crate) fn new(stream: S, socket: OwnedFd) -> (Self, Guard) {
         let gone = CancellationToken::new();
         let guarded = Self {
@@ -53,9 +53,9 @@ impl Guard {
         self.gone.cancelled().await;
     }
 
-    /// Cuts the connection, even if another task owns it.
+    /// Closes the connection, even if another task owns it.
     pub(crate) fn cut(&self) {
-        // It may already be closed.
+        // The socket may already be closed.
         _ = self.socket.shutdown(Shutdown::Both);
     }
 }

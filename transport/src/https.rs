@@ -1,7 +1,7 @@
 //! TLS for browsers and API clients: the certificate authority, uploaded certificates, and the server configuration
 //! (docs/operating/https.md).
 //!
-//! It shares no key with the TLS between nodes: no certificate made here passes for a member's, and the other way round.
+//! No keys are shared with node-to-node TLS, so a certificate for one is never valid for the other.
 
 mod authority;
 mod given;

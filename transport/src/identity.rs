@@ -21,7 +21,7 @@ const KEY_FILE: &str = "key.pem";
 const CERTIFICATE_FILE: &str = "certificate.pem";
 const AUTHORITY_FILE: &str = "authority.pem";
 
-/// Errors of a node's key or certificate, or of their files.
+/// An error in creating, loading or saving a node's key or certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     /// The key could not be created or used.
@@ -56,7 +56,7 @@ pub enum IdentityError {
     /// The certificate is for another key.
     #[error("the certificate belongs to node {theirs}, but the key belongs to node {ours}")]
     AnotherKey {
-        /// The node of our key.
+        /// The node that owns the key.
         ours: NodeId,
         /// The node in the certificate.
         theirs: NodeId,
@@ -132,12 +132,12 @@ impl NodeKey {
         write(directory, KEY_FILE, &self.key.serialize_pem())
     }
 
-    /// The id of the node that has this key.
+    /// Returns the node id derived from this key.
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// A self-signed certificate: the only one that a node can show before it joins.
+    /// Creates the self-signed certificate that a node presents before it has joined.
     pub(crate) fn self_signed(&self) -> Result<CertificateDer<'static>, IdentityError> {
         let params = CertificateParams::new([verify::san_of(self.id)]).map_err(IdentityError::Key)?;
         let certificate = params.self_signed(&self.key).map_err(IdentityError::Key)?;
@@ -148,7 +148,7 @@ impl NodeKey {
         PrivateKeyDer::from(PrivatePkcs8KeyDer::from(self.key.serialize_der()))
     }
 
-    /// The certificate request for [`Authority::issue`] (PKCS #10, DER).
+    /// Creates a certificate request for [`Authority::issue`] (PKCS #10, DER).
     ///
     /// # Errors
     /// [`IdentityError::Key`] if signing fails.
@@ -170,11 +170,10 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Combines a key, its certificate and the certificate of the bramble's authority (both DER), and checks that
-    /// they belong together.
+    /// Combines a key, its certificate and the authority's certificate (both DER), and checks that they match.
     ///
     /// # Errors
-    /// [`IdentityError::AnotherKey`] and [`IdentityError::NotValid`].
+    /// [`IdentityError::KeyMismatch`] or [`IdentityError::InvalidCertificate`].
     pub fn new(
         key: NodeKey,
         certificate: CertificateDer<'static>,
@@ -195,7 +194,7 @@ impl Identity {
         })
     }
 
-    /// Creates a new node, certified by `authority` at once: for a bramble whose nodes are all set up in one place.
+    /// Generates an identity that `authority` certifies directly, without the join protocol.
     ///
     /// # Errors
     /// [`AuthorityError::Create`] if the system provides no random numbers.
@@ -245,10 +244,10 @@ impl Identity {
         self.key.private()
     }
 
-    /// A key that only this node can derive, one for each `purpose`.
+    /// Derives a secret for `purpose` from this node's private key.
     ///
     /// # Panics
-    /// Never: a MAC takes a key of any length.
+    /// Never, because HMAC accepts keys of any length.
     pub fn derive(&self, purpose: &str) -> [u8; 32] {
         let private = self.key.private();
         let mut mac = Hmac::<Sha256>::new_from_slice(private.secret_der()).expect("takes any key");
@@ -256,12 +255,12 @@ impl Identity {
         mac.finalize().into_bytes().into()
     }
 
-    /// The certificate of the bramble's authority, DER.
+    /// Returns the authority's certificate as DER.
     pub fn authority(&self) -> &CertificateDer<'static> {
         &self.authority
     }
 
-    /// This node's certificate, DER.
+    /// Returns this node's certificate as DER.
     pub fn certificate(&self) -> &CertificateDer<'static> {
         &self.certificate
     }
@@ -278,7 +277,7 @@ fn read(path: &Path) -> Result<String, IdentityError> {
     })
 }
 
-/// Writes a file that only its owner may read, whole or not at all, with a checksum.
+/// Atomically writes a checksummed file that only its owner can read.
 fn write(directory: &Path, file: &str, text: &str) -> Result<(), IdentityError> {
     let path = directory.join(file);
     let text = checksum::add(text);
@@ -287,7 +286,7 @@ fn write(directory: &Path, file: &str, text: &str) -> Result<(), IdentityError> 
         .map_err(|source| IdentityError::Write { path, source })
 }
 
-/// A certificate as PEM (RFC 7468).
+/// Encodes a certificate as PEM (RFC 7468).
 fn pem(certificate: &CertificateDer<'_>) -> String {
     let text = BASE64_STANDARD.encode(certificate);
     let mut out = String::from("-----BEGIN CERTIFICATE-----\n");

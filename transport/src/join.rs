@@ -1,28 +1,27 @@
-//! The join protocol: admits a node to a bramble, over the node-to-node port that also carries everything else.
+//! The join protocol, which admits a node to a bramble over the normal node-to-node port.
 //!
 //! ```text
 //!   joiner                                                     host (a controller, or a candidate)
 //!     │── TLS 1.3, ALPN bramble-join/1, own key in a self-signed certificate ──►│
 //!     │── Hello: with a join key or without; commitment to a nonce ────────────►│
-//!     │◄─ Greeting: who I am, the authority, a nonce; proof of the join key ────│
-//!     │   (a joiner with a key disconnects here if the proof is not right)      │
-//!     │── Request: nonce, proof of the join key, who I am ─────────────────────►│──► Admission::decide
-//!     │◄─ Answer: certificate | wait | not yet | elsewhere | no ────────────────│
+//!     │◄─ Greeting: identity, the authority, a nonce; proof of the join key ────│
+//!     │   (a joiner with a key disconnects here if the proof is invalid)        │
+//!     │── Request: nonce, proof of the join key, identity ─────────────────────►│──► Admission::decide
+//!     │◄─ Response: certificate | wait | not yet | elsewhere | refused ─────────│
 //! ```
 //!
-//! The join key is never sent. Both proofs are MACs over the channel itself (the exporter of TLS, as in RFC 9266),
-//! both sides' keys and all messages so far, made with the stretched join key: a proof that is relayed or recorded is
-//! worthless on another channel, and the joiner has revealed nothing but its public key before it knows the bramble.
+//! The join key is never sent. Both proofs are MACs, keyed with the stretched join key, over the TLS exporter (RFC
+//! 9266), both public keys and all earlier messages. A relayed or replayed proof is therefore invalid on any other
+//! connection. The joiner reveals only its public key until it has verified the bramble.
 //!
-//! Without a join key a user decides, and compares a [`Fingerprint`] that node and portal show. It binds the joiner's
-//! key, the bramble's authority and the channel. The joiner commits to its nonce before it sees the host's, so that a
-//! man in the middle has one guess in 2^40, not as many as a computer can make.
+//! Without a join key, a user admits the node after comparing the [`Fingerprint`] shown by the node and the portal. The
+//! fingerprint covers the joiner's key, the bramble's authority and the connection. The joiner commits to its nonce
+//! before it sees the host's, so a man in the middle cannot search for a collision and has one chance in 2^40.
 //!
-//! All decisions are made without I/O ([`protocol`](self) on bytes, limits on times); `request_join` and the host's
-//! part of the listener connect them to sockets.
+//! The `protocol` and `limits` modules do no I/O. `request_join` and [`JoinHost`] connect them to sockets.
 //!
-//! Not here: the decision on admission ([`Admission`] is implemented by the controller or the candidate), when to
-//! send join requests (`cluster::nodes::bootstrap`).
+//! The controller or candidate decides which nodes to admit by implementing [`Admission`], and
+//! `cluster::nodes::bootstrap` decides when to send join requests.
 
 mod attempt;
 mod fingerprint;

@@ -6,19 +6,15 @@
 //!                      and certificate)└──► Client    pooled HTTP/2; HTTP/1.1 for upgrades and busy hops
 //! ```
 //!
-//! A node is identified by its key: its [`NodeId`](api::NodeId) is the hash of the public key, its certificate names
-//! that id, and both ends of every connection check that the key, the name and the bramble's authority belong
-//! together (`verify.rs`). Dates in certificates are ignored, because a Pi has no clock when it boots (`tls.rs`).
-//! Whether an authenticated node is still a member is asked of the caller, per connection and per request.
+//! A node is identified by its key. Its [`NodeId`](api::NodeId) is the hash of the public key, and its certificate
+//! names that id. Both ends of every connection check that the key, the name and the bramble's authority match
+//! (`verify.rs`). Certificate dates are ignored, because a Pi has no clock when it boots (`tls.rs`). A callback checks
+//! that an authenticated node is still a member, for each connection and each request.
 //!
-//! May touch: sockets, and the directory of an [`Identity`].
+//! A node without a certificate gets one through the [`join`] protocol, on the same port. [`https`] provides TLS for
+//! browsers and other clients, and [`frames`] carries streams to a process on any node.
 //!
-//! A node without a certificate gets one by the [`join`] protocol, on the same port.
-//!
-//! [`https`] is the TLS with browsers and other clients. [`frames`] carries streams to a process on any node.
-//!
-//! Not here: the decision on admission (the `cluster` crate), the content of messages (the `api` crate), HTTP for
-//! users (`gateway`).
+//! The `cluster` crate decides which nodes to admit, `api` defines the messages, and `gateway` serves HTTP to users.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 

@@ -1,8 +1,8 @@
 //! Detects dead peers.
 //!
-//! A peer that loses power does not close its connections. So a silent connection is pinged, and closed if it stays
-//! silent. Any data is a sign of life, because on a slow network the reply to the ping may be queued behind megabytes
-//! of bodies. A connection without pings is tied to one that has them.
+//! A peer that loses power does not close its connections, so a silent connection is pinged and then closed if it stays
+//! silent. Any incoming data counts as a reply, because on a slow network the pong may be queued behind megabytes of
+//! body data. Serial connections have no pings, so each is linked to an HTTP/2 connection.
 
 use std::{
     future::poll_fn,
@@ -28,36 +28,37 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use crate::{Network, Stream, read_ahead::ReadAhead};
 
-/// Silence after which a connection is pinged.
+/// How long a connection may be silent before it is pinged.
 const ASK_AFTER: Duration = Duration::from_secs(2);
 
-/// Further silence after which it is closed. With [`ASK_AFTER`], a dead peer is noticed before the leader marks the
-/// node down.
+/// How long to wait for data after a ping. Together with [`PING_INTERVAL`], this detects a dead peer before the leader
+/// marks it as down.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(2);
 
-/// A socket that notes when data arrives.
+/// A socket that records when data arrives.
 #[derive(Debug)]
 pub(crate) struct Watched {
     socket: ReadAhead,
     network: Network,
     peer: SocketAddr,
     arrived: Arc<AtomicBool>,
-    /// With the task that breaks it.
+    /// The link to an HTTP/2 connection, and the task that waits for its cancellation.
     tie: Option<(Arc<Tie>, AbortOnDropHandle<()>)>,
 }
 
-/// The state that serial connections share with the HTTP/2 connection that they are tied to.
+/// The state that an HTTP/2 connection shares with its linked serial connections.
 #[derive(Debug)]
 pub(crate) struct Anchor {
-    /// Set when data arrives on any of them.
+    /// Set when data arrives on any of the connections.
     pub(crate) arrived: Arc<AtomicBool>,
-    /// Whether it has ended: they send no more, and what they wait for may still come.
+    /// Whether the HTTP/2 connection has closed. Its serial connections can then no longer send, but may still receive
+    /// pending responses.
     pub(crate) has_ended: AtomicBool,
-    /// Breaks them.
+    /// Aborts the serial connections.
     pub(crate) cut: CancellationToken,
 }
 
-/// Records that the anchor was cut. This is cheaper than checking its token on every read.
+/// Caches whether [`Liveness::cancel`] has fired, which is cheaper than checking the token on every read.
 #[derive(Debug)]
 struct Tie {
     anchor: Arc<Anchor>,
@@ -76,7 +77,7 @@ impl Watched {
         }
     }
 
-    /// Ties it to another connection, and keeps `held` for as long as both last.
+    /// Links this socket to an HTTP/2 connection. `guard` is dropped when the socket is dropped or aborted.
     pub(crate) fn tie(&mut self, anchor: Arc<Anchor>, held: impl Send + 'static) {
         self.arrived = anchor.arrived.clone();
         let tie = Arc::new(Tie {
@@ -94,7 +95,7 @@ impl Watched {
         self.tie = Some((tie, AbortOnDropHandle::new(task)));
     }
 
-    /// Whether something may be sent now.
+    /// Checks whether data may be sent now.
     fn poll_open(&self) -> Poll<io::Result<()>> {
         match &self.tie {
             Some((tie, _)) if tie.anchor.has_ended.load(Ordering::Acquire) => {
@@ -105,7 +106,7 @@ impl Watched {
         }
     }
 
-    /// Set when data arrives; cleared by the reader.
+    /// Returns the flag that is set when data arrives. The caller clears it.
     pub(crate) fn arrived(&self) -> Arc<AtomicBool> {
         self.arrived.clone()
     }

@@ -1,4 +1,4 @@
-//! The network as a node sees it.
+//! Lets tests simulate network partitions.
 
 use std::{collections::BTreeSet, future::pending, io, net::SocketAddr, sync::Arc};
 
@@ -7,17 +7,17 @@ use tokio::net::TcpStream;
 
 use crate::reach;
 
-/// The addresses that a node can reach. This is all of them, unless a test cuts some off.
+/// The network that a node connects over. Every address is reachable unless a test cuts it off.
 #[derive(Clone, Debug, Default)]
 pub struct Network(Option<Arc<RwLock<BTreeSet<SocketAddr>>>>);
 
 impl Network {
-    /// A network that can be cut.
+    /// Creates a network that tests can partition with [`cut_off`](Self::cut_off).
     pub fn to_cut() -> Self {
         Self(Some(Arc::default()))
     }
 
-    /// Loses all that is sent to these addresses or comes from there, and nothing else, from now on.
+    /// Drops all traffic to and from `addresses`, and makes all other addresses reachable again.
     pub fn cut_off(&self, addresses: BTreeSet<SocketAddr>) {
         if let Some(lost) = &self.0 {
             *lost.write() = addresses;

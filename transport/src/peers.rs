@@ -1,8 +1,8 @@
-//! The open HTTP/2 connections to one peer.
+//! The pool of HTTP/2 connections to one peer.
 //!
-//! Each slot holds at most one connection. A request takes the least busy open one; another opens only when all open
-//! ones are busy. Requests that need the same connection wait for one attempt and share its result, so that an
-//! unplugged peer costs each of them one time limit and not a queue of them.
+//! Each slot holds at most one connection. A request uses the least busy connection, and another is opened only when
+//! all are busy. Concurrent requests share a single connection attempt, so with an unplugged peer they time out
+//! together instead of one after another.
 
 use std::{
     net::SocketAddr,
@@ -34,24 +34,24 @@ use crate::{
     verify::san_of,
 };
 
-/// Waiting requests on one connection at which a second one is opened.
+/// The number of pending requests on a connection at which another connection is opened.
 const BUSY: u32 = 8;
 
-/// A connection without traffic for this long is closed: it costs both ends some 50 kB.
+/// Idle connections are closed after this long, because each uses about 50 kB at both ends.
 const IDLE_LIMIT: Duration = Duration::from_secs(90);
 
 /// The connections to one peer.
 #[derive(Debug)]
 pub(crate) struct PeerPool {
     pub(crate) peer: Peer,
-    /// The authority in the URIs of its requests.
+    /// The URI authority for requests to this peer.
     pub(crate) authority: Authority,
     /// Permanently cancels all traffic to this peer.
     pub(crate) cut: CancellationToken,
     pub(crate) network: Network,
-    /// Makes handshakes, and drives connections; `None` is that of the request.
+    /// The runtime for handshakes and connection tasks, or `None` to use the caller's runtime.
     runtime: Option<Handle>,
-    /// The address reported by other nodes, if it is a different one.
+    /// The address reported by other nodes, if it differs from `peer.address`.
     told: Mutex<Option<SocketAddr>>,
     /// The addresses at which this node has discovered the peer.
     seen: Mutex<Vec<SocketAddr>>,
@@ -62,18 +62,18 @@ pub(crate) struct PeerPool {
 struct Slot {
     open: Mutex<Option<Arc<Connection>>>,
     opening: AsyncMutex<()>,
-    /// Number of finished attempts to connect, and the error of the last failure.
+    /// The number of completed connection attempts.
     attempts: AtomicU64,
     failure: Mutex<Option<ClientError>>,
 }
 
 struct Connection {
     sender: SendRequest<Bytes>,
-    /// Requests that wait for the head of their response.
+    /// The number of requests that are waiting for response headers.
     busy: AtomicU32,
     /// Whether a request was made since the last check.
     used: AtomicBool,
-    /// Also records whether the connection has stopped accepting requests.
+    /// Shared with serial connections. Also records whether this connection has closed.
     anchor: Arc<Anchor>,
 }
 
@@ -85,7 +85,7 @@ impl std::fmt::Debug for Connection {
     }
 }
 
-/// One request that waits for the head of its response.
+/// Counts a request as pending on its connection until dropped.
 struct Busy(Arc<Connection>);
 
 impl Busy {
@@ -144,7 +144,7 @@ impl PeerPool {
             .collect()
     }
 
-    /// Sends `request`; uses a second connection if the first had ended before it accepted the request.
+    /// Sends `request`. Retries once if the connection turns out to be closed before anything is sent.
     pub(crate) async fn send(
         self: &Arc<Self>,
         identity: &Arc<Identity>,
@@ -173,7 +173,7 @@ impl PeerPool {
         }
     }
 
-    /// Opens a serial connection, which keeps `place` and lives as long as one of these.
+    /// Opens a serial connection that holds `permit` and is linked to one of the pool's HTTP/2 connections.
     pub(crate) async fn serial(
         self: &Arc<Self>,
         identity: &Arc<Identity>,
@@ -210,7 +210,7 @@ impl PeerPool {
         connected.map_err(|error| ConnectError::Http(error.into()))?
     }
 
-    /// The least busy open connection, or a new one.
+    /// Returns the least busy connection, or opens a new one.
     async fn connection(self: &Arc<Self>, identity: &Arc<Identity>) -> Result<Arc<Connection>, ClientError> {
         let mut best: Option<Arc<Connection>> = None;
         let mut vacant = None;
@@ -234,7 +234,7 @@ impl PeerPool {
         match (best, vacant) {
             (Some(best), None) => Ok(best),
             (Some(best), Some(_)) if best.busy.load(Ordering::Relaxed) < BUSY => Ok(best),
-            // No request waits for the second connection while the first works.
+            // Another request is opening the second connection, so use the first instead of waiting.
             (Some(best), Some(slot)) if slot.opening.try_lock().is_err() => Ok(best),
             // Boxed, because it is rare and would make every request's future four times as large.
             (Some(best), Some(slot)) => Ok(Box::pin(self.open(slot, identity)).await.unwrap_or(best)),
@@ -250,7 +250,7 @@ impl PeerPool {
         identity: &Arc<Identity>,
     ) -> Result<Arc<Connection>, ClientError> {
         let attempts = slot.attempts.load(Ordering::Acquire);
-        let _one_at_a_time = slot.opening.lock().await;
+        let _guard = slot.opening.lock().await;
         if let Some(connection) = slot.open() {
             return Ok(connection);
         }
@@ -328,7 +328,8 @@ impl PeerPool {
                         debug!(%peer, "a connection timed out");
                         break false;
                     }
-                    // Once forgotten, it ends when its last request and serial connection do.
+                    // After removal from the pool, the connection closes when its last request and serial connection
+                    // finish.
                     _ = look.tick() => {
                         if weak.upgrade().is_none_or(|connection| connection.is_idle()) {
                             forget_weak(&pool, &weak);
@@ -340,7 +341,7 @@ impl PeerPool {
             forget_weak(&pool, &weak);
             drop((driver, silent));
             if may_be_stopping {
-                // It finishes the calls on its serial connections.
+                // Give a peer that is shutting down time to finish the calls on its serial connections.
                 sleep(SHUTDOWN_GRACE).await;
             }
             anchor.cut.cancel();
@@ -348,7 +349,7 @@ impl PeerPool {
         Ok(connection)
     }
 
-    /// Drops `connection`; the next request opens another.
+    /// Removes `connection` from the pool, so that the next request opens a new one.
     fn forget(&self, connection: &Arc<Connection>) {
         for slot in &self.slots {
             let mut open = slot.open.lock();

@@ -5,11 +5,11 @@ use std::{collections::HashMap, net::IpAddr, sync::Arc};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Maximum number of such connections; more wait in the kernel's queue. Half of the file descriptors that a service
-/// has by default.
+/// The maximum number of pending connections, which is half of a service's default file descriptor limit. Further
+/// connections wait in the kernel's backlog.
 const ALL: usize = 512;
 
-/// Maximum number per address. A node opens a few at a time.
+/// The maximum number of pending connections per address. A real node opens only a few at a time.
 const ONE_ADDRESS: u32 = 64;
 
 /// The connections that have not sent anything yet. Clones share the count.
@@ -19,7 +19,7 @@ pub(crate) struct Pending {
     by_address: Arc<Mutex<HashMap<IpAddr, u32>>>,
 }
 
-/// One such connection, counted until this is dropped.
+/// Counts one pending connection until dropped.
 #[derive(Debug)]
 pub(crate) struct PendingSlot {
     _all: OwnedSemaphorePermit,
@@ -41,8 +41,8 @@ impl Pending {
         permit.expect("never closed")
     }
 
-    /// A slot for the connection from `from`; `None` if that address has too many. Loopback is exempt: the nodes of
-    /// one machine share an address, and a process on this machine could do worse.
+    /// Returns a slot for a connection from `from`, or `None` if that address is at its limit. Loopback is exempt,
+    /// because nodes on one machine share it and a local process could do more harm anyway.
     pub(crate) fn place(&self, room: OwnedSemaphorePermit, from: IpAddr) -> Option<PendingSlot> {
         let counted = (!from.is_loopback()).then_some(from);
         if let Some(from) = counted {
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn one_address_gets_only_its_share_and_is_forgotten_when_it_has_gone() {
+    async fn slots_are_limited_per_address_and_freed_on_drop() {
         let pending = Pending::new();
         let (one, other) = (
             Ipv4Addr::new(10, 0, 0, 1).into(),

@@ -1,5 +1,5 @@
-//! Connects to an address as seen from here. An IPv6 link-local address reported by another node names no interface,
-//! since interface numbers are valid on one machine only: such an address is tried on each interface.
+//! Opens TCP connections to peers. An IPv6 link-local address reported by another node has no scope, because interface
+//! numbers differ between machines, so it is tried on every interface.
 
 use std::{
     fs, io,
@@ -16,7 +16,7 @@ const MOST_INTERFACES: usize = 16;
 /// The kernel's list of interfaces.
 const INTERFACES: &str = "/sys/class/net";
 
-/// Connects to `address`. The first interface that answers is enough: the peer has to prove its identity later.
+/// Connects to `address`. Using the first interface that connects is safe, because the peer is authenticated later.
 pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     match address {
         SocketAddr::V6(v6) if is_without_interface(&v6) => {
@@ -42,7 +42,7 @@ fn on_each_interface(address: SocketAddrV6, indices: &[u32]) -> Vec<SocketAddr> 
     indices.iter().map(on).map(SocketAddr::V6).collect()
 }
 
-/// Indices of the interfaces that are up, without the loopback.
+/// Returns the indices of the interfaces that are up, excluding loopback.
 fn interfaces(root: &Path) -> Vec<u32> {
     let listed = fs::read_dir(root).into_iter().flatten().flatten();
     let up = listed.filter_map(|entry| {
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_local_address_is_tried_on_each_interface_and_others_are_used_unchanged() {
+    fn only_unscoped_link_local_addresses_are_tried_on_every_interface() {
         assert!(is_without_interface(&v6("[fe80::1]:7443")));
         for whole in ["[fe80::1%3]:7443", "[2001:db8::1]:7443", "[::1]:7443"] {
             assert!(!is_without_interface(&v6(whole)), "{whole}");
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn interfaces_that_carry_nothing_and_the_loopback_are_not_tried() {
+    fn down_and_loopback_interfaces_are_skipped() {
         let root = tempfile::tempdir().unwrap();
         for (name, index, state) in [
             ("lo", "1", "unknown"),

@@ -1,4 +1,4 @@
-//! A socket beneath TLS. rustls asks for 4 KiB at a time, which would make a system call of each.
+//! Buffers socket reads underneath TLS. rustls reads 4 KiB at a time, and each read would otherwise be a system call.
 
 use std::{
     io,
@@ -18,12 +18,12 @@ use crate::Stream;
 /// The read size while more data is arriving than is requested.
 const AHEAD: usize = 64 << 10;
 
-/// A socket that has a buffer only while much is coming.
+/// A socket that allocates a read buffer only while traffic is heavy.
 #[derive(Debug)]
 pub(crate) struct ReadAhead {
     socket: TcpStream,
     ahead: BytesMut,
-    /// Whether the socket had at least as much as was asked for when it was last read.
+    /// Whether the last read from the socket filled the caller's buffer.
     is_busy: bool,
 }
 
@@ -90,7 +90,7 @@ impl AsyncWrite for ReadAhead {
     ) -> Poll<io::Result<usize>> {
         let socket = Pin::new(&mut self.socket);
         match pieces {
-            // Quicker in the kernel.
+            // A plain write is faster than a vectored write of one buffer.
             [only] => socket.poll_write(context, only),
             _ => socket.poll_write_vectored(context, pieces),
         }

@@ -1,7 +1,7 @@
-//! Serial connections: each carries one invocation at a time, in HTTP/1.1, for half of what HTTP/2 costs.
+//! The server side of serial connections, which carry one call at a time over HTTP/1.1 at half the cost of HTTP/2.
 //!
-//! They have no pings. Instead, each lives only as long as an HTTP/2 connection between the same two nodes, which has them: at the
-//! end that opened it ([`Client::serial`](crate::Client::serial)), and at the one that serves it, which this file is about.
+//! Serial connections have no pings. Instead, both ends keep one open only while there is a live HTTP/2 connection
+//! between the same two nodes. See [`Client::open_serial`](crate::Client::open_serial) for the client side.
 
 use std::{
     collections::HashMap,
@@ -17,11 +17,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Stream, server::SHUTDOWN_GRACE};
 
-/// Their protocol, by ALPN. Nodes that do not know it refuse the handshake. It promises that a connection which is closed in order instead of a
-/// response has not taken the request.
+/// The ALPN name for serial connections. Nodes that do not support it refuse the handshake. The protocol guarantees
+/// that a request was not processed if the connection closes cleanly without a response.
 pub(crate) const SERIAL: &[u8] = b"bramble-serial/1";
 
-/// Most that a node opens, and most that it serves. Each takes some 12 kB at either end.
+/// The maximum number of serial connections in each direction. Each uses about 12 kB at either end.
 pub(crate) const MOST: usize = 256;
 
 /// Serves a serial connection until it ends, or the future is dropped.
@@ -37,7 +37,7 @@ pub struct SerialPeer {
 }
 
 impl SerialPeer {
-    /// Returns when this node stops, with the time that a request in progress has left.
+    /// Waits for this node to shut down, and returns the grace period for requests in progress.
     pub async fn shutdown(&self) -> Duration {
         self.shutdown.cancelled().await;
         SHUTDOWN_GRACE
@@ -48,12 +48,12 @@ impl SerialPeer {
 #[derive(Debug, Default)]
 pub(crate) struct ConnectedPeers(Mutex<HashMap<NodeId, Weak<Connected>>>);
 
-/// Shared by the HTTP/2 connections of one peer, and ends with the last of them.
+/// A guard that all HTTP/2 connections from one peer share. It is dropped when the last of them closes.
 #[derive(Debug, Default)]
 pub(crate) struct Connected(CancellationToken);
 
 impl Connected {
-    /// Cuts the peer's serial connections.
+    /// Closes the peer's serial connections.
     pub(crate) fn end(&self) {
         self.0.cancel();
     }
@@ -66,7 +66,7 @@ impl Drop for Connected {
 }
 
 impl ConnectedPeers {
-    /// Notes an HTTP/2 connection of `peer`, until the result is dropped.
+    /// Registers an HTTP/2 connection from `peer` until the returned guard is dropped.
     pub(crate) fn enter(&self, peer: NodeId) -> Arc<Connected> {
         let mut all = self.0.lock();
         all.retain(|_, known| known.upgrade().is_some_and(|known| !known.0.is_cancelled()));
@@ -75,7 +75,7 @@ impl ConnectedPeers {
         connected
     }
 
-    /// Has `host` serve a serial connection as long as its peer has one by HTTP/2.
+    /// Runs `host` on a serial connection for as long as the peer also has an HTTP/2 connection.
     pub(crate) async fn serve(&self, mut stream: Box<dyn Stream>, peer: SerialPeer, host: &SerialHost) {
         let gone = {
             let all = self.0.lock();
@@ -87,7 +87,7 @@ impl ConnectedPeers {
         };
         let shutdown = peer.shutdown.clone();
         let mut served = host(stream, peer);
-        // When this node stops, idle HTTP/2 connections end at once, and calls in progress do not.
+        // Idle HTTP/2 connections close immediately on shutdown, but calls in progress must be allowed to finish.
         if gone.run_until_cancelled(&mut served).await.is_none() && shutdown.is_cancelled() {
             served.await;
         }
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_serial_connection_is_served_until_the_last_other_connection_of_its_peer_has_ended() {
+    async fn serial_connection_closes_with_the_peers_last_http2_connection() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let host: SerialHost = Arc::new(|_, _| Box::pin(pending()));
         let (peers, id) = (ConnectedPeers::default(), NodeId::from_number(1));

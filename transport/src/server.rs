@@ -40,55 +40,56 @@ use crate::{
     verify::node_of,
 };
 
-/// Time limit for the TLS handshake. A Pi 2 that starts 20 functions needs a good part of a second.
+/// The TLS handshake timeout. A Pi 2 that is starting 20 functions needs most of a second.
 pub(crate) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
 
-/// Time limit for a peer's first message, which costs it nothing: silent connections must not block the few slots for
-/// new ones.
+/// The timeout for the ClientHello. It is short so that silent connections cannot occupy the limited slots for new
+/// connections.
 pub(crate) const HELLO_LIMIT: Duration = Duration::from_secs(2);
 
-/// Maximum number of concurrent handshakes; more wait for their turn. Each costs some 10 kB and, on a Pi,
-/// milliseconds of CPU, and after a power cut all nodes of a bramble come back at once.
+/// The maximum number of concurrent handshakes. The rest are queued. Each uses about 10 kB and several milliseconds of
+/// a Pi's CPU, and all nodes reconnect together after a power cut.
 const HANDSHAKES: usize = 128;
 
-/// Interval at which an open connection checks whether its peer is still admitted, so that a removed node is cut off
-/// within a second of that being known. Each request checks it, too.
+/// How often an open connection checks that its peer is still a member, so that a removed node is disconnected within a
+/// second. Every request is also checked.
 const ADMISSION_CHECK: Duration = Duration::from_millis(250);
 
-/// Time limit for requests in progress after a shutdown began.
+/// How long requests in progress may continue after shutdown starts.
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
-/// Largest set of headers, in bytes: OpenFaaS' own limit, and room for those that gateways add.
+/// The size limit for headers, which is the OpenFaaS limit plus room for the headers that gateways add.
 pub(crate) const MAX_HEADER_LIST_BYTES: u32 = (1 << 20) + (16 << 10);
 
-/// Flow-control window of one stream: enough to keep a gigabit busy at 4 ms of round trip.
+/// The flow-control window of one stream. It is enough to saturate a gigabit link with a 4 ms round trip.
 pub(crate) const STREAM_WINDOW: u32 = 512 << 10;
 
 /// The flow-control window of one connection, across all streams. It bounds the memory that a peer can fill, and is
 /// large enough that 32 stalled streams do not block the others.
 pub(crate) const CONNECTION_WINDOW: u32 = 16 << 20;
 
-/// Maximum number of concurrent requests on one connection: a gateway sends at most a thousand for one function
-/// (`GatewayConfig::max_calls`), and those for others find room as well.
+/// The maximum number of concurrent requests on one connection. A gateway sends at most 1,000 per function
+/// (`GatewayConfig::max_calls`), so one busy function leaves room for the others.
 const STREAMS: u32 = 16 << 10;
 
-/// Largest frame of a body. Each is a write at either end.
+/// The maximum HTTP/2 frame size. Each frame costs one write at either end.
 pub(crate) const FRAME: u32 = 64 << 10;
 
-/// Send buffer of one stream, before its source must wait.
+/// How many bytes a stream buffers before the sender must wait.
 pub(crate) const SEND_BUFFER: usize = 128 << 10;
 
-/// The response to every request of a removed node. Only a member of the bramble can send it: it comes over mutual TLS.
+/// The status returned for every request from a removed node. It can be trusted, because mutual TLS ensures that it
+/// comes from a member.
 pub const REMOVED: StatusCode = StatusCode::GONE;
 
 /// Whether a node that holds a certificate of the bramble is admitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerStatus {
-    /// It is a member.
+    /// The peer is a member.
     Member,
-    /// It is not a known member, and is rejected without an explanation.
+    /// The peer is not a known member, and is rejected without an explanation.
     Unknown,
-    /// It was removed, and receives [`REMOVED`].
+    /// The peer was removed, and receives [`REMOVED`].
     Removed,
 }
 
@@ -98,16 +99,16 @@ impl From<bool> for PeerStatus {
     }
 }
 
-/// The sender of a request, proved by the handshake. In the extensions of every request that [`serve`] accepts.
+/// The authenticated sender of a request. [`serve`] adds it to the extensions of every accepted request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerId(pub NodeId);
 
 /// The handlers for the other protocols on the node-to-node port. A protocol without a handler is refused.
 #[derive(Default)]
 pub struct Hosts {
-    /// For nodes outside the bramble.
+    /// Handles join requests from nodes outside the bramble.
     pub join: Option<JoinHost>,
-    /// For serial connections.
+    /// Handles serial connections.
     pub serial: Option<SerialHost>,
 }
 
@@ -117,12 +118,11 @@ impl std::fmt::Debug for Hosts {
     }
 }
 
-/// Serves nodes of this bramble on `listener` until `shutdown`: HTTP/2 or HTTP/1.1 (with upgrades), as the peer
-/// prefers.
+/// Serves the nodes of this bramble on `listener` until `shutdown`, over HTTP/2 or HTTP/1.1 with upgrades.
 ///
-/// A peer needs a certificate of the bramble's authority, and `admitted` must say that it is a member (or `true`); it
-/// is called often and should be quick. Requests carry their [`PeerId`]. After `shutdown`, requests in progress get a
-/// few seconds.
+/// A peer needs a certificate from the bramble's authority, and `admitted` must return [`PeerStatus::Member`] or `true`
+/// for it. That callback runs often, so it must be fast. Requests carry their [`PeerId`]. After `shutdown`, requests in
+/// progress get a few seconds to finish.
 pub async fn serve<S, B, A>(
     listener: TcpListener,
     identity: Arc<Identity>,
@@ -140,7 +140,7 @@ pub async fn serve<S, B, A>(
     serve_with(listener, identity, admitted, service, Hosts::default(), shutdown).await;
 }
 
-/// Like [`serve`], and passes connections in other protocols to their `hosts`.
+/// Like [`serve`], but also passes join and serial connections to `hosts`.
 pub async fn serve_with<S, B, A>(
     listener: TcpListener,
     identity: Arc<Identity>,
@@ -191,7 +191,7 @@ async fn listen<S, B>(
         let (socket, from) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                // Most likely there are no file descriptors left; a connection that ends frees one.
+                // The process has probably run out of file descriptors, so wait for a connection to close.
                 debug!(%error, "failed to accept a connection");
                 sleep(Duration::from_millis(50)).await;
                 continue;
@@ -240,7 +240,7 @@ async fn listen<S, B>(
                             peer,
                             admitted,
                         };
-                        // Apart, so that serial connections do not take its memory.
+                        // Boxed, so that this large future does not add to the memory of serial connections.
                         Box::pin(converse(stream, service, &peers, shutdown)).await;
                     } else if let Some(host) = serial.filter(|_| admitted(peer) == PeerStatus::Member) {
                         let peer = SerialPeer { id: peer, shutdown };
@@ -298,7 +298,7 @@ impl Hello {
     }
 }
 
-/// Completes a member's handshake, and returns the peer that it proved.
+/// Completes a member's handshake, and returns the stream and the authenticated node id.
 async fn greet(
     identity: &Identity,
     begun: StartHandshake<ReadAhead>,
@@ -310,7 +310,7 @@ async fn greet(
     Ok((stream, peer))
 }
 
-/// Whether a handshake failed because of the peer's certificate or protocol, and not because of the network.
+/// Returns whether a handshake failed because the peer's certificate is missing or invalid.
 fn is_of_a_stranger(error: &io::Error) -> bool {
     let of = error.get_ref().and_then(|inner| inner.downcast_ref());
     matches!(
@@ -319,7 +319,7 @@ fn is_of_a_stranger(error: &io::Error) -> bool {
     )
 }
 
-/// Serves one connection until it ends, its peer is no longer admitted, or `shutdown`.
+/// Serves one connection until it closes, its peer is no longer admitted, or `shutdown` fires.
 async fn converse<S, B>(
     mut stream: TlsStream<ReadAhead>,
     service: PeerService<S>,
@@ -375,8 +375,7 @@ async fn converse<S, B>(
     }
 }
 
-/// Serves until the connection ends, its peer is no longer admitted, or `shutdown` and all requests in progress are
-/// answered.
+/// Drives a connection until it closes or its peer is no longer admitted. Closes it gracefully when `shutdown` fires.
 async fn attend<C>(connection: C, peer: NodeId, admitted: &Admitted, shutdown: &CancellationToken)
 where
     C: GracefulConnection<Error: std::fmt::Display>,
@@ -413,7 +412,7 @@ async fn until_not_admitted(peer: NodeId, admitted: &Admitted) {
     }
 }
 
-/// Adds the peer to every request, and rejects those of a peer that is not admitted.
+/// Adds the [`PeerId`] to every request, and rejects requests from a peer that is not admitted.
 struct PeerService<S> {
     service: S,
     peer: NodeId,

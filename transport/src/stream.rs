@@ -1,4 +1,4 @@
-//! A connection of any kind, which can go from one runtime to another.
+//! A trait for plain and TLS connections that can move between runtimes.
 
 use std::{fmt::Debug, os::fd::AsFd as _};
 
@@ -10,7 +10,7 @@ use tokio_rustls::{client, server};
 
 /// A TCP connection, plain or with TLS.
 pub trait Stream: AsyncRead + AsyncWrite + Debug + Send + Unpin {
-    /// The socket beneath it, which is neither to be read nor written.
+    /// Returns the underlying socket. Do not read from it or write to it directly.
     fn socket(&mut self) -> &mut TcpStream;
 
     /// Registers the socket with the current runtime. While another runtime watches it, each event wakes two threads.
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moved_connection_loses_nothing_and_no_longer_needs_its_old_runtime() {
+    fn moved_connection_keeps_its_data_and_outlives_its_old_runtime() {
         let [old, new] = [(); 2].map(|()| Builder::new_current_thread().enable_io().build().unwrap());
         let mut stream = old.block_on(async {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

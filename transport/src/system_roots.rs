@@ -2,8 +2,8 @@
 
 use rustls::RootCertStore;
 
-/// Reads their certificates; `None` where the system has none. They take megabytes and a moment: to be called only where a
-/// connection needs them, and not from an async task.
+/// Loads the system's root certificates, or returns `None` if there are none. This blocks and uses megabytes of memory,
+/// so call it only when a connection needs them, and never from an async task.
 pub fn system_roots() -> Option<RootCertStore> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);

@@ -1,7 +1,7 @@
-//! The TLS between nodes: 1.3 only, mutual authentication, no resumption, no clock.
+//! The TLS configuration between nodes. It uses TLS 1.3 with mutual authentication, and ignores the system clock.
 //!
-//! Sessions are not resumed: a resumed session would skip the certificate check, and connections between nodes are
-//! few and long-lived, so there is nothing to gain.
+//! Session resumption is disabled, because it would skip the certificate check and gain little for a few long-lived
+//! connections.
 
 use std::sync::{Arc, LazyLock};
 
@@ -19,11 +19,11 @@ use crate::{
     verify::{JUDGED_AT, PeerVerifier, node_of, server_name},
 };
 
-/// The protocols of the node-to-node port, by ALPN.
+/// The ALPN protocol names on the node-to-node port.
 pub(crate) const H2: &[u8] = b"h2";
 pub(crate) const HTTP_1_1: &[u8] = b"http/1.1";
 
-/// A clock that stands still.
+/// A clock that always returns the same time.
 #[derive(Debug)]
 pub(crate) struct NoClock;
 
@@ -33,8 +33,8 @@ impl TimeProvider for NoClock {
     }
 }
 
-/// Whether this CPU has AES instructions: a Pi 5 has, those before it do not, and without them
-/// ChaCha20-Poly1305 is several times faster.
+/// Returns whether the CPU has AES instructions. Models before the Pi 5 lack them, which makes ChaCha20-Poly1305
+/// several times faster than AES.
 fn has_aes(cpuinfo: &str) -> bool {
     cpuinfo
         .lines()
@@ -45,12 +45,12 @@ fn has_aes(cpuinfo: &str) -> bool {
 static CPU_HAS_AES: LazyLock<bool> =
     LazyLock::new(|| has_aes(&std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default()));
 
-/// Whether this CPU is slow at AES, so that its preferred suite should be chosen whichever side connects.
+/// Returns whether this CPU is slow at AES. If so, its cipher preference should win whichever side connects.
 pub(crate) fn without_aes() -> bool {
     !*CPU_HAS_AES
 }
 
-/// The cipher suites; the preferred one of a CPU with or without AES comes first.
+/// Returns the cipher suites, fastest first.
 fn suites(has_aes: bool) -> Vec<SupportedCipherSuite> {
     let (chacha, aes) = (
         ring::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
@@ -63,7 +63,7 @@ fn suites(has_aes: bool) -> Vec<SupportedCipherSuite> {
     }
 }
 
-/// The cipher suites, this CPU's preferred one first.
+/// Returns a crypto provider that prefers the fastest cipher suite for this CPU.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider {
         cipher_suites: suites(*CPU_HAS_AES),
@@ -88,7 +88,7 @@ impl Configs {
     ) -> Result<Self, Error> {
         let provider = provider();
         let verifier = Arc::new(PeerVerifier::new(authority, &provider)?);
-        // Better an error message at start than a handshake that fails later.
+        // Verify our own certificate now, so that a problem shows at startup instead of in a later handshake.
         let name = server_name(node_of(certificate)?);
         verifier.verify_server_cert(certificate, &[], &name, &[], JUDGED_AT)?;
         verifier.verify_client_cert(certificate, &[], JUDGED_AT)?;
@@ -100,7 +100,7 @@ impl Configs {
             .with_single_cert(vec![certificate.clone()], key.clone_key())?;
         server.alpn_protocols = vec![H2.to_vec(), HTTP_1_1.to_vec(), SERIAL.to_vec()];
         server.send_tls13_tickets = 0;
-        // A connection is as fast as its slower end: without AES here, our order counts.
+        // The slower end limits the connection, so a server without AES enforces its own cipher order.
         server.ignore_client_order = without_aes();
 
         let mut client = ClientConfig::builder_with_details(provider, Arc::new(NoClock))
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pi_4_has_no_aes_and_a_pi_5_has() {
+    fn aes_support_is_detected_from_cpuinfo() {
         assert!(!has_aes(
             "model name : ARMv8\nFeatures\t: fp asimd evtstrm crc32 cpuid\n"
         ));
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn without_aes_in_the_cpu_chacha20_comes_first_and_both_speak_both() {
+    fn chacha20_is_preferred_without_hardware_aes() {
         let names = |has_aes| {
             suites(has_aes)
                 .iter()
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clock_of_tls_stands_still() {
+    fn tls_clock_is_fixed() {
         assert_eq!(NoClock.current_time(), NoClock.current_time());
     }
 }

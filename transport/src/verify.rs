@@ -22,7 +22,7 @@ use rustls::{
 };
 use rustls_pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 
-/// Checks the peer's signature in the handshake, which is the same for servers and clients, by the algorithms of
+/// Implements the handshake signature checks that server and client verifiers share, using the algorithms of
 /// `self.provider`.
 macro_rules! tls13_signatures {
     () => {
@@ -54,7 +54,7 @@ macro_rules! tls13_signatures {
 }
 pub(crate) use tls13_signatures;
 
-/// The name in a node's certificate.
+/// Returns the subject alternative name for a node's certificate.
 pub(crate) fn san_of(node: NodeId) -> String {
     format!("{node}.bramble")
 }
@@ -64,14 +64,14 @@ pub(crate) fn server_name(node: NodeId) -> ServerName<'static> {
     ServerName::try_from(san_of(node)).expect("32 hexadecimal digits and a word are a DNS name")
 }
 
-/// The public key (SubjectPublicKeyInfo, DER) in a certificate.
+/// Extracts the public key (SubjectPublicKeyInfo, DER) from a certificate.
 pub(crate) fn public_key_of(
     certificate: &CertificateDer<'_>,
 ) -> Result<SubjectPublicKeyInfoDer<'static>, Error> {
     Ok(ParsedCertificate::try_from(certificate)?.subject_public_key_info())
 }
 
-/// The node in a certificate: the id of its key, provided the certificate names the same id.
+/// Derives the node id from a certificate's key, and checks that the certificate names that id.
 pub(crate) fn node_of(certificate: &CertificateDer<'_>) -> Result<NodeId, Error> {
     let parsed = ParsedCertificate::try_from(certificate)?;
     let node = NodeId::from_public_key(&parsed.subject_public_key_info());
@@ -79,12 +79,12 @@ pub(crate) fn node_of(certificate: &CertificateDer<'_>) -> Result<NodeId, Error>
     Ok(node)
 }
 
-/// The time at which every certificate is validated: 1 January 2026. A Pi has no clock at boot, and may lie in a
-/// cupboard for years; membership, which is checked per request, expires instead.
+/// Every certificate is validated as of 1 January 2026, because a Pi has no clock at boot and may be switched off for
+/// years. A membership check on each request takes the place of expiry.
 pub(crate) const JUDGED_AT: UnixTime =
     UnixTime::since_unix_epoch(std::time::Duration::from_secs(1_767_225_600));
 
-/// Whether the authority with this certificate certified `certificate` for `node`.
+/// Returns whether `authority` issued `certificate` to `node`.
 pub(crate) fn vouches_for(
     authority: &CertificateDer<'_>,
     certificate: &CertificateDer<'_>,
@@ -98,7 +98,7 @@ pub(crate) fn vouches_for(
     })
 }
 
-/// The certificate checks of both sides, for one bramble.
+/// Verifies client and server certificates against one bramble's authority.
 #[derive(Debug)]
 pub(crate) struct PeerVerifier {
     as_client: Arc<WebPkiServerVerifier>,
@@ -107,7 +107,7 @@ pub(crate) struct PeerVerifier {
 }
 
 impl PeerVerifier {
-    /// Trusts the authority with this certificate and no other.
+    /// Creates a verifier that trusts only `authority`.
     pub(crate) fn new(authority: &CertificateDer<'_>, provider: &Arc<CryptoProvider>) -> Result<Self, Error> {
         let mut roots = RootCertStore::empty();
         roots.add(authority.clone().into_owned())?;
@@ -177,7 +177,7 @@ mod tests {
     use crate::{Authority, Identity};
 
     #[test]
-    fn a_node_whose_clock_says_1970_and_one_whose_clock_says_2090_recognise_each_other() {
+    fn certificate_verification_ignores_the_system_clock() {
         let authority = Authority::create().unwrap();
         let identity = Identity::issued_by(&authority).unwrap();
         let provider = Arc::new(rustls::crypto::ring::default_provider());

@@ -13,10 +13,10 @@ use rcgen::{
 use rustls_pki_types::{CertificateDer, DnsName, pem::PemObject as _};
 use sha2::{Digest as _, Sha256};
 
-/// The domains that it may certify, with all below them.
+/// The domains that the authority may certify, including their subdomains.
 const DOMAINS: [&str; 2] = ["local", "localhost"];
 
-/// The addresses that it may certify: those that are not used on the Internet.
+/// The networks that the authority may certify. None of them is routed on the Internet.
 const NETWORKS: [&str; 8] = [
     "10.0.0.0/8",
     "100.64.0.0/10",
@@ -28,7 +28,8 @@ const NETWORKS: [&str; 8] = [
     "fc00::/7",
 ];
 
-/// Whether the authority may certify this name or address. A single other one would make a certificate invalid.
+/// Returns whether the authority may certify this name or address. A single disallowed name would invalidate the whole
+/// certificate.
 pub fn can_certify(name: &str) -> bool {
     match name.parse::<IpAddr>() {
         Ok(address) => {
@@ -47,10 +48,10 @@ pub fn can_certify(name: &str) -> bool {
     }
 }
 
-/// Returns the parameters shared by all its certificates.
+/// Returns the parameters that all HTTPS certificates share.
 ///
-/// Their dates are fixed, since a Pi without the Internet does not know the year. Apple's limit of 825 days is for certificates that
-/// begin after 1 July 2019; that of 398 days is for public authorities only.
+/// The dates are fixed, because an offline Pi has no reliable clock. Apple's 825-day limit applies only to certificates
+/// issued after 1 July 2019, and its 398-day limit only to public authorities.
 fn params(names: Vec<String>, subject: &str) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(names)?;
     params.not_before = date_time_ymd(2019, 6, 1);
@@ -66,7 +67,7 @@ fn keyed(chain: String, key: &KeyPair) -> KeyedChain {
     KeyedChain { chain, key }
 }
 
-/// A new authority, which devices list by the name of this `bramble`.
+/// Creates an authority. Its name includes `bramble`, so that users can recognise it on their devices.
 ///
 /// # Errors
 /// If the system provides no random numbers.
@@ -91,11 +92,11 @@ pub fn new_authority(bramble: &str) -> Result<KeyedChain, rcgen::Error> {
     Ok(keyed(params.self_signed(&key)?.pem(), &key))
 }
 
-/// A new key, certified by `authority` for those of `names` that it [may certify](can_certify). The chain ends with the authority, so
-/// that a browser can show its fingerprint.
+/// Generates a key and a certificate for `names`, skipping any that `authority` [cannot certify](can_certify). The
+/// chain ends with the authority, so that a browser can show its fingerprint.
 ///
 /// # Errors
-/// If the authority is damaged, or the system provides no random numbers.
+/// If the authority is corrupt, or the system provides no random numbers.
 pub fn certify<'a>(
     authority: &KeyedChain,
     names: impl IntoIterator<Item = &'a String>,
@@ -112,7 +113,7 @@ pub fn certify<'a>(
     Ok(keyed(certificate.pem() + &authority.chain, &key))
 }
 
-/// SHA-256 of the authority with which `chain` ends, as browsers show it: `3F:A2:…`.
+/// Returns the SHA-256 fingerprint of the authority at the end of `chain`, formatted as in browsers (`3F:A2:…`).
 pub fn fingerprint(chain: &str) -> Option<String> {
     let authority = CertificateDer::pem_slice_iter(chain.as_bytes()).last()?.ok()?;
     let bytes: Vec<_> = Sha256::digest(&authority)

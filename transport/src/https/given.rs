@@ -20,7 +20,7 @@ const MAX_BYTES: usize = 32 << 10;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.message())]
 pub enum GivenError {
-    /// It is far too long.
+    /// The chain or the key exceeds the size limit.
     TooLong,
     /// The text has no certificate.
     NoCertificate,
@@ -28,11 +28,11 @@ pub enum GivenError {
     NoKey,
     /// The key is encrypted.
     Encrypted,
-    /// The key is of a kind that is not known, or too weak.
+    /// The key type is unsupported, or the key is too weak.
     KindOfKey,
-    /// The key is that of another certificate.
+    /// The key belongs to a different certificate.
     NotAPair,
-    /// It would never be used.
+    /// The certificate has no host name, so it would never be served.
     NoName,
     /// The certificate expired on this date.
     Expired(String),

@@ -1,4 +1,4 @@
-//! The server's side of a handshake with a browser or another client.
+//! The TLS server configuration for browsers and other clients.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject
 
 use crate::tls::{HTTP_1_1, NoClock};
 
-/// The settings for TLS 1.2 and 1.3. Each of the `others` is served only for its own names, and the first match wins. Whatever is
-/// wrong with them, the node's addresses lead to the portal.
+/// Builds the configuration for TLS 1.2 and 1.3. Each certificate in `others` is served only for its own names, and the
+/// first match wins. Requests by IP address always get `own`, so a bad upload cannot make the portal unreachable.
 ///
 /// # Errors
-/// If a certificate or a key cannot be read, or they do not belong together.
+/// If a certificate or key cannot be read, or they do not match.
 pub fn server_config<'a>(
     own: &KeyedChain,
     others: impl IntoIterator<Item = &'a KeyedChain>,
@@ -44,7 +44,7 @@ pub(super) fn certified_key(keyed: &KeyedChain) -> Result<Arc<CertifiedKey>, Err
     CertifiedKey::from_der(chain.map_err(unreadable)?, key, &ring::default_provider()).map(Arc::new)
 }
 
-/// Chooses the certificate by the name that a client asks for.
+/// Selects a certificate by the server name that the client requests.
 #[derive(Debug)]
 struct ByName {
     own: Arc<CertifiedKey>,

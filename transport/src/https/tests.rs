@@ -22,7 +22,7 @@ fn first(chain: &str) -> CertificateDer<'static> {
     CertificateDer::from_pem_slice(chain.as_bytes()).unwrap()
 }
 
-/// Whether a client that trusts `authority` takes `chain` for `name`, in this `year`.
+/// Returns whether a client that trusts `authority` accepts `chain` for `name` in `year`.
 fn is_trusted(authority: &KeyedChain, chain: &str, name: &str, year: u64) -> bool {
     let mut roots = RootCertStore::empty();
     roots.add(first(&authority.chain)).unwrap();
@@ -37,7 +37,7 @@ fn is_trusted(authority: &KeyedChain, chain: &str, name: &str, year: u64) -> boo
 }
 
 #[test]
-fn a_node_is_certified_for_its_local_names_and_addresses_whatever_its_clock_says() {
+fn node_certificate_covers_only_local_names_and_addresses() {
     let authority = new_authority("class-4b").unwrap();
     let local = [
         "class-4b.local",
@@ -76,7 +76,7 @@ fn a_node_is_certified_for_its_local_names_and_addresses_whatever_its_clock_says
 }
 
 #[test]
-fn the_key_of_the_authority_is_of_no_use_for_sites_on_the_internet() {
+fn authority_cannot_certify_public_sites() {
     let authority = new_authority("class-4b").unwrap();
     let key = KeyPair::from_pem(str::from_utf8(&authority.key.0).unwrap()).unwrap();
     let issuer = Issuer::from_ca_cert_pem(&authority.chain, key).unwrap();
@@ -97,7 +97,7 @@ fn the_key_of_the_authority_is_of_no_use_for_sites_on_the_internet() {
 }
 
 #[test]
-fn a_certificate_for_browsers_is_not_valid_for_a_member() {
+fn https_certificate_is_not_valid_between_nodes() {
     let members = Authority::create().unwrap();
     let node = Identity::issued_by(&members).unwrap().id();
     let name = format!("{node}.bramble");
@@ -106,7 +106,7 @@ fn a_certificate_for_browsers_is_not_valid_for_a_member() {
     assert!(!vouches_for(members.certificate(), &first(&own.chain), node));
 }
 
-/// A certificate for `name` that ends with this `year`.
+/// Creates a self-signed certificate for `name` that expires at the end of `year`.
 fn site(name: &str, year: i32) -> NewCertificate {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new([name.to_owned()]).unwrap();
@@ -134,7 +134,7 @@ fn only_the_certificate_of_a_combined_file_is_stored_unencrypted() {
 }
 
 #[test]
-fn a_certificate_that_cannot_be_served_is_refused_with_the_reason() {
+fn invalid_uploads_are_rejected_with_a_reason() {
     let good = site("pi.example.org", 2030);
     let with = |chain: &str, key: &str| NewCertificate {
         chain: chain.to_owned(),
@@ -187,7 +187,7 @@ fn certificates_for_nodes_and_apps_need_no_renewal_until_2049() {
 }
 
 #[test]
-fn an_uploaded_certificate_that_has_expired_does_not_stop_https() {
+fn expired_uploaded_certificate_does_not_break_https() {
     let uploaded = site("pi.example.org", 2001);
     assert!(check(&uploaded, NOW).is_err());
     let expired = check(&uploaded, Timestamp::default()).unwrap();

@@ -1,4 +1,4 @@
-//! The joiner's side of the join protocol, on a socket.
+//! Runs the joiner's side of the join protocol over a socket.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -20,13 +20,14 @@ use super::{
 };
 use crate::{IdentityError, NodeKey, reach, verify::server_name};
 
-/// Time limit for connecting to a host: TCP and TLS. A host that is busy with a hundred others takes a while.
+/// The timeout for connecting to a host, including the TLS handshake. It allows for a host that is busy with a hundred
+/// other joiners.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
-/// Time limit for each message of the host.
+/// The timeout for each message from the host.
 const MESSAGE_LIMIT: Duration = Duration::from_secs(15);
 
-/// The silence after which a waiting connection is considered dead: three missed keep-alive messages.
+/// A waiting connection is considered dead after this long, which equals three missed keep-alive messages.
 const SILENCE_LIMIT: Duration = Duration::from_secs(30);
 
 /// Why a join request failed.
@@ -39,19 +40,20 @@ pub enum JoinError {
     NoRandomness,
     /// The host cannot be reached.
     Unreachable(SocketAddr, #[source] io::Error),
-    /// The host does not speak TLS, is not the expected node, or rejects us.
+    /// The host does not support TLS, is not the expected node, or rejected this node.
     Tls(SocketAddr, #[source] io::Error),
-    /// The connection broke.
+    /// The connection was lost.
     BrokeOff(SocketAddr, #[source] io::Error),
-    /// No message came within the time limit.
+    /// The host did not respond in time.
     TimedOut(SocketAddr),
-    /// The host is too busy even to send a greeting.
+    /// The host sent a refusal instead of a greeting.
     TurnedAway(#[source] Refusal),
     /// The host does not hold a join key.
     HoldsNoKey,
-    /// The host claims to hold the join key, and its proof is wrong: another key, or a man in the middle.
+    /// The host's proof of the join key is invalid. It has a different key, or there is a man in the middle.
     WrongKey,
-    /// Its certificate does not belong to the bramble that it claims to be of, or it certified another node.
+    /// The host's certificate is not from the bramble that it announced, or the host issued a certificate for a
+    /// different node.
     NotOfItsBramble,
     /// The host sent an unreadable message.
     Damaged(#[source] DecodeError),
@@ -114,7 +116,7 @@ impl ToMessage for JoinError {
 }
 
 impl JoinError {
-    /// Whether the host is not what it claims to be, as opposed to unreachable or busy.
+    /// Returns whether the host failed verification, as opposed to being unreachable or busy.
     pub fn is_distrust(&self) -> bool {
         matches!(
             self,
@@ -130,35 +132,35 @@ pub struct JoinAttempt<'a> {
     pub key: &'a NodeKey,
     /// The address of the host's node-to-node port.
     pub to: SocketAddr,
-    /// The expected host, if known; any other is disconnected.
+    /// The expected host, if known. The handshake fails with any other node.
     pub meant: Option<NodeId>,
     /// The join key. If set, nothing is revealed to a host that cannot prove that it has the same key.
     pub secret: Option<Arc<JoinSecret>>,
     /// This node's description of itself.
     pub introduction: &'a Introduction,
-    /// Whether this node votes for the host to found, should it be a candidate.
+    /// Whether this node votes for the host to found the bramble, if the host is a candidate.
     pub vote: bool,
 }
 
-/// The host's answer.
+/// The host's response to a join request.
 #[derive(Debug)]
 pub enum Answer {
-    /// Admitted.
+    /// This node was admitted.
     Admitted(Box<Admitted>),
     /// A user has to admit this node.
     Waiting(Box<WaitingLine>),
-    /// The host is a candidate itself; this is its announcement.
+    /// The host has not joined a bramble either. Holds its announcement.
     NotYet(Announcement),
-    /// The host runs no controller; these nodes do.
+    /// The host is not a controller. Holds the controllers to try instead.
     Elsewhere(Vec<(NodeId, SocketAddr)>),
-    /// Rejected.
+    /// The host refused the request.
     Refused(Refusal),
 }
 
 /// The data that an admitted node receives. Together with its key, this forms an [`Identity`](crate::Identity).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Admitted {
-    /// Id of the bramble.
+    /// The bramble's id.
     pub bramble: BrambleId,
     /// The bramble's name.
     pub name: String,
@@ -170,8 +172,8 @@ pub struct Admitted {
     pub controllers: Vec<(NodeId, SocketAddr)>,
 }
 
-/// The open connection of a node that waits for admission by a user. As long as it exists, the node is on the
-/// bramble's list.
+/// The open connection of a node that is waiting for a user to admit it. Dropping it removes the node from the
+/// bramble's waiting list.
 #[derive(Debug)]
 pub struct WaitingLine {
     line: Line,
@@ -185,17 +187,17 @@ impl WaitingLine {
         self.greeted.fingerprint
     }
 
-    /// The bramble on whose list this node is.
+    /// Returns the bramble that this node is waiting to join.
     pub fn bramble(&self) -> BrambleId {
         self.bramble
     }
 
-    /// Waits for the decision, possibly for hours. Never returns [`Answer::Waiting`]. Meanwhile calls `identify`
-    /// whenever a user asks this node to identify itself, with the duration from now.
+    /// Waits for the decision, possibly for hours. Never returns [`JoinOutcome::Waiting`]. Calls `identify` with the
+    /// remaining duration whenever a user asks this node to identify itself.
     ///
     /// # Errors
-    /// [`JoinError::BrokeOff`] and [`JoinError::TimedOut`] if the host is gone: send another request, there or
-    /// elsewhere.
+    /// [`JoinError::ConnectionLost`] or [`JoinError::TimedOut`] if the host is gone. The caller should retry with any
+    /// host.
     pub async fn decided(mut self, mut identify: impl FnMut(Duration)) -> Result<Answer, JoinError> {
         loop {
             let message = self.line.hear(SILENCE_LIMIT).await?;
@@ -208,10 +210,10 @@ impl WaitingLine {
     }
 }
 
-/// Requests to join.
+/// Sends a join request and returns the host's response.
 ///
 /// # Errors
-/// [`JoinError`]; see [`JoinError::is_distrust`].
+/// [`JoinError`]; see [`JoinError::is_untrusted_host`].
 pub async fn request_join(attempt: JoinAttempt<'_>) -> Result<Answer, JoinError> {
     let certificate_request = attempt.key.request().map_err(JoinError::OwnKey)?;
     let (mut line, greeted) = Line::greet(attempt.key, attempt.to, attempt.meant, attempt.secret).await?;
@@ -224,11 +226,11 @@ pub async fn request_join(attempt: JoinAttempt<'_>) -> Result<Answer, JoinError>
     line.answer(greeted, heard)
 }
 
-/// Asks the node at `to` to prove that it holds the join key, without revealing anything, and returns its announcement.
-/// A bramble verifies another one this way before dissolving into it.
+/// Verifies that the node at `to` holds the join key, and returns its announcement. Reveals no details of this node. A
+/// bramble uses this to verify another bramble before merging into it.
 ///
 /// # Errors
-/// [`JoinError`]; see [`JoinError::is_distrust`].
+/// [`JoinError`]; see [`JoinError::is_untrusted_host`].
 pub async fn prove(
     key: &NodeKey,
     to: SocketAddr,
@@ -242,8 +244,7 @@ pub async fn prove(
     Ok(greeted.announcement)
 }
 
-/// Returns the announcement of the node at `to`, which mDNS would carry if it reached that far. Only the node's id is
-/// proved.
+/// Fetches the announcement of the node at `to`, for networks that mDNS does not reach. Only the node's id is verified.
 ///
 /// # Errors
 /// [`JoinError`].
@@ -279,7 +280,7 @@ impl Line {
             let unreachable = |source| JoinError::Unreachable(to, source);
             let socket = reach::connect(to).await.map_err(unreachable)?;
             socket.set_nodelay(true).map_err(unreachable)?;
-            // The name is not checked; the node that answers is.
+            // The verifier checks the node id and ignores this name.
             let name = server_name(meant.unwrap_or(key.id()));
             let stream = TlsConnector::from(config).connect(name, socket).await;
             stream.map_err(|source| JoinError::Tls(to, source))

@@ -7,7 +7,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::proof::{Bytes32, Channel};
 
-/// Digits without those that look alike (Crockford's base 32, lower case).
+/// Crockford's base 32 alphabet in lower case, which omits easily confused characters.
 const DIGITS: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 
 /// Eight characters that both ends of a join attempt compute, and that a man in the middle cannot choose:
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fingerprint_depends_on_everything_and_reads_back() {
+    fn fingerprint_depends_on_every_input_and_round_trips() {
         let of = |parts: [u8; 6]| {
             let [exporter, host_key, joiner_key, authority, joiner, host] = parts.map(|part| [part; 32]);
             let channel = Channel {

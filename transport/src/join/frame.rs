@@ -4,13 +4,13 @@ use std::io;
 
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-/// The longest first message: a request takes a hundred bytes.
+/// The size limit for the first message, which is typically about 100 bytes.
 pub(super) const SHORT: usize = 1 << 10;
 
-/// The longest message of all: facts, a certificate request, a few addresses.
+/// The size limit for later messages, which hold node facts, a certificate request or a few addresses.
 pub(super) const LONG: usize = 16 << 10;
 
-/// Reads one message of at most `longest` bytes; memory is allocated only as data arrives.
+/// Reads one message of at most `max_bytes`. Memory is allocated only as data arrives.
 pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin), longest: usize) -> io::Result<Vec<u8>> {
     let length = stream.read_u32().await?;
     let length = usize::try_from(length).unwrap_or(usize::MAX);

@@ -1,4 +1,4 @@
-//! Opens both sides of the join protocol to the `fuzz` crate.
+//! Exposes both sides of the join protocol to the `fuzz` crate.
 
 use std::{fmt::Debug, net::Ipv4Addr};
 
@@ -24,10 +24,10 @@ const CHANNEL: Channel = Channel {
     joiner_key: [3; 32],
 };
 
-/// The nonce of both sides, as in the golden request.
+/// The nonce that both sides use. It matches the request in the golden files.
 const NONCE: Bytes32 = [6; 32];
 
-/// Checks that each kind of message that can be read from `bytes` is the same after it was written and read again.
+/// Checks that every message type that decodes from `bytes` survives an encoding round trip.
 pub fn check_round_trips(bytes: &[u8]) {
     fn check<T: Versioned + PartialEq + Debug>(bytes: &[u8]) {
         if let Ok(message) = decode::<T>(bytes) {
@@ -40,13 +40,13 @@ pub fn check_round_trips(bytes: &[u8]) {
     check::<Request>(bytes);
 }
 
-/// A host and a joiner that share a join key. Each method is a new conversation.
+/// A host and a joiner that share a join key. Each method starts a new session.
 #[derive(Debug)]
 pub struct Parties {
     host: HostSelf,
     joiner: Joiner,
     joiner_id: NodeId,
-    /// The host after its real greeting, and the hash of that greeting.
+    /// The host as verified from a valid greeting, and the hash of that greeting.
     known: (KnownHost, Bytes32),
 }
 
@@ -61,7 +61,7 @@ fn start(host: &HostSelf, joiner: NodeId) -> Host {
 }
 
 impl Parties {
-    /// `certificate` is the host's.
+    /// Creates both parties. `certificate` is the host's certificate.
     pub fn new(host: HostSelf, certificate: CertificateDer<'static>, joiner_id: NodeId) -> Self {
         let joiner = Joiner::new(joiner_id, CHANNEL, certificate, host.secret.clone(), NONCE);
         let HostStep::Say(greeting) = start(&host, joiner_id).heard(joiner.hello()) else {
@@ -94,7 +94,7 @@ impl Parties {
         node_of(certificate).is_ok_and(|node| node == self.joiner_id)
     }
 
-    /// The request that the host finds in a stream of frames.
+    /// Feeds a stream of frames to the host, and returns the request that it accepts, if any.
     pub fn host_reads(&self, mut stream: &[u8]) -> Option<JoinRequest> {
         let mut host = start(&self.host, self.joiner_id);
         loop {
@@ -112,7 +112,7 @@ impl Parties {
         self.joiner.greeted(message).is_ok()
     }
 
-    /// The request that the host reads from `said`, which is sent with a valid proof.
+    /// Sends `payload` to the host as a request with a valid proof. Returns the request if it is accepted.
     pub fn proved_request(&self, said: &str) -> Option<JoinRequest> {
         let mut host = start(&self.host, self.joiner_id);
         host.heard(self.joiner.hello());
@@ -124,7 +124,7 @@ impl Parties {
         }
     }
 
-    /// The announcement that the joiner accepts from the greeting `said`, which is sent with a valid proof.
+    /// Sends `payload` to the joiner as a greeting with a valid proof. Returns the announcement if it is accepted.
     pub fn proved_greeting(&self, said: &str) -> Option<Announcement> {
         let all = [hash(self.joiner.hello()), hash(said.as_bytes())];
         let (said, proof) = (said.to_owned(), self.proof(Prover::Host, &all));
@@ -132,7 +132,7 @@ impl Parties {
         known.ok().map(|known| known.announcement)
     }
 
-    /// The admission that the joiner reads from the host's last message.
+    /// Passes `message` to the joiner as the host's response. Returns the admission if it is valid.
     pub fn answer(&self, message: &[u8]) -> Option<Admitted> {
         match self.joiner.answered(&self.known.0, message) {
             Ok(Heard::Admitted(admitted)) => Some(*admitted),

@@ -1,4 +1,4 @@
-//! The host's side of the join protocol, on a socket: receives join requests.
+//! Runs the host's side of the join protocol over a socket.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -36,57 +36,58 @@ use crate::{
     server::{HANDSHAKE_LIMIT, HELLO_LIMIT, Hello},
 };
 
-/// Time limit for each message of a joiner. One that has to prove a key has stretched it long before.
+/// The timeout for each message from a joiner. Joiners stretch their key before connecting, so that needs no extra
+/// time.
 const MESSAGE_LIMIT: Duration = Duration::from_secs(5);
 
-/// Time limit for a decision: one round of Raft, under a leader that may have to be elected first.
+/// The timeout for a decision. It allows for a leader election and one round of Raft.
 const DECIDE_LIMIT: Duration = Duration::from_secs(8);
 
-/// Maximum number of open conversations, without those that wait for a user.
+/// The maximum number of open join sessions, excluding nodes that are waiting for a user.
 const CONVERSATIONS: usize = 64;
 
-/// Maximum number of nodes that wait for a user. Each costs a connection and some 40 kB.
+/// The maximum number of nodes waiting for a user. Each uses a connection and about 40 kB.
 const WAITING: usize = 128;
 
-/// Interval at which the decision on a waiting node is checked again.
+/// How often to check for a decision on a waiting node.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
-/// Interval of keep-alive messages to a waiting node.
+/// How often to send a keep-alive message to a waiting node.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(10);
 
 /// The host's current state.
 #[derive(Clone, Debug)]
 pub struct HostSelf {
-    /// Its announcement.
+    /// The host's announcement.
     pub announcement: Announcement,
-    /// The certificate of its bramble's authority, DER; `None` for a candidate.
+    /// The authority's certificate as DER, or `None` for a candidate.
     pub authority: Option<CertificateDer<'static>>,
-    /// The join key, if it holds one.
+    /// The join key, if the host has one.
     pub secret: Option<Arc<JoinSecret>>,
 }
 
 /// The decision on a join request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// Admitted.
+    /// The node is admitted.
     Admitted(Grant),
-    /// A user has to admit it. Checked again every second until that changes.
+    /// A user has to admit the node. The decision is polled every second until it changes.
     Waiting {
-        /// Until when the node identifies itself.
+        /// When the node should stop identifying itself.
         identify_until: Option<Instant>,
     },
-    /// This host is a candidate itself.
+    /// This host has not joined a bramble either.
     NotYet,
-    /// This host runs no controller; these nodes do.
+    /// This host is not a controller. Holds the controllers to try instead.
     Elsewhere(Vec<(NodeId, SocketAddr)>),
-    /// Rejected.
+    /// The request is refused.
     Refused(Refusal),
 }
 
 /// The data that an admitted node receives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// Its certificate, made by [`JoinRequest::certify`].
+    /// The node's certificate, from [`JoinRequest::certify`].
     pub certificate: CertificateDer<'static>,
     /// The bramble's name.
     pub name: String,
@@ -99,7 +100,7 @@ pub struct Grant {
 pub struct Attempt {
     /// The sender's address.
     pub from: SocketAddr,
-    /// The sender's id, if it was proved.
+    /// The sender's id, if it was verified.
     pub node: Option<NodeId>,
     /// Whether the sender has a certificate from this bramble but is not a member, according to this node.
     pub certified: bool,
@@ -107,21 +108,21 @@ pub struct Attempt {
     pub why: Message,
 }
 
-/// Decides on join requests: implemented by a controller over the replicated state, and by a candidate.
+/// Decides on join requests. Both controllers and candidates implement it.
 pub trait Admission: Send + Sync + 'static {
     /// Returns this node's current state.
     fn host(&self) -> HostSelf;
 
-    /// Decides on a node. Called again every second while the answer is [`Decision::Waiting`], so it must be cheap
-    /// and idempotent. The request may come from anyone: only with `proved` does its sender hold the join key, and a
-    /// removed node may still hold it.
+    /// Decides whether to admit a node. Called every second while the result is [`Decision::Waiting`], so it must be
+    /// cheap and idempotent. Anyone can send a request. The sender holds the join key only if `proved` is set, and even
+    /// then it may be a removed node.
     fn decide<'a>(&'a self, request: &'a JoinRequest) -> BoxFuture<'a, Decision>;
 
-    /// Notes an attempt that was rejected, or that disconnected when it should have proved something. Called at most
-    /// as often as the limits on conversations allow. Must not block.
+    /// Records an attempt that was refused, or that disconnected before sending its proof. Calls are bounded by the
+    /// session limits. Must not block.
     fn refused(&self, attempt: &Attempt);
 
-    /// Notes that a waiting node disconnected, or was answered.
+    /// Called when a waiting node disconnects or receives its decision.
     fn waits_no_longer(&self, node: NodeId);
 }
 
@@ -145,7 +146,7 @@ impl std::fmt::Debug for JoinHost {
     }
 }
 
-/// One open conversation, counted until it is dropped.
+/// Counts an open session against its address's limit until dropped.
 struct ConversationSlot<'a> {
     host: &'a JoinHost,
     from: IpAddr,
@@ -158,18 +159,18 @@ impl Drop for ConversationSlot<'_> {
 }
 
 impl JoinHost {
-    /// The join host of a node that is part of no bramble.
+    /// Creates the join host for a node that is not in a bramble.
     ///
     /// # Errors
-    /// [`IdentityError`] if its key cannot be used.
+    /// [`IdentityError`] if the key cannot be used.
     pub fn of_candidate(key: &NodeKey, admission: Arc<dyn Admission>) -> Result<Self, IdentityError> {
         Ok(Self::new(tls::candidate(key)?, key.self_signed()?, admission))
     }
 
-    /// The join host of a member of a bramble, for [`serve_with`](crate::serve_with).
+    /// Creates the join host for a member of a bramble, for use with [`serve_with`](crate::serve_with).
     ///
     /// # Errors
-    /// [`IdentityError`] if its key cannot be used.
+    /// [`IdentityError`] if the key cannot be used.
     pub fn of_member(identity: &Identity, admission: Arc<dyn Admission>) -> Result<Self, IdentityError> {
         let certificate = identity.certificate().clone();
         Ok(Self::new(tls::member(identity)?, certificate, admission))
@@ -196,7 +197,7 @@ impl JoinHost {
         with(&mut self.0.limits.lock(), now)
     }
 
-    /// Handles a connection that began a handshake for the join protocol. Checks the limits before the costly part.
+    /// Handles a connection that requested the join protocol. Checks the limits before the expensive TLS handshake.
     pub(crate) async fn converse(&self, begun: StartHandshake<ReadAhead>, from: SocketAddr) {
         if !self.limits(|limits, now| limits.begin(from.ip(), now)) {
             self.turn_away(
@@ -246,7 +247,7 @@ impl JoinHost {
         ))
     }
 
-    /// The conversation up to the request.
+    /// Runs the protocol until the joiner has sent its request.
     async fn hear(
         &self,
         mut host: Host,
@@ -259,7 +260,8 @@ impl JoinHost {
             let message = match timeout(MESSAGE_LIMIT, frame::read(stream, longest)).await {
                 Ok(Ok(message)) => message,
                 went => {
-                    // A joiner that disconnects after the greeting has another join key, or was after our proof.
+                    // A joiner that disconnects after the greeting either has a different join key or is collecting
+                    // proofs.
                     if longest == frame::LONG {
                         let why = match went {
                             Ok(_) => {
@@ -335,7 +337,7 @@ impl JoinHost {
         decision.unwrap_or(Decision::Refused(Refusal::Busy))
     }
 
-    /// Answers a request, however long a user takes to decide.
+    /// Responds to a request, waiting indefinitely if a user has to decide.
     async fn settle(
         &self,
         request: &JoinRequest,
@@ -389,14 +391,14 @@ impl JoinHost {
             }
             tokio::select! {
                 () = sleep(ASK_AGAIN) => {}
-                // A waiting joiner has nothing to send: any message, or the end of the stream, ends the conversation.
+                // A waiting joiner has nothing to send, so any message or EOF ends the session.
                 _ = frame::read(stream, frame::SHORT) => return Decision::Refused(Refusal::Busy),
             }
             match self.decide(request).await {
                 Decision::Waiting {
                     identify_until: until,
                 } => identify_until = until,
-                // An election is no reason to disconnect all waiting nodes.
+                // Keep waiting nodes connected during an election.
                 Decision::Refused(Refusal::Busy) => {}
                 decision => return decision,
             }
@@ -404,8 +406,8 @@ impl JoinHost {
     }
 }
 
-/// Receives join requests on `listener` while this node is part of no bramble. Returns the listener after `shutdown`,
-/// so that no other program can take the port before the node serves its bramble on it.
+/// Serves join requests on `listener` while this node is not in a bramble. Returns the listener after `shutdown`, so
+/// that no other program can take the port before the node uses it as a member.
 pub async fn serve_candidate(
     listener: TcpListener,
     host: JoinHost,
@@ -422,7 +424,7 @@ pub async fn serve_candidate(
             () = shutdown.cancelled() => break,
         };
         let Ok((socket, from)) = accepted else {
-            // Most likely there are no file descriptors left; a conversation that ends frees one.
+            // The process has probably run out of file descriptors, so wait for a session to end.
             sleep(Duration::from_millis(50)).await;
             continue;
         };

@@ -1,4 +1,4 @@
-//! The join key shared by the cards of one bramble, stretched.
+//! Derives secrets from the join key that the cards of a bramble share.
 
 use std::{iter, sync::Arc};
 
@@ -9,44 +9,45 @@ use icu_normalizer::ComposingNormalizerBorrowed;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-/// Shorter keys are refused. Length alone does not make a key safe: anyone who hears the tag or connects to a controller can
-/// test guesses offline, at the cost of one stretching each. A random key withstands that; a phrase that a person chose may not.
+/// The minimum length of a join key. Length alone does not make a key safe, because anyone who sees the tag or connects
+/// to a controller can test guesses offline, at the cost of one Argon2 hash each. A random key withstands that, but a
+/// phrase chosen by a person may not.
 const SHORTEST: usize = api::settings::file::SHORTEST_JOIN_KEY;
 
 /// A longer key is probably a file that was pasted by mistake.
 const LONGEST: usize = api::settings::file::LONGEST_JOIN_KEY;
 
-/// Memory, in KiB, and passes for stretching: OWASP's minimum for argon2id. About a quarter of a second on a Pi 3,
-/// once at start.
+/// The memory and pass count are OWASP's minimum for Argon2id. Stretching runs once at startup and takes about 250 ms
+/// on a Pi 3.
 const MEMORY_KIB: u32 = 19 * 1024;
 const PASSES: u32 = 2;
 
-/// The same for all brambles: nodes that share only the key must derive the same tag, whatever their version. Tables computed
-/// for other programs are useless, but one computed for this salt works against every bramble (decision 10).
+/// The salt is fixed, because nodes of any version that share only the key must derive the same tag. It defeats tables
+/// computed for other programs, but a table computed for this salt works against every bramble (decision 10).
 const SALT: &[u8] = b"bramble join key 1";
 
 /// Why a join key cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JoinKeyError {
-    /// Too short.
+    /// The key is too short. Holds its length.
     #[error(
         "the join key has {0} characters but needs at least {SHORTEST}: use five random words, for example"
     )]
     Short(usize),
-    /// Too long.
+    /// The key is too long. Holds its length.
     #[error("the join key has {0} characters, but the limit is {LONGEST}")]
     Long(usize),
-    /// The stretching failed.
+    /// Key stretching failed.
     #[error("failed to derive a key from the join key: {0}")]
     Stretch(String),
 }
 
-/// A join key in the form that both sides use. The text itself is not stored.
+/// A stretched join key. The original text is not stored.
 #[derive(Clone)]
 pub struct JoinSecret {
     mac_key: Zeroizing<[u8; 32]>,
     tag: KeyTag,
-    /// The same key exactly as it was typed, if that differs: nodes of version 0.1.0 know no other form.
+    /// The secret for the key before normalisation, if that differs. Version 0.1.0 does not normalise keys.
     typed: Option<Arc<Self>>,
 }
 
@@ -59,11 +60,11 @@ impl std::fmt::Debug for JoinSecret {
 }
 
 impl JoinSecret {
-    /// Stretches the join key `text`; keys that look alike are equal, and surrounding white space is ignored. Takes
-    /// 19 MiB and, on a small Pi, a good part of a second: do not call it where other tasks wait.
+    /// Trims, normalises and stretches the join key `text`. This uses 19 MiB and blocks for up to a second on a small
+    /// Pi, so do not call it from an async task.
     ///
     /// # Errors
-    /// [`JoinKeyError`], with a message for the user who wrote the key.
+    /// [`JoinKeyError`], whose message can be shown to the user.
     pub fn stretch(text: &str) -> Result<Self, JoinKeyError> {
         let text = text.trim();
         match text.chars().count() {
@@ -97,12 +98,12 @@ impl JoinSecret {
         })
     }
 
-    /// The key in each form in which another node may hold it.
+    /// Returns the forms of the key that another node may hold, normalised and verbatim.
     pub(super) fn forms(self: &Arc<Self>) -> impl Iterator<Item = &Arc<Self>> {
         iter::once(self).chain(&self.typed)
     }
 
-    /// Replaces the key's tag in `standing` by this node's own, if the other node uses the one of the key as typed.
+    /// Replaces the tag in `standing` with the normalised key's tag, if the other node announced the verbatim key.
     pub fn recognise(&self, standing: &mut Standing) {
         let (Standing::Candidate { key } | Standing::Member { key, .. }) = standing;
         if let Some(typed) = &self.typed
@@ -112,19 +113,19 @@ impl JoinSecret {
         }
     }
 
-    /// The tag by which holders of the same key recognise each other's announcements.
+    /// Returns the tag that identifies this key in announcements.
     pub fn tag(&self) -> KeyTag {
         self.tag
     }
 
-    /// A MAC for the data to be proved.
+    /// Returns a keyed MAC for computing a proof.
     pub(super) fn mac(&self) -> Hmac<Sha256> {
         Hmac::new_from_slice(&*self.mac_key).expect("HMAC takes keys of any length")
     }
 }
 
-/// The canonical form of all keys that look like `text`: composed letters and plain spaces, as in RFC 8265 for
-/// passwords, and straight quotes, since phones insert curly ones.
+/// Normalises a join key so that keys that look alike are equal. It uses NFC and plain spaces, as RFC 8265 does for
+/// passwords, and straightens the curly quotes that phones insert.
 pub fn as_it_looks(text: &str) -> String {
     let plain = |letter: char| match letter {
         '‘' | '’' | '‚' => '\'',
@@ -149,11 +150,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_key_gives_the_same_tag_and_another_key_another() {
+    fn tag_is_stable_and_differs_between_keys() {
         let tag = |text| JoinSecret::stretch(text).unwrap().tag();
         assert_eq!(tag("correct horse battery"), tag(" correct horse battery\n"));
         assert_ne!(tag("correct horse battery"), tag("correct horse batterz"));
-        // Nodes of different versions have to agree on it.
+        // The tag must not change between versions.
         assert_eq!(
             tag("correct horse battery").to_string(),
             include_str!("../../tests/golden/join-key-tag").trim()
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_could_be_guessed_is_refused_in_words() {
+    fn too_short_and_too_long_keys_are_rejected() {
         let error = JoinSecret::stretch("class4b").unwrap_err();
         assert_eq!(
             error.to_string(),
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_not_printed() {
+    fn debug_output_omits_the_secret() {
         let secret = JoinSecret::stretch("correct horse battery").unwrap();
         assert_eq!(
             format!("{secret:?}"),

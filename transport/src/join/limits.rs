@@ -1,23 +1,22 @@
-//! Limits the number of conversations with unknown nodes. Pure: time is passed in.
+//! Rate limits for join sessions with unknown nodes. The caller passes in the time.
 //!
-//! A handshake costs some milliseconds on a Pi, and anyone on the network can request one. Each address gets a few at
-//! once and then three a second; all addresses together get enough for founding a bramble of a hundred nodes, and no
-//! more than a third of a core.
+//! A handshake takes several milliseconds on a Pi, and anyone on the network can start one. Each address gets a small
+//! burst and then three per second. The global limit is enough to found a bramble of a hundred nodes, and uses at most
+//! a third of a core.
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
-/// Conversations that one address may begin at once, and per second after that.
+/// The burst size and sustained rate of new sessions for one address.
 const ADDRESS_BURST: u32 = 12;
 const ADDRESS_PER_SECOND: u32 = 3;
 
-/// The equivalent limits for all addresses together.
+/// The burst size and sustained rate across all addresses.
 const ALL_BURST: u32 = 200;
 const ALL_PER_SECOND: u32 = 100;
 
-/// Maximum number of remembered addresses. Beyond that, idle ones are forgotten.
+/// The maximum number of tracked addresses. Idle addresses are evicted when it is reached.
 const ADDRESSES: usize = 1024;
 
-/// Open conversations per address.
 const ADDRESS_OPEN: u32 = 8;
 
 /// A token bucket, in thousandths of a token.
@@ -55,7 +54,7 @@ struct Address {
     open: u32,
 }
 
-/// The recent conversations of each address.
+/// The global and per-address rate limiters.
 #[derive(Clone, Debug)]
 pub(super) struct Limits {
     all: Bucket,
@@ -70,10 +69,11 @@ impl Limits {
         }
     }
 
-    /// Whether `from` may begin a conversation at `now`. If so, call [`end`](Self::end) when it ends.
+    /// Returns whether `from` may start a session at `now`. If so, call [`end`](Self::end) when the session ends.
     pub(super) fn begin(&mut self, from: IpAddr, now: Duration) -> bool {
         self.all.fill(ALL_BURST, ALL_PER_SECOND, now);
-        // A process on this machine could do worse, and the demo's nodes all are.
+        // Loopback has no per-address limit, because all demo nodes share it and a local process could do more harm
+        // anyway.
         if from.is_loopback() {
             return self.all.take();
         }
@@ -96,7 +96,7 @@ impl Limits {
         allowed
     }
 
-    /// Notes the end of a conversation.
+    /// Records the end of a session.
     pub(super) fn end(&mut self, from: IpAddr) {
         if let Some(address) = self.addresses.get_mut(&from) {
             address.open = address.open.saturating_sub(1);
@@ -119,7 +119,7 @@ mod tests {
         IpAddr::from(std::net::Ipv4Addr::from(0x0a00_0000 + number))
     }
 
-    /// How many of `tries` at the same moment are allowed, if each ends at once.
+    /// Returns how many of `tries` simultaneous attempts are allowed, if each ends immediately.
     fn allowed(limits: &mut Limits, from: IpAddr, at: u64, tries: u32) -> u32 {
         let now = Duration::from_secs(at);
         let mut allowed = 0;
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn one_address_gets_a_few_and_then_three_a_second() {
+    fn address_gets_a_burst_then_three_attempts_per_second() {
         let mut limits = Limits::new(Duration::ZERO);
         assert_eq!(allowed(&mut limits, from(1), 0, 100), 12);
         assert_eq!(allowed(&mut limits, from(1), 2, 100), 6);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hundred_nodes_that_come_at_once_are_all_heard() {
+    fn a_hundred_nodes_can_join_simultaneously() {
         let mut limits = Limits::new(Duration::ZERO);
         for node in 0..100 {
             assert_eq!(allowed(&mut limits, from(node), 0, 2), 2);
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn many_addresses_together_get_no_more_than_the_pi_can_do() {
+    fn global_limit_caps_a_flood_from_many_addresses() {
         let mut limits = Limits::new(Duration::ZERO);
         let flood = |limits: &mut Limits, at| {
             (0..5_000)
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn one_address_keeps_only_so_many_conversations_open() {
+    fn open_sessions_are_limited_per_address() {
         let mut limits = Limits::new(Duration::ZERO);
         let open = (0..12).filter(|_| limits.begin(from(1), Duration::ZERO)).count();
         assert_eq!(open, 8);
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nodes_of_one_machine_share_an_address_and_are_not_held_up() {
+    fn loopback_is_exempt_from_the_per_address_limit() {
         let mut limits = Limits::new(Duration::ZERO);
         let here = IpAddr::from(std::net::Ipv4Addr::LOCALHOST);
         assert_eq!(allowed(&mut limits, here, 0, 100), 100);

@@ -1,7 +1,7 @@
-//! The messages of the join protocol. Each is one JSON value in the usual envelope.
+//! The messages of the join protocol. Each is a JSON value in the versioned envelope.
 //!
-//! The part covered by a proof is sent as exactly the text that was proved, so that a field which only a newer
-//! program knows does not invalidate the proof.
+//! The part that a proof covers is sent as a verbatim string, so that fields added by newer versions do not invalidate
+//! the proof.
 
 use std::{fmt, net::SocketAddr};
 
@@ -44,21 +44,21 @@ impl<'de, T: TryFrom<Vec<u8>>> Deserialize<'de> for Blob<T> {
     }
 }
 
-/// A message of the joiner.
+/// A message from the joiner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum FromJoiner {
     /// Requests only the host's announcement, as in mDNS.
     Look,
-    /// Begins a join request.
+    /// Starts a join request.
     Hello {
-        /// Whether it continues only if the host proves the join key.
+        /// Whether the joiner requires the host to prove that it holds the join key.
         keyed: bool,
         /// Commitment to the nonce that comes with the request.
         commitment: Blob<Bytes32>,
     },
-    /// Ends the conversation after identifying the host. Proves the join key, so that proofs cannot be collected
-    /// unnoticed.
+    /// Ends the session after the host is verified. It includes a proof of the join key, so that an attacker cannot
+    /// collect the host's proofs unnoticed.
     Enough {
         /// The proof.
         proof: Blob<Bytes32>,
@@ -78,11 +78,11 @@ impl Versioned for FromJoiner {
     const VERSION: u32 = 1;
 }
 
-/// A message of the host.
+/// A message from the host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum FromHost {
-    /// The announcement requested by a look.
+    /// The response to [`FromJoiner::Look`].
     Here(Announcement),
     /// The host's identity, and its proof of the join key.
     Greeting {
@@ -92,7 +92,7 @@ pub(super) enum FromHost {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         proof: Option<Blob<Bytes32>>,
     },
-    /// Admitted.
+    /// The joiner is admitted.
     Admitted {
         /// The joiner's certificate, DER.
         certificate: Blob<Vec<u8>>,
@@ -101,21 +101,21 @@ pub(super) enum FromHost {
         /// The nodes that run a controller.
         controllers: Vec<(NodeId, SocketAddr)>,
     },
-    /// A user has to admit the joiner; the next answer comes when that is decided. Repeated as a keep-alive.
+    /// A user has to admit the joiner. Repeated as a keep-alive until there is a decision.
     Waiting,
     /// The joiner must keep waiting, and identify itself for this many seconds. 0 stops identifying.
     Identify {
         /// The duration.
         seconds: u32,
     },
-    /// The host is a candidate itself.
+    /// The host has not joined a bramble either.
     NotYet,
-    /// The host runs no controller; these nodes do.
+    /// The host is not a controller, so the joiner should try one of the listed nodes.
     Elsewhere {
         /// The nodes and their addresses.
         controllers: Vec<(NodeId, SocketAddr)>,
     },
-    /// Rejected.
+    /// The request is refused.
     Refused(Refusal),
     /// A message from a newer version.
     #[serde(other)]
@@ -146,16 +146,16 @@ impl Versioned for Greeting {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) nonce: Blob<Bytes32>,
-    /// Whether it votes for the host to found, should the host be a candidate.
+    /// Whether the joiner votes for the host to found the bramble, if the host is a candidate.
     pub(super) vote: bool,
     pub(super) announcement: Announcement,
-    /// Its node-to-node port.
+    /// The joiner's node-to-node port.
     pub(super) port: u16,
     pub(super) facts: NodeFacts,
     /// The board's serial number, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) serial: Option<String>,
-    /// The bramble that it was part of before.
+    /// The joiner's previous bramble.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) formerly: Option<BrambleId>,
     /// PKCS #10, DER.
@@ -167,22 +167,22 @@ impl Versioned for Request {
     const VERSION: u32 = 1;
 }
 
-/// Why a node is not admitted, or not now.
+/// The reason for refusing a join request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 #[error("{}", self.message())]
 pub enum Refusal {
     /// The proof of the join key is wrong.
     WrongKey,
-    /// It was removed, and a user has to admit it again.
+    /// The node was removed, and a user has to admit it again.
     Removed,
-    /// A user refused it.
+    /// A user refused the node.
     ByPerson,
     /// The host is busy, or cannot decide at the moment.
     Busy,
     /// The request is inconsistent.
     Damaged,
-    /// For a reason that only a newer version knows.
+    /// A reason that was added in a newer version.
     #[serde(other)]
     Unknown,
 }
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_joiner_says_is_written_as_it_always_was() {
+    fn joiner_messages_match_golden_files() {
         matches_golden("join-look.json", &FromJoiner::Look);
         let hello = FromJoiner::Hello {
             keyed: true,
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_host_says_is_written_as_it_always_was() {
+    fn host_messages_match_golden_files() {
         let greeting = Greeting {
             announcement: announcement(),
             authority: Some(Blob(vec![4, 5, 6])),
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn the_announcement_of_a_young_member_matches_its_golden_file() {
+    fn announcement_with_young_flag_matches_golden_file() {
         let mut announcement = announcement();
         if let Standing::Member { young, .. } = &mut announcement.standing {
             *young = Some(true);
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_a_newer_version_says_changes_nothing_else() {
+    fn unknown_fields_are_ignored() {
         let unknown = json!({"lottery": {"number": 7}});
         for name in [
             "join-hello",
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_answer_is_one_and_an_unknown_refusal_still_refuses() {
+    fn unrecognised_responses_and_refusals_decode_as_unknown() {
         for unknown in [json!("lottery"), json!({"lottery": {"number": 7}})] {
             let answer = json!({"v": 1, "body": unknown});
             assert_eq!(read::<FromHost>(&answer), FromHost::Unknown);

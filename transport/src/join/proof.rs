@@ -5,33 +5,33 @@ use sha2::{Digest as _, Sha256};
 
 use super::key::JoinSecret;
 
-/// A proof, a hash, a nonce.
+/// A 32-byte proof, hash or nonce.
 pub(super) type Bytes32 = [u8; 32];
 
-/// The binding of a proof to one TLS connection between two keys.
+/// The values that bind a proof to one TLS connection and its two keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Channel {
     /// A value that only the two ends of this connection know (RFC 9266, `tls-exporter`).
     pub(super) exporter: Bytes32,
     /// SHA-256 of the host's public key (SubjectPublicKeyInfo, DER).
     pub(super) host_key: Bytes32,
-    /// SHA-256 of the joiner's. The exporter does not cover a client's certificate.
+    /// SHA-256 of the joiner's public key. It is needed because the exporter does not cover the client certificate.
     pub(super) joiner_key: Bytes32,
 }
 
-/// The side that proves. This prevents sending one side's proof back as the other's.
+/// The side that creates a proof. Including it in the MAC prevents reflection attacks.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Prover {
     Host,
     Joiner,
 }
 
-/// SHA-256.
+/// Returns the SHA-256 hash of `bytes`.
 pub(super) fn hash(bytes: &[u8]) -> Bytes32 {
     Sha256::digest(bytes).into()
 }
 
-/// The commitment to a nonce.
+/// Returns a hash that commits to `nonce` without revealing it.
 pub(super) fn commitment(nonce: &Bytes32) -> Bytes32 {
     let mut hash = Sha256::new();
     hash.update(b"bramble join 1: commitment");
@@ -39,12 +39,12 @@ pub(super) fn commitment(nonce: &Bytes32) -> Bytes32 {
     hash.finalize().into()
 }
 
-/// The proof that its maker holds the join key and sent messages with the hashes `said`, in order, on this channel.
+/// Computes a proof of the join key that is bound to `channel` and to `transcript`, the hashes of the messages so far.
 pub(super) fn prove(secret: &JoinSecret, who: Prover, channel: &Channel, said: &[Bytes32]) -> Bytes32 {
     mac(secret, who, channel, said).finalize().into_bytes().into()
 }
 
-/// Whether `proof` is valid; takes constant time.
+/// Verifies `proof` in constant time.
 pub(super) fn holds(
     secret: &JoinSecret,
     who: Prover,
@@ -61,7 +61,7 @@ fn mac(secret: &JoinSecret, who: Prover, channel: &Channel, said: &[Bytes32]) ->
         Prover::Host => b"bramble join 1: the host  ",
         Prover::Joiner => b"bramble join 1: the joiner",
     });
-    // All further parts have 32 bytes, and each side sends a fixed number of them.
+    // No separators are needed, because every part is 32 bytes long and each message covers a fixed number of parts.
     for part in [&channel.exporter, &channel.host_key, &channel.joiner_key]
         .into_iter()
         .chain(said)

@@ -24,15 +24,15 @@ use crate::{
 /// A joiner's description of itself.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Introduction {
-    /// Its announcement.
+    /// The joiner's announcement.
     pub announcement: Announcement,
-    /// Its node-to-node port.
+    /// The joiner's node-to-node port.
     pub port: u16,
-    /// Its facts.
+    /// The joiner's hardware and software details.
     pub facts: NodeFacts,
     /// The board's serial number, if it has one. It identifies a board whose card was reflashed.
     pub serial: Option<String>,
-    /// The bramble that it was part of, if that bramble is gone.
+    /// The joiner's previous bramble, if that bramble no longer exists.
     pub formerly: Option<BrambleId>,
 }
 
@@ -41,31 +41,31 @@ pub struct Introduction {
 pub struct JoinRequest {
     /// The sender.
     pub node: NodeId,
-    /// The address it comes from.
+    /// The sender's address.
     pub from: SocketAddr,
-    /// Whether it proved that it holds the host's join key. If not, a user has to admit it.
+    /// Whether the sender proved that it holds the join key. If not, a user has to admit it.
     pub proved: bool,
-    /// The fingerprint that a user compares; the node shows the same one.
+    /// The fingerprint that a user compares with the one shown by the joining node.
     pub fingerprint: Fingerprint,
-    /// Whether it votes for this node to found, should this node be a candidate.
+    /// Whether the sender votes for this node to found the bramble, if this node is a candidate.
     pub vote: bool,
-    /// Its announcement, with the likely address of its node-to-node port.
+    /// The sender's announcement, with the likely address of its node-to-node port.
     pub sighting: Sighting,
-    /// Its facts.
+    /// The sender's hardware and software details.
     pub facts: NodeFacts,
     /// The board's serial number.
     pub serial: Option<String>,
-    /// The bramble that it was part of before.
+    /// The sender's previous bramble.
     pub formerly: Option<BrambleId>,
-    /// Its certificate request (PKCS #10, DER), for [`Authority::issue`].
+    /// The certificate request (PKCS #10, DER), for [`Authority::issue`].
     pub certificate_request: Vec<u8>,
 }
 
 impl JoinRequest {
-    /// Issues the certificate for this node.
+    /// Issues a certificate to the sender.
     ///
     /// # Errors
-    /// [`AuthorityError`]; in particular if the request is for another key than the one that the node connected with.
+    /// [`AuthorityError`], in particular if the requested key is not the key that the sender connected with.
     pub fn certify(&self, authority: &Authority) -> Result<CertificateDer<'static>, AuthorityError> {
         let (node, certificate) = authority.issue(&self.certificate_request)?;
         if node == self.node {
@@ -84,9 +84,9 @@ impl JoinRequest {
 pub(super) enum HostStep {
     /// Send this message and wait for the next one.
     Say(Vec<u8>),
-    /// Send this message and end the conversation.
+    /// Send this message and end the session.
     SayAndEnd(Vec<u8>),
-    /// End without a message: the joiner has what it wanted.
+    /// End the session without a message, because the joiner only needed to verify the host.
     End,
     /// Decide on this request, and send the decision.
     Decide(Box<JoinRequest>),
@@ -106,7 +106,7 @@ enum HostState {
     Heard,
 }
 
-/// The host's side of one conversation.
+/// The host's side of one join session.
 #[derive(Debug)]
 pub(super) struct Host {
     me: HostSelf,
@@ -135,7 +135,7 @@ impl Host {
         }
     }
 
-    /// Handles a message of the joiner.
+    /// Handles a message from the joiner.
     pub(super) fn heard(&mut self, message: &[u8]) -> HostStep {
         let Ok(said) = decode::<FromJoiner>(message) else {
             return HostStep::Refuse(Refusal::Damaged);
@@ -259,7 +259,7 @@ impl Host {
         })
     }
 
-    /// Encodes the request that a waiting joiner identify itself for this long.
+    /// Encodes a request for a waiting joiner to identify itself for `duration`.
     pub(super) fn identify(long: Duration) -> Vec<u8> {
         // Rounded up, so that the last second is not lost.
         let begun = u64::from(long.subsec_nanos() > 0);
@@ -268,18 +268,18 @@ impl Host {
     }
 }
 
-/// The address of a peer, with the port that it listens on; the scope of a link-local address is kept.
+/// Replaces the port of an address, preserving the scope of a link-local address.
 fn with_port(mut from: SocketAddr, port: u16) -> SocketAddr {
     from.set_port(port);
     from
 }
 
-/// A candidate has no authority yet, and shows no fingerprint.
+/// Hashes the authority's certificate. Returns zeros for a candidate, which has no authority and shows no fingerprint.
 fn authority_hash(authority: Option<&CertificateDer<'_>>) -> Bytes32 {
     authority.map_or([0; 32], |authority| hash(authority))
 }
 
-/// The host's final answer.
+/// The host's decoded response to a join request.
 #[derive(Debug)]
 pub(super) enum Heard {
     Admitted(Box<Admitted>),
@@ -291,7 +291,7 @@ pub(super) enum Heard {
     Unknown,
 }
 
-/// The host, once it is verified.
+/// A host whose greeting has been verified.
 #[derive(Clone, Debug)]
 pub(super) struct KnownHost {
     pub(super) announcement: Announcement,
@@ -303,12 +303,12 @@ pub(super) struct KnownHost {
     secret: Option<Arc<JoinSecret>>,
 }
 
-/// The joiner's side of one conversation.
+/// The joiner's side of one join session.
 #[derive(Debug)]
 pub(super) struct Joiner {
     id: NodeId,
     channel: Channel,
-    /// The certificate that the host showed.
+    /// The certificate that the host presented.
     host: CertificateDer<'static>,
     secret: Option<Arc<JoinSecret>>,
     nonce: Bytes32,
@@ -342,7 +342,7 @@ impl Joiner {
         &self.hello
     }
 
-    /// Checks the host's greeting. On an error, disconnect without another message.
+    /// Verifies the host's greeting. On an error, the caller must disconnect without sending anything else.
     pub(super) fn greeted(&self, message: &[u8]) -> Result<KnownHost, JoinError> {
         let (said, proof) = match decode::<FromHost>(message).map_err(JoinError::Damaged)? {
             FromHost::Greeting { said, proof } => (said, proof),
@@ -379,7 +379,7 @@ impl Joiner {
         })
     }
 
-    /// Checks that the host is the node that it claims to be, and of the bramble that it claims to be of.
+    /// Checks that the host's certificate matches the node and the bramble in its announcement.
     fn check_host(
         &self,
         says: &Announcement,
@@ -400,7 +400,7 @@ impl Joiner {
         }
     }
 
-    /// The join request to a verified host.
+    /// Encodes the join request for a verified host.
     pub(super) fn request(
         &self,
         greeted: &KnownHost,
@@ -426,7 +426,7 @@ impl Joiner {
         encode(&FromJoiner::Request { said, proof })
     }
 
-    /// The final message to a host that only had to be verified, from a joiner with a key.
+    /// Encodes the message that ends a verification-only session. Returns `None` if the joiner has no join key.
     pub(super) fn enough(&self, greeted: &KnownHost) -> Option<Vec<u8>> {
         let secret = greeted.secret.as_deref()?;
         let said = [hash(&self.hello), greeted.said];
@@ -434,7 +434,7 @@ impl Joiner {
         Some(encode(&FromJoiner::Enough { proof }))
     }
 
-    /// Reads the host's answer.
+    /// Decodes the host's response, and verifies any certificate in it.
     pub(super) fn answered(&self, greeted: &KnownHost, message: &[u8]) -> Result<Heard, JoinError> {
         Ok(match decode::<FromHost>(message).map_err(JoinError::Damaged)? {
             FromHost::Admitted {
@@ -466,12 +466,12 @@ impl Joiner {
     }
 }
 
-/// A request for the announcement only.
+/// Encodes a request for the host's announcement.
 pub(super) fn look() -> Vec<u8> {
     encode(&FromJoiner::Look)
 }
 
-/// Reads the announcement of the node `found`.
+/// Decodes an announcement and checks that it describes `host_id`.
 pub(super) fn looked(message: &[u8], found: NodeId) -> Result<Announcement, JoinError> {
     match decode::<FromHost>(message).map_err(JoinError::Damaged)? {
         FromHost::Here(announcement) if announcement.node == found => Ok(announcement),

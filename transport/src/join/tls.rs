@@ -1,4 +1,4 @@
-//! TLS for the join protocol: each side shows its own key, which no authority has certified yet.
+//! TLS for the join protocol. Each side presents its own key, which need not be certified yet.
 
 use std::sync::Arc;
 
@@ -78,7 +78,7 @@ impl ClientCertVerifier for AnyNode {
     tls13_signatures!();
 }
 
-/// The client configuration of the joiner with `key`, for the host `meant` or for any.
+/// Builds the joiner's TLS configuration. It accepts only the `expected` host, or any host if that is `None`.
 pub(super) fn joiner(key: &NodeKey, meant: Option<NodeId>) -> Result<Arc<ClientConfig>, IdentityError> {
     let refuse = |source| IdentityError::NotValid {
         node: key.id(),
@@ -102,12 +102,12 @@ pub(super) fn joiner(key: &NodeKey, meant: Option<NodeId>) -> Result<Arc<ClientC
     Ok(Arc::new(config))
 }
 
-/// The server configuration of a candidate.
+/// Builds the TLS server configuration for a candidate.
 pub(super) fn candidate(key: &NodeKey) -> Result<Arc<ServerConfig>, IdentityError> {
     host(key.id(), key.self_signed()?, key.private())
 }
 
-/// The server configuration of a member.
+/// Builds the TLS server configuration for a member.
 pub(super) fn member(identity: &Identity) -> Result<Arc<ServerConfig>, IdentityError> {
     host(identity.id(), identity.certificate().clone(), identity.private())
 }
@@ -135,14 +135,14 @@ fn host(
     Ok(Arc::new(config))
 }
 
-/// The peer of a completed handshake.
+/// Returns the peer's id and certificate after a completed handshake.
 pub(super) fn other_end(connection: &CommonState) -> Result<(NodeId, CertificateDer<'static>), Error> {
     let certificate = connection.peer_certificates().and_then(<[_]>::first);
     let certificate = certificate.ok_or(Error::NoCertificatesPresented)?;
     Ok((node_of(certificate)?, certificate.clone().into_owned()))
 }
 
-/// The values of this connection that proofs are bound to.
+/// Returns the values that bind proofs to this connection.
 pub(super) fn channel<Data>(
     connection: &ConnectionCommon<Data>,
     host: &CertificateDer<'_>,

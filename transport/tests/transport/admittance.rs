@@ -1,4 +1,4 @@
-//! Tests nodes that are cut off: not admitted, removed, or blocked.
+//! Tests that non-members, removed nodes and blocked nodes are disconnected.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -17,11 +17,12 @@ use transport::{Authority, Body, Client, Peer, PeerStatus, REMOVED, serve};
 
 use crate::{Fed, answer, get, listen, node, upgrade};
 
-/// How long to wait for a cut. Nothing else ends these calls, but an idle connection is closed after 90 seconds.
+/// How long to wait for a disconnect. It must be shorter than the 90-second idle timeout, which also closes
+/// connections.
 const CUT_LIMIT: Duration = Duration::from_secs(60);
 
 #[tokio::test]
-async fn a_peer_that_is_no_longer_admitted_is_refused_and_cut_off() {
+async fn former_member_is_refused_and_disconnected() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let client = Client::new(node(&authority));
@@ -42,7 +43,7 @@ async fn a_peer_that_is_no_longer_admitted_is_refused_and_cut_off() {
 }
 
 #[tokio::test]
-async fn a_peer_that_was_removed_is_told_so_and_served_nothing() {
+async fn removed_peer_gets_an_empty_410() {
     let authority = Authority::create().unwrap();
     let identity = node(&authority);
     let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -59,7 +60,7 @@ async fn a_peer_that_was_removed_is_told_so_and_served_nothing() {
         CancellationToken::new(),
     ));
     let client = Client::new(node(&authority));
-    // The connection ends after a second, and the next one gets the same answer.
+    // The connection is closed within a second, and a new connection gets the same response.
     for _ in 0..2 {
         let answer = client.request(peer, get("/who")).await.unwrap();
         assert_eq!(answer.status(), REMOVED);
@@ -67,13 +68,13 @@ async fn a_peer_that_was_removed_is_told_so_and_served_nothing() {
         assert!(said.is_empty(), "and nothing else");
         tokio::time::sleep(Duration::from_millis(1_300)).await;
     }
-    // A node of another bramble is told nothing at all.
+    // A node from another bramble gets no response.
     let stranger = Client::new(node(&Authority::create().unwrap()));
     assert!(stranger.request(peer, get("/who")).await.is_err());
 }
 
 #[tokio::test]
-async fn an_upgraded_connection_is_cut_too_when_its_peer_is_no_longer_admitted() {
+async fn upgraded_connection_closes_when_membership_ends() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let mut socket = upgrade(&Client::new(node(&authority)), &listener).await;
@@ -87,7 +88,7 @@ async fn an_upgraded_connection_is_cut_too_when_its_peer_is_no_longer_admitted()
 }
 
 #[tokio::test]
-async fn who_is_shut_out_is_cut_off_at_once_and_not_spoken_with_until_it_is_pardoned() {
+async fn blocked_peer_is_disconnected_until_unblocked() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let peer = listener.peer;
@@ -122,7 +123,7 @@ async fn who_is_shut_out_is_cut_off_at_once_and_not_spoken_with_until_it_is_pard
 }
 
 #[tokio::test]
-async fn who_moved_and_is_shut_out_then_is_cut_off_where_it_was_too() {
+async fn blocking_a_peer_aborts_requests_to_its_old_address() {
     let authority = Authority::create().unwrap();
     let identity = node(&authority);
     let (before, now) = (listen(identity.clone()).await, listen(identity).await);

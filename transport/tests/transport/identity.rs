@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use transport::{Authority, Identity, NodeKey};
 
 #[test]
-fn an_identity_reads_back_from_its_directory_and_only_its_owner_may() {
+fn identity_round_trips_through_owner_only_files() {
     let directory = tempfile::tempdir().unwrap();
     let home = directory.path().join("identity");
     let authority = Authority::create().unwrap();
@@ -39,7 +39,7 @@ fn an_identity_reads_back_from_its_directory_and_only_its_owner_may() {
 }
 
 #[test]
-fn an_inconsistent_identity_reports_the_problem() {
+fn loading_an_invalid_identity_reports_the_cause() {
     let directory = tempfile::tempdir().unwrap();
     let home = directory.path();
     let said = || Identity::load(home).unwrap_err().to_string();
@@ -81,7 +81,7 @@ fn a_reloaded_authority_still_issues_certificates() {
 }
 
 #[test]
-fn a_request_for_a_certificate_that_was_tampered_with_is_refused() {
+fn tampered_certificate_request_is_rejected() {
     let authority = Authority::create().unwrap();
     let mut request = NodeKey::generate().unwrap().request().unwrap();
     assert!(authority.issue(b"nonsense").is_err());

@@ -1,5 +1,4 @@
-//! Tests connections of nodes, and of strangers, over real sockets. This file has the node that is called, except by
-//! those that join.
+//! Tests node-to-node connections over real sockets. This file provides the test server for all but the join tests.
 
 #![expect(clippy::unwrap_used, reason = "a failing test should show where it failed")]
 
@@ -32,7 +31,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use transport::{Answer, Authority, Body, BoxError, Client, Identity, Peer, PeerId, serve};
 
-/// A node that listens, and answers by path.
+/// A test server whose response depends on the request path.
 struct Listener {
     peer: Peer,
     admitted: Arc<AtomicBool>,
@@ -119,7 +118,7 @@ async fn text(answer: Response<Answer>) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-/// An upgraded connection.
+/// Opens an upgraded connection to `listener`.
 async fn upgrade(client: &Client, listener: &Listener) -> TokioIo<hyper::upgrade::Upgraded> {
     let request = Request::get("/upgrade")
         .header("connection", "upgrade")

@@ -1,4 +1,4 @@
-//! Tests how a peer is found that has moved, is on two networks, is gone, or is back again.
+//! Tests connecting to peers that change address, are on two networks, stop or restart.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use transport::{Authority, Client, Peer};
 use crate::{get, listen, listen_at, node, text};
 
 #[tokio::test]
-async fn a_node_reaches_another_and_both_know_who_the_other_is() {
+async fn request_carries_the_authenticated_peer_id() {
     let authority = Authority::create().unwrap();
     let (a, b) = (node(&authority), node(&authority));
     let listener = listen(b).await;
@@ -33,7 +33,7 @@ async fn calls_use_http_2() {
 }
 
 #[tokio::test]
-async fn a_request_is_not_started_if_nothing_listens() {
+async fn request_to_a_closed_port_is_safe_to_retry() {
     let authority = Authority::create().unwrap();
     let gone = TcpListener::bind("127.0.0.1:0")
         .await
@@ -74,7 +74,7 @@ async fn a_peer_that_moved_is_found_at_its_new_address() {
 }
 
 #[tokio::test]
-async fn a_peer_on_two_networks_is_reached_where_it_is_seen_whatever_others_say() {
+async fn discovered_address_overrides_the_reported_address() {
     let authority = Authority::create().unwrap();
     let client = Client::new(node(&authority));
     let listener = listen(node(&authority)).await;
@@ -122,7 +122,7 @@ async fn impersonating_a_node_does_not_make_it_unreachable() {
 }
 
 #[tokio::test]
-async fn an_unreachable_peer_is_an_error_however_slowly_that_is_reported() {
+async fn slow_failures_on_every_address_return_a_connect_error() {
     let slow = |after| async move {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -145,7 +145,7 @@ async fn an_unreachable_peer_is_an_error_however_slowly_that_is_reported() {
 }
 
 #[tokio::test]
-async fn a_peer_that_came_back_is_connected_to_again() {
+async fn client_reconnects_after_the_peer_restarts() {
     let authority = Authority::create().unwrap();
     let identity = node(&authority);
     let client = Client::new(node(&authority));
@@ -159,7 +159,7 @@ async fn a_peer_that_came_back_is_connected_to_again() {
 }
 
 #[tokio::test]
-async fn requests_that_wait_for_the_same_dead_peer_fail_together() {
+async fn requests_to_a_dead_peer_share_one_connection_attempt() {
     let authority = Authority::create().unwrap();
     // Accepts connections and stays silent.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -186,7 +186,7 @@ async fn requests_that_wait_for_the_same_dead_peer_fail_together() {
 }
 
 #[tokio::test]
-async fn a_node_that_serves_no_serial_connections_is_reached_all_the_same() {
+async fn peer_without_serial_support_is_still_reachable() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let client = Client::new(node(&authority));

@@ -1,4 +1,4 @@
-//! Tests which peers are rejected: by their certificate, by the listener's, or by their protocol.
+//! Tests that invalid client certificates, server certificates and TLS versions are rejected.
 
 use std::sync::Arc;
 
@@ -11,14 +11,14 @@ use transport::{Authority, Client, Peer};
 use crate::{get, listen, node};
 
 #[tokio::test]
-async fn a_node_of_another_bramble_is_refused() {
+async fn node_from_another_bramble_is_refused() {
     let listener = listen(node(&Authority::create().unwrap())).await;
     let stranger = Client::new(node(&Authority::create().unwrap()));
     let error = stranger.request(listener.peer, get("/who")).await.unwrap_err();
     assert!(error.nothing_was_begun(), "{error:?}");
 }
 
-/// Performs a handshake with a configuration that a stranger might use. `Err` describes the rejection.
+/// Sends a request with a custom TLS configuration. Returns the response, or the reason for the rejection.
 async fn connect(peer: Peer, config: rustls::ClientConfig) -> Result<String, String> {
     let socket = TcpStream::connect(peer.address)
         .await
@@ -67,7 +67,7 @@ async fn a_client_without_a_certificate_is_refused() {
     assert!(refusal.contains("CertificateRequired"), "{refusal}");
 }
 
-/// A certificate of `authority` for `name` and a new key, which a real authority would never issue.
+/// Signs a certificate for `name` with an unrelated subject key, which a real authority would never do.
 fn forged(
     authority: &Authority,
     name: String,
@@ -139,8 +139,7 @@ async fn a_listener_whose_certificate_names_another_nodes_id_is_refused() {
 async fn tls_1_2_is_refused() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
-    // A ClientHello of TLS 1.2: version, random, no session, one cipher suite, no compression,
-    // and the signatures it knows.
+    // A TLS 1.2 ClientHello: version, random, no session, one cipher suite, no compression, and signature algorithms.
     let mut hello = vec![0x16, 3, 3, 0, 55, 1, 0, 0, 51, 3, 3];
     hello.extend([7; 32]);
     hello.extend([0, 0, 2, 0xc0, 0x2b, 1, 0]);

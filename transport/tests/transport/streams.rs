@@ -11,7 +11,7 @@ use transport::{Authority, Body, Client};
 use crate::{Fed, get, listen, node, text, upgrade};
 
 #[tokio::test]
-async fn an_upgrade_gets_a_connection_of_its_own() {
+async fn upgraded_connection_carries_data_both_ways() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let mut socket = upgrade(&Client::new(node(&authority)), &listener).await;
@@ -22,7 +22,7 @@ async fn an_upgrade_gets_a_connection_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_shutdown_lets_a_request_under_way_finish() {
+async fn shutdown_lets_requests_in_progress_finish() {
     let authority = Authority::create().unwrap();
     let listener = listen(node(&authority)).await;
     let client = Client::new(node(&authority));
@@ -44,15 +44,15 @@ async fn a_shutdown_lets_a_request_under_way_finish() {
     assert_eq!(text(answer).await, "half and half");
 }
 
-/// Memory of this process, in bytes.
+/// Returns this process's resident memory.
 fn resident() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() * 1024
 }
 
-/// Whether this process runs only the test `name`, whose memory is to be measured; if not, starts such a process and
-/// waits for it to succeed.
+/// Isolates the test `name` in a child process, so that its memory can be measured. Returns `true` in the child. In the
+/// parent, it waits for the child to succeed and returns `false`.
 fn is_alone(name: &str) -> bool {
     const ALONE: &str = "BRAMBLE_TEST_ALONE";
     if std::env::var_os(ALONE).is_some() {

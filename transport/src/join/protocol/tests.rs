@@ -1,4 +1,4 @@
-//! Tests the protocol on bytes: recorded, modified and out-of-order messages admit no node.
+//! Tests the join protocol without I/O, including replayed, modified and out-of-order messages.
 
 use std::sync::LazyLock;
 
@@ -98,7 +98,7 @@ fn say(turn: HostStep) -> Vec<u8> {
     }
 }
 
-/// Runs a whole conversation; returns the request that the host has to decide on, and the joiner's fingerprint.
+/// Runs a complete session, and returns the request that the host received and the joiner's fingerprint.
 fn talk(
     world: &World,
     host: Option<&Arc<JoinSecret>>,
@@ -114,7 +114,7 @@ fn talk(
 }
 
 #[test]
-fn two_holders_of_the_key_prove_it_to_each_other() {
+fn nodes_with_the_same_join_key_authenticate_each_other() {
     let world = World::new();
     let (request, fingerprint) = talk(&world, Some(&SECRET), Some(&SECRET)).unwrap();
     assert!(request.proved && request.vote);
@@ -127,7 +127,7 @@ fn two_holders_of_the_key_prove_it_to_each_other() {
 }
 
 #[test]
-fn a_bramble_of_an_earlier_version_takes_the_key_as_it_was_typed() {
+fn joiner_falls_back_to_the_verbatim_key_for_older_hosts() {
     let world = World::new();
     let key = "Mu\u{308}ller\u{a0}Straße fu\u{308}nf";
     let earlier = Arc::new(JoinSecret::exactly(key).unwrap());
@@ -141,13 +141,13 @@ fn a_bramble_of_an_earlier_version_takes_the_key_as_it_was_typed() {
     assert_ne!(earlier.tag(), now.tag());
     now.recognise(&mut standing);
     assert_eq!(standing, Standing::Candidate { key: Some(now.tag()) });
-    // A node whose key was typed differently is admitted by current holders of the key.
+    // A current host accepts an equivalent spelling of the key.
     let otherwise = Arc::new(JoinSecret::stretch("Müller Straße fünf").unwrap());
     assert!(talk(&world, Some(&now), Some(&otherwise)).unwrap().0.proved);
 }
 
 #[test]
-fn a_joiner_without_a_key_proves_nothing_and_both_show_the_same_fingerprint() {
+fn keyless_join_is_unauthenticated_and_fingerprints_match() {
     let world = World::new();
     for host in [None, Some(&*SECRET)] {
         let (request, fingerprint) = talk(&world, host, None).unwrap();
@@ -157,7 +157,7 @@ fn a_joiner_without_a_key_proves_nothing_and_both_show_the_same_fingerprint() {
 }
 
 #[test]
-fn a_joiner_with_a_key_says_nothing_to_a_host_with_another_or_none() {
+fn joiner_rejects_host_with_wrong_or_missing_key() {
     let world = World::new();
     let error = talk(&world, Some(&OTHER), Some(&SECRET)).unwrap_err();
     assert!(matches!(error, JoinError::WrongKey) && error.is_distrust());
@@ -166,14 +166,14 @@ fn a_joiner_with_a_key_says_nothing_to_a_host_with_another_or_none() {
 }
 
 #[test]
-fn the_first_message_does_not_even_name_the_key() {
+fn hello_does_not_reveal_the_key_tag() {
     let world = World::new();
     let hello = String::from_utf8(world.joiner(1, Some(&SECRET)).hello().to_vec()).unwrap();
     assert!(!hello.contains(&SECRET.tag().to_string()), "{hello}");
 }
 
 #[test]
-fn what_was_recorded_on_one_channel_proves_nothing_on_another() {
+fn proof_replayed_on_another_channel_is_rejected() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, Some(&SECRET)), world.joiner(1, Some(&SECRET)));
     let greeting = say(host.heard(joiner.hello()));
@@ -198,7 +198,7 @@ fn what_was_recorded_on_one_channel_proves_nothing_on_another() {
 }
 
 #[test]
-fn a_proof_cannot_be_sent_back_to_its_maker() {
+fn reflected_proof_is_rejected() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, Some(&SECRET)), world.joiner(1, Some(&SECRET)));
     let greeting = say(host.heard(joiner.hello()));
@@ -213,7 +213,7 @@ fn a_proof_cannot_be_sent_back_to_its_maker() {
 }
 
 #[test]
-fn nobody_without_the_key_can_call_up_a_proof_and_leave_unnoticed() {
+fn closing_message_requires_a_valid_proof() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, Some(&SECRET)), world.joiner(1, Some(&SECRET)));
     let greeted = joiner.greeted(&say(host.heard(joiner.hello()))).unwrap();
@@ -232,11 +232,11 @@ fn nobody_without_the_key_can_call_up_a_proof_and_leave_unnoticed() {
 }
 
 #[test]
-fn a_host_with_a_certificate_of_another_bramble_is_found_out() {
+fn host_certified_by_another_bramble_is_rejected() {
     let (world, foreign) = (World::new(), World::new());
     for secret in [None, Some(&*SECRET)] {
         let mut host = world.host(1, secret);
-        // A rogue host that names the bramble's authority, and shows a certificate signed by its own.
+        // A rogue host announces the real authority, but presents a certificate from a different authority.
         host.channel = foreign.channel(1);
         let joiner = Joiner {
             channel: foreign.channel(1),
@@ -252,7 +252,7 @@ fn a_host_with_a_certificate_of_another_bramble_is_found_out() {
 }
 
 #[test]
-fn a_bramble_that_is_not_that_of_its_authority_is_found_out() {
+fn bramble_id_must_match_the_authority() {
     let world = World::new();
     let mut host = world.host(1, None);
     host.me.announcement.standing = Standing::Member {
@@ -271,7 +271,7 @@ fn a_bramble_that_is_not_that_of_its_authority_is_found_out() {
 }
 
 #[test]
-fn a_certificate_for_somebody_else_or_by_somebody_else_is_not_taken() {
+fn certificate_with_wrong_subject_or_issuer_is_rejected() {
     let (world, foreign) = (World::new(), World::new());
     let (mut host, joiner) = (world.host(1, None), world.joiner(1, None));
     let greeted = joiner.greeted(&say(host.heard(joiner.hello()))).unwrap();
@@ -295,7 +295,7 @@ fn a_certificate_for_somebody_else_or_by_somebody_else_is_not_taken() {
 }
 
 #[test]
-fn nobody_can_ask_for_a_certificate_for_a_key_that_it_did_not_knock_with() {
+fn certificate_request_must_match_the_connection_key() {
     let world = World::new();
     let (mut request, _) = talk(&world, Some(&SECRET), Some(&SECRET)).unwrap();
     request.certificate_request = NodeKey::generate().unwrap().request().unwrap();
@@ -306,7 +306,7 @@ fn nobody_can_ask_for_a_certificate_for_a_key_that_it_did_not_knock_with() {
 }
 
 #[test]
-fn nobody_can_speak_for_another_node() {
+fn request_with_another_nodes_id_is_rejected() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, None), world.joiner(1, None));
     let greeted = joiner.greeted(&say(host.heard(joiner.hello()))).unwrap();
@@ -316,7 +316,7 @@ fn nobody_can_speak_for_another_node() {
 }
 
 #[test]
-fn a_nonce_that_was_not_committed_to_is_refused() {
+fn nonce_must_match_its_commitment() {
     let world = World::new();
     let (mut host, mut joiner) = (world.host(1, None), world.joiner(1, None));
     let greeted = joiner.greeted(&say(host.heard(joiner.hello()))).unwrap();
@@ -328,7 +328,7 @@ fn a_nonce_that_was_not_committed_to_is_refused() {
 }
 
 #[test]
-fn no_bent_byte_gets_a_keyed_conversation_to_its_end() {
+fn tampering_with_any_byte_fails_a_keyed_session() {
     let world = World::new();
     let (mut host, joiner) = (world.host(1, Some(&SECRET)), world.joiner(1, Some(&SECRET)));
     let greeting = say(host.heard(joiner.hello()));
@@ -352,7 +352,7 @@ fn no_bent_byte_gets_a_keyed_conversation_to_its_end() {
 }
 
 #[test]
-fn words_out_of_turn_end_the_conversation() {
+fn unexpected_message_ends_the_session() {
     let world = World::new();
     let mut host = world.host(1, None);
     let request = encode(&FromJoiner::Request {

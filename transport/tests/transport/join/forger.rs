@@ -1,4 +1,4 @@
-//! An attacker that speaks the real protocol over TLS with self-made certificates.
+//! A simulated attacker that uses the real protocol with self-signed certificates.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -16,14 +16,14 @@ use tokio::{
     time::timeout,
 };
 
-/// A key and certificate made by the attacker, and TLS that accepts any certificate.
+/// An attacker with a self-signed certificate, which accepts any peer.
 pub(crate) struct Forger {
     pub(crate) certificate: CertificateDer<'static>,
     pub(crate) key: PrivateKeyDer<'static>,
     pub(crate) id: NodeId,
 }
 
-/// Accepts any certificate of a server or a client, whose signatures are still checked.
+/// Accepts any server or client certificate, but still checks handshake signatures.
 #[derive(Debug)]
 pub(crate) struct Gullible;
 
@@ -108,7 +108,7 @@ impl Forger {
         self.dial_for(to, ALPN).await
     }
 
-    /// Connects with a certain protocol, to any node.
+    /// Connects with the given ALPN protocol, without verifying the node.
     pub(crate) async fn dial_for(
         &self,
         to: SocketAddr,
@@ -121,7 +121,7 @@ impl Forger {
             .await
     }
 
-    /// Opens this many connections at a time that begin a message and never finish it.
+    /// Opens `count` connections that start a TLS handshake and never finish it.
     pub(crate) async fn asks_to_join(&self, to: SocketAddr, count: usize) -> Vec<TcpStream> {
         let name = ServerName::try_from("anyone.bramble").unwrap();
         let mut hello = Vec::new();
@@ -153,7 +153,7 @@ impl Forger {
         Arc::new(config)
     }
 
-    /// A relay that ends TLS on both sides and forwards the messages. Returns its address.
+    /// Starts a relay that terminates TLS on both sides and forwards messages. Returns its address.
     pub(crate) async fn relay(self, to: SocketAddr) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

@@ -70,7 +70,7 @@ async fn calls(identity: Arc<Identity>, door: &Door) -> Result<StatusCode, trans
 }
 
 #[tokio::test]
-async fn a_node_with_the_join_key_is_let_in_and_then_speaks_as_a_member_on_the_same_port() {
+async fn node_joins_with_the_key_and_makes_calls_on_the_same_port() {
     let door = controller(Some(&KEY)).await;
     let identity = joins(NodeKey::generate().unwrap(), &door, &KEY).await;
     assert!(door.office.last().proved);
@@ -78,7 +78,7 @@ async fn a_node_with_the_join_key_is_let_in_and_then_speaks_as_a_member_on_the_s
 }
 
 #[tokio::test]
-async fn a_node_without_a_key_waits_until_a_person_admits_it_and_both_show_one_fingerprint() {
+async fn keyless_node_waits_for_approval_with_a_matching_fingerprint() {
     for secret in [None, Some(&*KEY)] {
         let door = controller(secret).await;
         let key = NodeKey::generate().unwrap();
@@ -100,7 +100,7 @@ async fn a_node_without_a_key_waits_until_a_person_admits_it_and_both_show_one_f
 }
 
 #[tokio::test]
-async fn a_waiting_node_hears_for_how_long_it_is_to_show_which_board_it_is_and_that_it_is_no_longer() {
+async fn waiting_node_receives_identify_start_and_stop() {
     let door = controller(None).await;
     let key = NodeKey::generate().unwrap();
     let Ok(Answer::Waiting(line)) = asks_to_join(&key, door.address, None, None).await else {
@@ -124,7 +124,7 @@ async fn a_waiting_node_hears_for_how_long_it_is_to_show_which_board_it_is_and_t
 }
 
 #[tokio::test]
-async fn a_waiting_node_that_hangs_up_is_taken_from_the_list() {
+async fn disconnected_node_is_removed_from_the_waiting_list() {
     let door = controller(None).await;
     let key = NodeKey::generate().unwrap();
     let Ok(Answer::Waiting(line)) = asks_to_join(&key, door.address, None, None).await else {
@@ -138,7 +138,7 @@ async fn a_waiting_node_that_hangs_up_is_taken_from_the_list() {
 }
 
 #[tokio::test]
-async fn candidates_tell_each_other_that_there_is_no_bramble_yet() {
+async fn candidate_responds_to_a_join_request_with_not_yet() {
     let door = candidate(Some(&KEY)).await;
     let key = NodeKey::generate().unwrap();
     let answer = asks_to_join(&key, door.address, Some(door.id), Some(&KEY))
@@ -151,7 +151,7 @@ async fn candidates_tell_each_other_that_there_is_no_bramble_yet() {
 }
 
 #[tokio::test]
-async fn a_look_says_what_mdns_would_say() {
+async fn announcement_can_be_fetched_without_joining() {
     let door = controller(Some(&KEY)).await;
     let sighting = look(&NodeKey::generate().unwrap(), door.address).await.unwrap();
     assert_eq!(sighting.announcement, door.office.me.announcement);
@@ -160,7 +160,7 @@ async fn a_look_says_what_mdns_would_say() {
 }
 
 #[tokio::test]
-async fn a_bramble_proves_itself_to_another_without_learning_anything() {
+async fn host_can_be_verified_without_a_join_request() {
     let door = controller(Some(&KEY)).await;
     let key = NodeKey::generate().unwrap();
     let found = prove(&key, door.address, Some(door.id), Arc::clone(&KEY))
@@ -177,7 +177,7 @@ async fn a_bramble_proves_itself_to_another_without_learning_anything() {
 }
 
 #[tokio::test]
-async fn a_node_with_another_key_goes_away_and_the_bramble_is_told() {
+async fn join_with_the_wrong_key_fails_and_is_recorded() {
     let door = controller(Some(&KEY)).await;
     let key = NodeKey::generate().unwrap();
     let error = asks_to_join(&key, door.address, None, Some(&OTHER_KEY))
@@ -190,7 +190,7 @@ async fn a_node_with_another_key_goes_away_and_the_bramble_is_told() {
 }
 
 #[tokio::test]
-async fn a_removed_node_stays_out_though_it_still_holds_the_join_key() {
+async fn removed_node_cannot_rejoin_with_the_join_key() {
     let door = controller(Some(&KEY)).await;
     let folder = tempfile::tempdir().unwrap();
     let identity = Arc::new(joins(NodeKey::generate().unwrap(), &door, &KEY).await);
@@ -198,7 +198,7 @@ async fn a_removed_node_stays_out_though_it_still_holds_the_join_key() {
     assert_eq!(calls(identity.clone(), &door).await.unwrap(), StatusCode::OK);
 
     door.office.removed.lock().push(identity.id());
-    // The connection is cut at once, or after an answer.
+    // The connection may close before or after the response.
     assert!(
         calls(identity.clone(), &door)
             .await
@@ -213,7 +213,7 @@ async fn a_removed_node_stays_out_though_it_still_holds_the_join_key() {
 }
 
 #[tokio::test]
-async fn a_rogue_controller_without_the_key_gets_nothing_out_of_a_node_that_has_it() {
+async fn controller_without_the_key_receives_no_join_request() {
     for rogue in [controller(None).await, controller(Some(&OTHER_KEY)).await] {
         let error = asks_to_join(&NodeKey::generate().unwrap(), rogue.address, None, Some(&KEY))
             .await
@@ -227,7 +227,7 @@ async fn a_rogue_controller_without_the_key_gets_nothing_out_of_a_node_that_has_
 }
 
 #[tokio::test]
-async fn somebody_else_at_the_address_of_a_node_is_hung_up_on() {
+async fn unexpected_host_fails_the_tls_handshake() {
     let door = controller(Some(&KEY)).await;
     let meant = NodeKey::generate().unwrap().id();
     let error = asks_to_join(
@@ -242,18 +242,18 @@ async fn somebody_else_at_the_address_of_a_node_is_hung_up_on() {
 }
 
 #[tokio::test]
-async fn a_node_of_another_bramble_is_only_a_stranger_here() {
+async fn member_of_another_bramble_cannot_make_calls() {
     let (door, foreign) = (controller(Some(&KEY)).await, controller(Some(&OTHER_KEY)).await);
     let member = Arc::new(joins(NodeKey::generate().unwrap(), &foreign, &OTHER_KEY).await);
     assert!(calls(member, &door).await.is_err());
 }
 
-// Attackers that do not use our program.
+// The remaining tests simulate attackers with their own protocol implementation.
 
 const ZEROS: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 
 #[tokio::test]
-async fn someone_between_a_node_and_its_bramble_cannot_pass_the_proof_on() {
+async fn man_in_the_middle_cannot_relay_a_proof() {
     let door = controller(Some(&KEY)).await;
     let between = Forger::new().relay(door.address).await;
     let error = asks_to_join(&NodeKey::generate().unwrap(), between, None, Some(&KEY))
@@ -264,7 +264,7 @@ async fn someone_between_a_node_and_its_bramble_cannot_pass_the_proof_on() {
 }
 
 #[tokio::test]
-async fn someone_between_a_keyless_node_and_its_bramble_is_not_of_the_bramble() {
+async fn keyless_node_rejects_a_relays_certificate() {
     let door = controller(None).await;
     let between = Forger::new().relay(door.address).await;
     let error = asks_to_join(&NodeKey::generate().unwrap(), between, None, None)
@@ -273,10 +273,10 @@ async fn someone_between_a_keyless_node_and_its_bramble_is_not_of_the_bramble() 
     assert!(matches!(error, JoinError::NotOfItsBramble), "{error}");
 }
 
-/// A man in the middle can play a bramble to a keyless node, and a node to its bramble; then the two fingerprints
-/// differ.
+/// An attacker can pose as the bramble to a keyless node and as a node to the real bramble, but the two fingerprints
+/// then differ.
 #[tokio::test]
-async fn someone_who_plays_both_parts_shows_two_fingerprints() {
+async fn man_in_the_middle_causes_a_fingerprint_mismatch() {
     let (real, fake) = (controller(None).await, controller(None).await);
     let victim = NodeKey::generate().unwrap();
     let Ok(Answer::Waiting(shown)) = asks_to_join(&victim, fake.address, None, None).await else {
@@ -290,7 +290,7 @@ async fn someone_who_plays_both_parts_shows_two_fingerprints() {
 }
 
 #[tokio::test]
-async fn a_made_up_proof_is_refused_and_told() {
+async fn forged_proof_is_refused_and_recorded() {
     let door = controller(Some(&KEY)).await;
     let mut stream = Forger::new().dial(door.address).await.unwrap();
     say(
@@ -327,7 +327,7 @@ async fn a_certificate_that_names_another_node_is_refused_by_tls() {
 }
 
 #[tokio::test]
-async fn messages_that_are_too_long_or_no_messages_end_the_conversation() {
+async fn oversized_or_malformed_message_ends_the_session() {
     let door = controller(Some(&KEY)).await;
     let mut stream = Forger::new().dial(door.address).await.unwrap();
     _ = stream.write_u32(u32::MAX).await;
@@ -343,10 +343,11 @@ async fn messages_that_are_too_long_or_no_messages_end_the_conversation() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flood_holds_up_neither_members_nor_for_long_those_who_may_join() {
+async fn flood_does_not_block_members_or_later_joins() {
     let door = Arc::new(controller(Some(&KEY)).await);
     let member = Arc::new(joins(NodeKey::generate().unwrap(), &door, &KEY).await);
-    // Some only open connections, some begin a message, some greet and then stay silent, and all reconnect at once.
+    // The attackers stall at different stages: after connecting, during the handshake, or after the greeting. All of
+    // them keep reconnecting.
     let mut flood = tokio::task::JoinSet::new();
     let until = Instant::now() + Duration::from_secs(8);
     let to = door.address;

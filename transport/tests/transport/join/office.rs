@@ -1,4 +1,4 @@
-//! The host's side of a controller and a candidate, with the replicated state replaced by a few fields.
+//! Controllers and candidates for the join tests, with in-memory state.
 
 use std::{
     convert::Infallible,
@@ -50,13 +50,13 @@ pub(crate) fn introduction(node: NodeId) -> Introduction {
     }
 }
 
-/// A controller's decisions, with the replicated state replaced by a few fields.
+/// Makes admission decisions from in-memory fields instead of the replicated state.
 pub(crate) struct Office {
     pub(crate) me: HostSelf,
     pub(crate) authority: Option<Authority>,
     /// Whether the user has pressed Admit.
     pub(crate) pressed: AtomicBool,
-    /// Until when a waiting node identifies itself.
+    /// When a waiting node should stop identifying itself.
     pub(crate) identify_until: Mutex<Option<tokio::time::Instant>>,
     pub(crate) removed: Mutex<Vec<NodeId>>,
     pub(crate) asked: Mutex<Vec<JoinRequest>>,
@@ -177,7 +177,7 @@ pub(crate) async fn answer(_: Request<Incoming>) -> Result<Response<Full<Bytes>>
     Ok(Response::new(Full::from("hello")))
 }
 
-/// A controller that serves its bramble and accepts joiners on the same port.
+/// Starts a controller that serves members and joiners on the same port.
 pub(crate) async fn controller(secret: Option<&Arc<JoinSecret>>) -> Door {
     let authority = Authority::create().unwrap();
     let identity = Arc::new(Identity::issued_by(&authority).unwrap());
