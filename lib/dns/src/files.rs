@@ -1,11 +1,11 @@
-//! Reads `/etc/hosts` and `/etc/resolv.conf`, as resolver(5) and hosts(5) describe them. Pure.
+//! Parses `/etc/hosts` and `/etc/resolv.conf`, following hosts(5) and resolver(5).
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
 use simple_dns::Name;
 
-/// As many as the C library asks.
+/// The C library uses the same limit.
 const MOST_SERVERS: usize = 3;
 
 /// The settings in `resolv.conf`.
@@ -15,14 +15,14 @@ pub(super) struct Settings {
     search: Vec<String>,
     /// A name with at least this many dots is tried unchanged before the search list.
     dots: usize,
-    /// For one query to one server.
+    /// The timeout for one query to one server.
     pub(super) timeout: Duration,
     /// The number of rounds in which all servers are queried.
     pub(super) attempts: usize,
 }
 
 impl Settings {
-    /// Reads the file; missing settings have the C library's defaults.
+    /// Parses `resolv.conf`, using the C library's defaults for missing settings.
     pub(super) fn parse(text: &str) -> Self {
         let mut settings = Self {
             servers: Vec::new(),
@@ -59,7 +59,7 @@ impl Settings {
             return;
         };
         let Ok(value) = value.parse::<u8>() else { return };
-        // The bounds are the C library's.
+        // These bounds match the C library.
         match name {
             "ndots" => self.dots = usize::from(value.min(15)),
             "timeout" => self.timeout = Duration::from_secs(u64::from(value.clamp(1, 30))),
@@ -68,7 +68,7 @@ impl Settings {
         }
     }
 
-    /// The full names that `name` may stand for, the likeliest first.
+    /// Returns the fully qualified names to try for `name`, in order.
     pub(super) fn candidates(&self, name: &str) -> Vec<String> {
         if let Some(full) = name.strip_suffix('.') {
             return vec![full.to_owned()];
@@ -77,7 +77,7 @@ impl Settings {
         let longer = domains
             .filter(|domain| !domain.is_empty())
             .map(|domain| format!("{name}.{domain}"))
-            // One that cannot be sent would fail the whole look-up.
+            // An invalid name would fail the whole look-up.
             .filter(|longer| Name::new(longer).is_ok());
         let mut candidates: Vec<String> = longer.collect();
         let dots = name.matches('.').count();
@@ -87,15 +87,15 @@ impl Settings {
     }
 }
 
-/// An address, without the interface that a link-local one may name.
+/// Parses an address, ignoring any `%interface` suffix.
 fn address(word: &str) -> Option<IpAddr> {
     word.split('%').next()?.parse().ok()
 }
 
-/// The addresses that a hosts file gives for `name`, IPv4 first.
+/// Returns the addresses for `name` in a hosts file, IPv4 first.
 pub(super) fn in_hosts(text: &str, name: &str) -> Vec<IpAddr> {
     let name = name.trim_end_matches('.');
-    // Always this machine, whatever the file says.
+    // `localhost` always resolves to loopback, regardless of the file.
     if name.eq_ignore_ascii_case("localhost") {
         return vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
     }
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hosts_file_gives_all_addresses_of_a_name_in_any_spelling() {
+    fn hosts_lookup_ignores_case_and_returns_all_addresses() {
         let text = "127.0.0.1 localhost\n::1\tlocalhost ip6-localhost # as Debian has it\n\
             fd00::7 db\n10.0.0.7   db.example.org Db # the second one\n10.0.0.7 db\nnonsense db\n#10.0.0.8 db\n";
 
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_read_as_the_c_library_reads_them() {
+    fn resolv_conf_parsing_matches_the_c_library() {
         let text = "# Docker's\nsearch first.example\nnameserver 127.0.0.11\nnameserver fe80::1%eth0\n\
             nameserver nowhere\nnameserver 10.0.0.1 ; spare\nnameserver 10.0.0.2\n\
             search school.example lan\noptions ndots:2 timeout:1 attempts:9 rotate edns0\n";
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_file_means_a_server_on_this_machine() {
+    fn empty_resolv_conf_defaults_to_localhost() {
         let settings = Settings::parse("");
 
         assert_eq!(settings.servers, [ip("127.0.0.1")]);
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn short_names_are_searched_for_first_and_long_ones_last() {
+    fn ndots_determines_the_search_order() {
         let settings = Settings::parse("search lan school.example.\noptions ndots:2");
 
         assert_eq!(settings.candidates("db"), ["db.lan", "db.school.example", "db"]);

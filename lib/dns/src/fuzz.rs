@@ -1,4 +1,4 @@
-//! Opens the readers of answers and files to the `fuzz` crate.
+//! Exposes the response and file parsers to the `fuzz` crate.
 
 use simple_dns::TYPE;
 
@@ -7,10 +7,10 @@ use crate::{
     question::{Datagram, Query, Records},
 };
 
-/// The id of the query that [`answer`] expects an answer to.
+/// The query id that [`parse_response`] expects.
 pub const QUERY_ID: u16 = 0x1234;
 
-/// The records that `packet` yields as the answer to a query for the IPv4 addresses of `name`: over UDP, and over TCP.
+/// Parses `packet` as the response to an A query for `name`. Returns the results of the UDP and TCP parsers.
 pub fn answer(name: &str, packet: &[u8]) -> (Option<Records>, Option<Records>) {
     let query = Query::new(QUERY_ID, name, TYPE::A).expect("the name is valid");
     let udp = match query.read_datagram(packet) {
@@ -20,8 +20,8 @@ pub fn answer(name: &str, packet: &[u8]) -> (Option<Records>, Option<Records>) {
     (udp, query.read_message(packet).ok())
 }
 
-/// Reads `text` as `hosts` and as `resolv.conf`, and returns the names that a look-up of `name` tries. Panics if one of them cannot
-/// be sent, or if there is no server to ask.
+/// Parses `text` as both `hosts` and `resolv.conf`, and returns the names that a look-up of `name` tries. Panics if any
+/// name is invalid, or if there is no server to query.
 pub fn candidates(name: &str, text: &str) -> Vec<String> {
     in_hosts(text, name);
     let settings = Settings::parse(text);

@@ -1,11 +1,10 @@
-//! Resolves host names without the C library: for static programs, which would load its plug-ins from the image that
-//! they run in (docs/internals/decisions/0021-names-without-the-c-library.md).
+//! Resolves host names without the C library, which in a static program would load plug-ins from the surrounding
+//! container image (docs/internals/decisions/0021-names-without-the-c-library.md).
 //!
-//! The order is the usual one: `/etc/hosts` first, then the servers of `/etc/resolv.conf`, with its search list. Both
-//! are read again for each look-up, because engines rewrite them and look-ups are rare.
+//! A look-up checks `/etc/hosts` first, and then queries the servers in `/etc/resolv.conf` using its search list. Both
+//! files are read for every look-up, because container engines rewrite them and look-ups are rare.
 //!
-//! `files` reads the two files, `question` queries one server; this module sets the order. [`listen()`] is the other
-//! thing that nodes and those programs share of the network.
+//! The crate also provides [`listen()`], which nodes and these static programs share.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
@@ -35,34 +34,34 @@ use self::{
 };
 pub use question::Trouble;
 
-/// The sources for look-ups.
+/// A host name resolver.
 #[derive(Clone, Debug)]
 pub struct Names {
     hosts: PathBuf,
     settings: PathBuf,
     /// The port of name servers; `resolv.conf` cannot set it.
     port: u16,
-    /// Longest wait for an answer, whatever `resolv.conf` allows.
+    /// The upper limit for the query timeout in `resolv.conf`.
     patience: Duration,
 }
 
 /// Why a look-up found nothing.
 #[derive(Debug, thiserror::Error)]
 pub enum NamesError {
-    /// No source knows the name, or none has such records of it.
+    /// The name does not exist, or has no records of the requested type.
     #[error("the name `{0}` is unknown: it was not found in /etc/hosts or by the name servers")]
     Unknown(String),
-    /// A part, or all of it, is too long.
+    /// The name or one of its labels is too long.
     #[error("`{0}` is not a valid host name: the limits are 63 characters per label and 255 in total")]
     Invalid(String),
-    /// No server gave a usable answer.
+    /// No server sent a usable response.
     #[error("cannot resolve `{name}`: name server {ip}: {trouble}", ip = server.ip())]
     Unanswered {
         /// The name.
         name: String,
-        /// The server that was asked last.
+        /// The last server that was queried.
         server: SocketAddr,
-        /// The problem with its response.
+        /// Why the last query failed.
         #[source]
         trouble: Trouble,
     },
@@ -78,17 +77,17 @@ impl From<NamesError> for io::Error {
     }
 }
 
-/// The records of a name; never none.
+/// The result of a successful look-up, which has at least one record.
 #[derive(Debug)]
 pub struct Found {
-    /// The content of the records, aliases among them.
+    /// The record data, including aliases.
     pub records: Vec<RData<'static>>,
-    /// The server that answered; `None` for `/etc/hosts`.
+    /// The server that responded, or `None` for `/etc/hosts`.
     pub server: Option<SocketAddr>,
 }
 
 impl Names {
-    /// The sources of this system; each query waits for an answer for `patience` at most.
+    /// Creates a resolver that uses the system's configuration. Each query waits for at most `max_timeout`.
     pub fn of_system(patience: Duration) -> Self {
         Self {
             hosts: "/etc/hosts".into(),
@@ -98,19 +97,20 @@ impl Names {
         }
     }
 
-    /// The addresses of `name`, IPv4 first; never none.
+    /// Resolves `name` to at least one address, IPv4 first.
     ///
     /// # Errors
-    /// [`NamesError`] where the name is unknown, or no server answers.
+    /// [`ResolveError`] if the name is unknown or no server responds.
     pub async fn addresses(&self, name: &str) -> Result<Vec<IpAddr>, NamesError> {
         let found = self.records(name, None, None).await?;
         Ok(found.records.iter().filter_map(address_in).collect())
     }
 
-    /// The records of a kind, or of both kinds of address. This system's files are not read where `server` is given.
+    /// Looks up records of type `kind`, or A and AAAA records by default. If `server` is given, it is used instead of
+    /// `/etc/hosts` and the system's name servers.
     ///
     /// # Errors
-    /// As [`Self::addresses`].
+    /// See [`Self::addresses`].
     pub async fn records(
         &self,
         name: &str,
@@ -146,7 +146,7 @@ impl Names {
         Err(NamesError::Unknown(name.to_owned()))
     }
 
-    /// Queries one server after the other, until one answers; without records where it answers that there are none.
+    /// Queries the servers in turn until one responds. The result is empty if that server has no matching records.
     async fn ask_servers(
         &self,
         settings: &Settings,
@@ -176,8 +176,8 @@ impl Names {
     }
 }
 
-/// Queries both kinds of address at once where no `kind` is given. One of them is enough: not every server handles
-/// IPv6 queries.
+/// Queries one server. Without a `kind`, it sends A and AAAA queries concurrently. Only one has to succeed, because not
+/// every server handles AAAA queries.
 async fn ask_one(
     server: SocketAddr,
     name: &str,
@@ -197,13 +197,13 @@ async fn ask_one(
         (Err(trouble), _) | (_, Err(trouble)) => Err(trouble),
         (Ok(four), Ok(six)) => {
             let found = [four, six].concat();
-            // Aliases that lead nowhere are of no use.
+            // Discard aliases that do not resolve to an address.
             Ok(if has_address(&found) { found } else { Vec::new() })
         }
     }
 }
 
-/// The address in a record, if it has one.
+/// Returns the address in an A or AAAA record.
 fn address_in(record: &RData<'_>) -> Option<IpAddr> {
     match record {
         RData::A(a) => Some(Ipv4Addr::from(a.address).into()),
@@ -219,7 +219,7 @@ fn record_of(address: IpAddr) -> RData<'static> {
     }
 }
 
-/// The content of a file; empty where it is missing, as in an image that has none.
+/// Reads a file, or returns an empty string if it is missing, as it is in some images.
 fn text(path: &Path) -> String {
     std::fs::read(path).map_or_else(
         |_| String::new(),

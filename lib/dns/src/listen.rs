@@ -1,4 +1,4 @@
-//! Listens for TCP connections, as all our servers do.
+//! Creates TCP listeners with the settings that all Bramble servers share.
 
 use std::{
     io,
@@ -7,17 +7,18 @@ use std::{
 
 use tokio::net::{TcpListener, TcpSocket};
 
-/// Connections that may wait to be accepted. With the usual 128, each further one of a rush is dropped, and comes again a second later.
+/// The length of the accept queue. With the default of 128, a burst overflows it and the dropped clients retry a second
+/// later.
 const BACKLOG: u32 = 1024;
 
-/// Listens on `address`; without one, on `port` of all addresses.
+/// Listens on `address`, or on `port` on all interfaces if `address` is `None`.
 ///
 /// # Errors
-/// If the address or port cannot be had.
+/// If binding fails.
 pub fn listen(address: Option<SocketAddr>, port: u16) -> io::Result<TcpListener> {
     match address {
         Some(address) => on(address),
-        // One IPv6 socket takes IPv4 as well, unless this system has no IPv6.
+        // An IPv6 socket also accepts IPv4. Fall back to IPv4 if the system has no IPv6.
         None => {
             on((Ipv6Addr::UNSPECIFIED, port).into()).or_else(|_| on((Ipv4Addr::UNSPECIFIED, port).into()))
         }
@@ -41,7 +42,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_rush_of_connections_waits_to_be_accepted() {
+    async fn backlog_holds_a_burst_of_connections() {
         let listener = listen(Some((Ipv4Addr::LOCALHOST, 0).into()), 0).unwrap();
         let address = listener.local_addr().unwrap();
         let connect = |_| TcpStream::connect_timeout(&address, Duration::from_secs(30));

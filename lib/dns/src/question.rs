@@ -1,4 +1,4 @@
-//! One query to one name server: over UDP, and over TCP where the answer does not fit.
+//! Sends one query to a name server over UDP, and retries over TCP if the response is truncated.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io;
@@ -9,36 +9,36 @@ use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, SimpleDnsErro
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
-/// More than any server sends over UDP to a client that did not allow more (RFC 1035: 512).
+/// This is well above the 512 bytes that RFC 1035 allows for a UDP response.
 const LONGEST: usize = 4096;
 
-/// The content of the records in an answer; none where the name does not exist, or has no record of this kind.
+/// The data of a response's answer records. Empty if the name does not exist or has no records of the requested type.
 pub(super) type Records = Vec<RData<'static>>;
 
-/// Why a server gave no usable answer.
+/// Why a query failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Trouble {
-    /// It did not answer.
+    /// The server did not respond.
     #[error("the query timed out")]
     Silent,
-    /// It cannot be reached.
+    /// The server is unreachable.
     #[error("{0}")]
     Unreachable(#[from] io::Error),
-    /// It answered with an error.
+    /// The server returned an error code.
     #[error("it returned an error ({0:?})")]
     Refused(RCODE),
-    /// Its answer cannot be read.
+    /// The response cannot be parsed.
     #[error("its response is invalid ({0})")]
     Garbled(#[from] SimpleDnsError),
-    /// Its answer is to another query.
+    /// The response belongs to a different query.
     #[error("its response does not match the query")]
     Astray,
 }
 
-/// Queries `server` for records of the full name `name`.
+/// Queries `server` for the records of the fully qualified `name`.
 pub(super) async fn ask(server: SocketAddr, name: &str, kind: TYPE) -> Result<Records, Trouble> {
-    // The standard library's source of randomness: enough that a remote attacker cannot guess it, together with the
-    // port.
+    // Together with the random source port, the standard library's hash seed is enough to stop a remote attacker from
+    // guessing the id.
     let chance = RandomState::new().build_hasher().finish().to_ne_bytes();
     let id = u16::from_ne_bytes([chance[0], chance[1]]);
     let query = Query::new(id, name, kind)?;
@@ -48,12 +48,12 @@ pub(super) async fn ask(server: SocketAddr, name: &str, kind: TYPE) -> Result<Re
     }
 }
 
-/// The meaning of a UDP packet for a query.
+/// The result of matching a UDP packet against a query.
 pub(super) enum Datagram {
     Answer(Records),
-    /// The whole answer is available over TCP.
+    /// The full response must be fetched over TCP.
     Truncated,
-    /// It answers another query, late or forged: the right answer may still come.
+    /// The packet is stale or forged, so the real response may still arrive.
     Unrelated,
 }
 
@@ -73,14 +73,14 @@ impl<'a> Query<'a> {
         Ok(Self { id, question, bytes })
     }
 
-    /// `None` where the answer was truncated, and is available over TCP.
+    /// Sends the query over UDP. Returns `None` if the response was truncated.
     async fn over_udp(&self, server: SocketAddr) -> Result<Option<Records>, Trouble> {
         let any = match server {
             SocketAddr::V4(_) => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
             SocketAddr::V6(_) => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
         };
         let socket = UdpSocket::bind((any, 0)).await?;
-        // From now on, packets of other senders are not received.
+        // Connecting filters out packets from other senders.
         socket.connect(server).await?;
         socket.send(&self.bytes).await?;
         let mut bytes = vec![0; LONGEST];
@@ -117,7 +117,7 @@ impl<'a> Query<'a> {
         self.read_message(&bytes)
     }
 
-    /// Reads the answer that came over TCP.
+    /// Parses a response that was received over TCP.
     pub(super) fn read_message(&self, bytes: &[u8]) -> Result<Records, Trouble> {
         let packet = Packet::parse(bytes)?;
         if self.is_answered_by(&packet) {
@@ -142,14 +142,14 @@ impl<'a> Query<'a> {
     }
 }
 
-/// Whether this is the beginning of an answer that was truncated in the middle of a record.
+/// Returns whether `bytes` is a response to query `id` that was truncated in the middle of a record.
 fn is_cut_short(bytes: &[u8], id: u16) -> bool {
     matches!(bytes, [high, low, flags, ..] if [*high, *low] == id.to_be_bytes() && flags & 0x82 == 0x82)
 }
 
 fn read(packet: &Packet<'_>) -> Result<Records, Trouble> {
     match packet.rcode() {
-        // An alias comes with the records of its target: a recursive query returns the end of the chain.
+        // A recursive query follows aliases, so the response already includes the target's records.
         RCODE::NoError => {
             let answers = packet.answers.iter();
             Ok(answers.map(|record| record.rdata.clone().into_owned()).collect())
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_count_only_in_an_answer_that_repeats_the_question() {
+    fn response_with_records_must_repeat_the_question() {
         let query = Query::new(7, "gateway", TYPE::A).unwrap();
         let record = b"\x07gateway\0\0\x01\0\x01\0\0\0\x3c\0\x04\x0a\0\0\x01";
         let read = |parts: &[&[u8]]| query.read_message(&parts.concat());

@@ -1,4 +1,4 @@
-//! Tests look-ups against name servers with prescribed answers.
+//! Tests look-ups against fake name servers.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -14,13 +14,13 @@ use tempfile::TempDir;
 
 use super::*;
 
-/// A server's answer to a query.
+/// How the fake server responds to a query.
 #[derive(Clone)]
 enum Says {
     Addresses(Vec<IpAddr>),
     /// This many IPv4 addresses, which do not fit into a UDP packet.
     Many(u8),
-    /// An answer to another query first, then this address.
+    /// A forged response, followed by the real response with this address.
     AfterForgery(IpAddr),
     /// An alias, and its target's address.
     Alias(IpAddr),
@@ -36,13 +36,13 @@ struct Server {
 }
 
 impl Server {
-    /// Starts a server at `address`; `says` gets the name and whether IPv6 is requested, and returns the answer.
+    /// Starts a server at `address`. `behaviour` receives the queried name and whether the query is for IPv6.
     fn start(
         address: Ipv4Addr,
         port: u16,
         says: impl Fn(&str, bool) -> Says + Clone + Send + 'static,
     ) -> Self {
-        // A port that is free for one protocol may be taken for the other: then another one is tried.
+        // Retry until the port is free for both UDP and TCP.
         let (udp, tcp, port) = loop {
             let udp = UdpSocket::bind((address, port)).unwrap();
             let port = udp.local_addr().unwrap().port();
@@ -121,7 +121,7 @@ fn answers(
                 add(&mut answer, &name, data(&Ipv4Addr::new(10, 0, 0, last).into()));
             }
             if !by_tcp {
-                // As some servers do: as much as fits, whole records or not.
+                // Truncate in the middle of a record, as some real servers do.
                 let mut bytes = answer.build_bytes_vec().unwrap();
                 bytes.truncate(512);
                 bytes[2] |= 2;
@@ -153,7 +153,7 @@ fn answers(
     vec![answer.build_bytes_vec_compressed().unwrap()]
 }
 
-/// The sources of a system with this content in its files.
+/// Creates a resolver with the given `hosts` and `resolv.conf` contents.
 fn names(port: u16, hosts: &str, settings: &str) -> (TempDir, Names) {
     let folder = TempDir::new().unwrap();
     let names = Names {
@@ -182,7 +182,7 @@ fn look_up(names: &Names, name: &str) -> Result<Vec<IpAddr>, NamesError> {
 const HERE: &str = "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n";
 
 #[test]
-fn a_server_is_asked_for_both_kinds_of_address() {
+fn lookup_queries_both_a_and_aaaa_records() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| {
         Says::Addresses(vec![ip("fd00::7"), ip("10.0.0.7"), ip("10.0.0.8")])
     });
@@ -206,7 +206,7 @@ fn a_name_in_the_hosts_file_needs_no_query() {
 }
 
 #[test]
-fn without_its_files_a_system_queries_localhost() {
+fn resolver_queries_localhost_if_config_files_are_missing() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| {
         Says::Addresses(vec![ip("10.0.0.7")])
     });
@@ -239,7 +239,7 @@ fn the_search_list_is_tried_until_a_name_resolves() {
 }
 
 #[test]
-fn an_answer_that_does_not_fit_is_fetched_over_tcp() {
+fn truncated_response_is_retried_over_tcp() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Says::Many(100));
     let (_folder, names) = names(server.port, "", HERE);
 
@@ -262,7 +262,7 @@ fn only_a_response_that_matches_the_question_is_accepted() {
 }
 
 #[test]
-fn an_alias_has_the_addresses_of_its_target() {
+fn cname_resolves_to_its_targets_addresses() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, _| Says::Alias(ip("10.0.0.7")));
     let (_folder, names) = names(server.port, "", HERE);
 
@@ -270,7 +270,7 @@ fn an_alias_has_the_addresses_of_its_target() {
 }
 
 #[test]
-fn a_server_that_fails_or_is_silent_is_replaced_by_the_next() {
+fn next_server_is_tried_after_an_error_or_timeout() {
     for first in [Says::Failure, Says::Silence] {
         let second = Server::start(Ipv4Addr::new(127, 0, 0, 53), 0, |_, _| {
             Says::Addresses(vec![ip("10.0.0.7")])
@@ -304,7 +304,7 @@ fn the_last_servers_error_is_reported_if_none_responds() {
 }
 
 #[test]
-fn one_kind_of_address_is_enough() {
+fn lookup_succeeds_if_only_the_aaaa_query_fails() {
     let server = Server::start(Ipv4Addr::LOCALHOST, 0, |_, is_v6| {
         if is_v6 {
             Says::Failure

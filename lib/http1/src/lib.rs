@@ -1,4 +1,5 @@
-//! HTTP/1.1 as a proxy needs it, for the path that every invocation takes (docs/internals/decisions/0032-the-invocation-path.md).
+//! A minimal HTTP/1.1 client and server for proxying function calls
+//! (docs/internals/decisions/0032-the-invocation-path.md).
 //!
 //! ```text
 //!   client ──► server ──► Request ──► (the proxy) ──► client::Connection ──► function
@@ -6,12 +7,10 @@
 //!                └── anything unusual ──► hyper
 //! ```
 //!
-//! Headers stay the lines that they were on the wire ([`Headers`]), and one task carries a request from its first byte to the last
-//! one of its response. The [`server`] takes only *ordinary* requests; with any other, the connection goes to hyper as it was.
+//! [`Headers`] are stored in their wire format, and a single task handles a request and its response. The [`server`]
+//! handles only *ordinary* requests, and hands the connection to hyper unchanged for anything else.
 //!
-//! May touch: the streams that it is given, and timers.
-//!
-//! Not here: opening connections, pools, TLS, and what a proxy makes of a request.
+//! The caller is responsible for opening connections, pooling, TLS and routing.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 
@@ -24,5 +23,5 @@ pub mod target;
 pub use headers::{Headers, Name, name};
 pub use response::Response;
 
-/// Any error of a body.
+/// A boxed error from a body.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;

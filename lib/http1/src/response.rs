@@ -1,4 +1,4 @@
-//! A response, and its form for hyper.
+//! The response type, and conversions to and from `http::Response`.
 
 use http::{Extensions, StatusCode};
 
@@ -7,18 +7,18 @@ use crate::Headers;
 /// A response with the body `B`.
 #[derive(Debug)]
 pub struct Response<B> {
-    /// Its status.
+    /// The status code.
     pub status: StatusCode,
-    /// Its headers. What they say of the body's length counts only where the body does not know it.
+    /// The headers. `Content-Length` is used only if the body has no exact size hint.
     pub headers: Headers,
     /// Used by hyper for an unusual reason phrase, or for the connection after an upgrade.
     pub extensions: Extensions,
-    /// Its body.
+    /// The response body.
     pub body: B,
 }
 
 impl<B> Response<B> {
-    /// A response without headers.
+    /// Creates a response without headers.
     pub fn new(status: StatusCode, body: B) -> Self {
         Self {
             status,

@@ -1,9 +1,9 @@
-//! Carries request targets that `http::Uri` refuses, such as `/?q={"a":1}`. Pure.
+//! Escapes and restores request targets that `http::Uri` rejects, such as `/?q={"a":1}`.
 //!
-//! Such a target is percent-encoded when it is received, and restored when it is passed to the function. In between, the header
-//! [`ESCAPES`] records which escapes to undo: it has a `1` or a `0` for each `%` of the target. It is read from the end, so prefixes
-//! may be added to the path or removed from it on the way. A node that does not know the header passes on the encoded target, which
-//! has the same meaning.
+//! Such a target is percent-encoded on arrival, and restored when it is passed to the function. In between, the
+//! [`ESCAPES`] header records which escapes to undo, with a `1` or a `0` for each `%` in the target. The header is read
+//! from the end, so path prefixes can be added or removed along the way. A node that does not support the header
+//! forwards the encoded target, which has the same meaning.
 
 use std::borrow::Cow;
 
@@ -37,7 +37,7 @@ pub(crate) fn escape(target: &str) -> Option<(String, String)> {
 
 /// Returns `target` as the client sent it, given the request's `headers`.
 ///
-/// A client that sends the header itself gains nothing: it can only restore characters that it could have sent directly.
+/// Forging the header is harmless, because it can only restore characters that the client could have sent directly.
 #[inline]
 pub fn restore<'a>(target: &'a str, headers: &Headers) -> Cow<'a, str> {
     match headers.get(ESCAPES) {
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_escaped_target_is_restored_exactly_whatever_happens_to_its_prefix() {
+    fn escaped_target_is_restored_after_its_prefix_is_stripped() {
         for rest in [r#"?q={"a":1}"#, "/a<b>`?c=%22\"%3c<%&d=ä`", "?%\"22%2\""] {
             let (escaped, marks) = escape(&format!("/a%20b/function/env{rest}")).unwrap();
             assert!(Uri::try_from(&escaped).is_ok(), "{escaped}");
@@ -76,14 +76,14 @@ mod tests {
     }
 
     #[test]
-    fn a_target_that_parses_is_left_alone() {
+    fn valid_target_is_not_escaped() {
         for target in ["/?a=%22", "/\"?a=`", "/#<"] {
             assert_eq!(escape(target), None, "{target}");
         }
     }
 
     #[test]
-    fn forged_marks_restore_no_other_characters() {
+    fn forged_header_cannot_unescape_other_characters() {
         assert_eq!(
             unescape("/%0D%0A%20%23%2F%3C%", b"111111111"),
             "/%0D%0A%20%23%2F<%"

@@ -1,1 +1,1 @@
-//! Nothing, in place of the crate that porcupine-rs depends on and uses only in its own benchmarks.
+//! An empty stub for `criterion`, which porcupine-rs depends on but uses only in its own benchmarks.

@@ -1,5 +1,5 @@
-//! Parses durations in the forms of OpenFaaS's settings: whole seconds (`30`) or Go's form (`1m30s`, `250ms`), and as
-//! people write them: `1 s`, `1 min 30 sec`.
+//! Parses durations. It accepts whole seconds (`30`) and Go's syntax (`1m30s`, `250ms`), as OpenFaaS does, and informal
+//! spellings such as `1 s` or `1 min 30 sec`.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const UNITS: [Unit; 6] = [
     ("h", 3600.0, &["hr", "hrs", "hour", "hours"]),
 ];
 
-/// Reads a duration. `None` where the text is not one, or negative.
+/// Parses a duration. Returns `None` if it is invalid or negative.
 pub fn parse(text: &str) -> Option<Duration> {
     let text = text.trim();
     if let Ok(seconds) = text.parse::<u32>() {
@@ -28,7 +28,7 @@ pub fn parse(text: &str) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds).ok()
 }
 
-/// Converts a duration to a form that programs in Go can read: `1 min 30 s` becomes `1m30s`.
+/// Converts a duration to Go's syntax. For example, `1 min 30 s` becomes `1m30s`.
 pub fn for_go(text: &str) -> Option<String> {
     parse(text)?;
     let text = text.trim();
@@ -41,7 +41,7 @@ pub fn for_go(text: &str) -> Option<String> {
     }
 }
 
-/// Numbers, each with Go's name of its unit and how many seconds that has.
+/// Splits a duration into tuples of the number, Go's name for the unit, and the unit's length in seconds.
 fn parts(text: &str) -> Option<Vec<(&str, &'static str, f64)>> {
     let mut rest = text.strip_prefix('+').unwrap_or(text);
     let mut parts = Vec::new();
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_is_whole_seconds_or_gos_form() {
+    fn whole_seconds_and_go_durations_are_parsed() {
         for (text, millis) in [
             ("30", Some(30_000)),
             ("0", Some(0)),
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_parsed_from_everyday_forms_and_formatted_for_go_programs() {
+    fn informal_durations_are_converted_to_go_syntax() {
         for (text, go) in [
             ("1 s", "1s"),
             ("1s ", "1s"),

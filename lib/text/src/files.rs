@@ -1,6 +1,7 @@
-//! Decodes files as editors write them: bytes to text, with a note about guesses. Pure.
+//! Detects and decodes the encodings that text editors write.
 //!
-//! Most programs write UTF-8, some UTF-16, and old ones Windows-1252. A guessed encoding is reported, because it may be wrong.
+//! Most editors write UTF-8, some write UTF-16, and old ones write Windows-1252. A guessed encoding produces a warning,
+//! because it may be wrong.
 
 use std::borrow::Cow;
 
@@ -12,7 +13,7 @@ pub fn decode(bytes: &[u8]) -> (String, Option<&'static str>) {
             "the file contains zero bytes, which can happen if a card is removed during a write: save the file again",
         );
     }
-    // Every kind of line end, since TOML and YAML do not accept a lone \r.
+    // Normalise line endings, because TOML and YAML do not accept a lone \r.
     let text = text.replace('\0', " ").replace("\r\n", "\n").replace('\r', "\n");
     if text.contains(NO_BREAK) {
         (
@@ -26,8 +27,8 @@ pub fn decode(bytes: &[u8]) -> (String, Option<&'static str>) {
 
 const NO_BREAK: char = '\u{a0}';
 
-/// Text copied from a web page may have no-break spaces where TOML and YAML need plain ones: around a line, and between
-/// a name and its value. Within a value they stay.
+/// Removes the no-break spaces that text copied from a web page may have around a line, or between a name and its
+/// value. TOML and YAML need plain spaces there. Values are left unchanged.
 fn plain_spaces(line: &str) -> String {
     let line = line.trim_end_matches(NO_BREAK);
     let after_name = line.find([':', '=']).map(|at| at + 1);
@@ -38,7 +39,8 @@ fn plain_spaces(line: &str) -> String {
     format!("{name}{space}").replace(NO_BREAK, " ") + written
 }
 
-/// The characters that `bytes` encode, unchanged, without a byte order mark; and the problem of their encoding.
+/// Decodes `bytes` and strips any byte order mark, without normalising the text. Also returns any problem with the
+/// encoding.
 pub fn letters(bytes: &[u8]) -> (Cow<'_, str>, Option<&'static str>) {
     if let Some(text) = as_utf16(bytes) {
         return (text.into(), None);
@@ -81,8 +83,8 @@ pub fn is_unmarked_utf16(bytes: &[u8]) -> bool {
     may_be && as_utf16(bytes).is_some_and(|text| is_common(&text))
 }
 
-/// Whether `text` has the letters of a few neighbouring scripts only. Random bytes, read as UTF-16, are characters from all
-/// over the world.
+/// Returns whether `text` stays within a few common Unicode blocks. Random bytes that are read as UTF-16 almost never
+/// do.
 fn is_common(text: &str) -> bool {
     text.chars()
         .all(|c| matches!(c, '\t' | '\n' | '\r' | ' '..='\u{5ff}' | '\u{2010}'..='\u{20bf}'))
@@ -90,14 +92,14 @@ fn is_common(text: &str) -> bool {
 
 const MARK: char = '\u{feff}';
 
-/// The text, without its mark, where it is encoded as UTF-16.
+/// Decodes `bytes` if they appear to be UTF-16, and strips any byte order mark.
 fn as_utf16(bytes: &[u8]) -> Option<String> {
     match bytes {
         [0xff, 0xfe, rest @ ..] => return Some(utf16(rest, u16::from_le_bytes)),
         [0xfe, 0xff, rest @ ..] => return Some(utf16(rest, u16::from_be_bytes)),
         _ => {}
     }
-    // Without its mark, UTF-16 of Latin letters is recognized by the zero byte beside nearly each of them.
+    // Without a byte order mark, Latin text in UTF-16 is recognisable because almost every second byte is zero.
     let empty = |first: usize| {
         bytes
             .iter()
@@ -152,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn marked_text_needs_a_byte_order_mark_and_only_text() {
+    fn decode_with_bom_rejects_binary_data_and_missing_bom() {
         let notepad = utf16("\u{feff}s3cret-käy €\r\n", u16::to_le_bytes);
         assert_eq!(marked(&notepad).as_deref(), Some("s3cret-käy €\r\n"));
         assert_eq!(marked("\u{feff}s3cret".as_bytes()).as_deref(), Some("s3cret"));
@@ -170,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn utf_16_without_a_byte_order_mark_is_distinguished_from_numbers_and_keys() {
+    fn utf_16_without_bom_is_distinguished_from_binary_data() {
         for bytes in [u16::to_le_bytes, u16::to_be_bytes] {
             assert!(is_unmarked_utf16(&utf16("s3cret-käy €\r\n", bytes)));
         }

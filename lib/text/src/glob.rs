@@ -1,27 +1,28 @@
-//! Patterns: `*` any characters, `?` one, `[a-c]` `[^x]` one of some, `\` takes the next as it is. Pure.
+//! Glob patterns. `*` matches any text, `?` matches one character, `[a-c]` and `[^x]` are character classes, and `\`
+//! escapes the next character.
 
-/// A pattern, read.
+/// A parsed glob pattern.
 pub type Pattern = Vec<Part>;
 
 /// One element of a pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// Exactly this.
+    /// A literal character.
     One(char),
-    /// Anything.
+    /// Any single character.
     Any,
     /// Any number of characters.
     Many,
-    /// One within these ranges, or outside of all of them.
+    /// A character class.
     Of {
-        /// First and last character of each.
+        /// The inclusive character ranges.
         ranges: Vec<(char, char)>,
-        /// Whether it must be outside.
+        /// Whether the class matches characters outside the ranges instead.
         not: bool,
     },
 }
 
-/// Reads a pattern; a bracket that nothing closes is itself.
+/// Parses a pattern. An unclosed bracket is treated as a literal.
 pub fn parse(text: &str) -> Pattern {
     let mut pattern = Pattern::new();
     let mut rest = text.chars();
@@ -43,7 +44,7 @@ pub fn parse(text: &str) -> Pattern {
     pattern
 }
 
-/// A bracket expression after its `[`, and what follows its `]`.
+/// Parses a character class, starting after its `[`. Also returns the text after the `]`.
 fn bracket(text: &str) -> Option<(Part, &str)> {
     let mut rest = text.chars();
     let not = text.starts_with(['^', '!']);
@@ -68,11 +69,12 @@ fn bracket(text: &str) -> Option<(Part, &str)> {
     }
 }
 
-/// Whether the whole of `text` looks like `pattern`. Takes time in proportion to both, never more.
+/// Returns whether all of `text` matches `pattern`. The running time is at most proportional to the product of their
+/// lengths.
 pub fn matches(pattern: &[Part], text: &str) -> bool {
     let text: Vec<char> = text.chars().collect();
     let (mut p, mut t) = (0, 0);
-    // The position to continue at if the text behind the last `*` does not match.
+    // The position to backtrack to if matching fails after the last `*`.
     let mut retry = None;
     while t < text.len() {
         match pattern.get(p) {

@@ -1,24 +1,24 @@
-//! `.dockerignore`: the files that do not belong to a build context, by Docker's rules. Docker's classic builder leaves them
-//! to its client, and `faas-cli` to the builder. Pure.
+//! Applies `.dockerignore` rules to a build context. This is needed because Docker's classic builder expects the client
+//! to apply them, while `faas-cli` expects the builder to.
 
 use std::collections::BTreeSet;
 
 use crate::glob::{self, Pattern};
 
-/// The rules of a `.dockerignore`, in their order.
+/// The rules of a `.dockerignore` file, in order.
 #[derive(Debug, Default)]
 pub struct Ignored(Vec<Rule>);
 
 #[derive(Debug)]
 struct Rule {
-    /// Whether it brings back what an earlier one ignores.
+    /// Whether the rule starts with `!`, which includes files that an earlier rule ignored.
     is_exception: bool,
-    /// One for each part of a path; `None` for `**`, which is any number of them.
+    /// One pattern per path component. `None` stands for `**`, which matches any number of components.
     parts: Vec<Option<Pattern>>,
 }
 
 impl Ignored {
-    /// Reads the text of the file.
+    /// Parses the contents of a `.dockerignore` file.
     pub fn read(text: &str) -> Self {
         let rules = text.lines().map(str::trim).filter(|line| !line.starts_with('#'));
         let rules = rules.map(|line| {
@@ -37,7 +37,7 @@ impl Ignored {
         Self(rules.filter(|rule| !rule.parts.is_empty()).collect())
     }
 
-    /// Whether the file at `path` is ignored: the last rule that fits decides.
+    /// Returns whether the file at `path` is ignored. The last matching rule wins.
     pub fn has(&self, path: &str) -> bool {
         let names: Vec<&str> = path.split('/').collect();
         let last = self.0.iter().rev().find(|rule| rule.fits(&names));
@@ -46,9 +46,9 @@ impl Ignored {
 }
 
 impl Rule {
-    /// Whether it fits the path of these `names`, or that of a folder above.
+    /// Returns whether the rule matches the path or one of its parent directories.
     fn fits(&self, names: &[&str]) -> bool {
-        // The numbers of names that the parts so far can match.
+        // The lengths of the path prefixes that match the parts so far.
         let mut taken = BTreeSet::from([0]);
         for part in &self.parts {
             let Some(least) = taken.first().copied() else {
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_ignored_as_docker_does() {
+    fn ignore_rules_match_dockers_behaviour() {
         let ignored = Ignored::read(
             "# packages of this computer\n*/node_modules\n\n/build/\n**/*.pyc\n*.md\n!README.md\nsecret?.txt\n.\n",
         );

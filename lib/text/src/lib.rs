@@ -2,8 +2,7 @@
 //! error chains, atomic file replacement and metrics.
 //!
 //! It is a separate crate without dependencies, because the small programs that run inside functions use it too.
-//!
-//! Not here: the meaning of a setting, a table or a stack file.
+//! Interpreting settings is left to the callers.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 

@@ -9,23 +9,24 @@ use std::{
 /// The content type of the format.
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// Upper ends of the buckets for durations, in seconds: the default ones of Prometheus's libraries. One for all others follows.
+/// The upper bounds of the duration buckets, in seconds. These are Prometheus's defaults, and an implicit `+Inf` bucket
+/// follows.
 pub const BUCKETS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 
-/// The bucket of a duration; `None` if it is longer than all.
+/// Returns the bucket index for a duration, or `None` if it exceeds the last bound.
 pub fn bucket(took: Duration) -> Option<usize> {
     let seconds = took.as_secs_f64();
     BUCKETS.iter().position(|end| seconds <= *end)
 }
 
-/// Durations, counted by bucket.
+/// A histogram of durations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Durations {
     /// The count of each bucket, excluding lower buckets.
     pub buckets: [u64; BUCKETS.len()],
     /// The total count.
     pub count: u64,
-    /// Their sum.
+    /// The sum of all recorded durations.
     pub sum: Duration,
 }
 
@@ -40,8 +41,8 @@ impl Durations {
     }
 }
 
-/// The duration that `part` of the calls did not exceed, as Prometheus's `histogram_quantile` estimates it. `counts` has the number of
-/// calls in each of [`BUCKETS`], then that of the longer ones, which count as the end of the last bucket.
+/// Estimates a quantile in the same way as Prometheus's `histogram_quantile`. `counts` has one entry for each of
+/// [`BUCKETS`], plus one for longer calls, which are treated as equal to the last bound.
 pub fn quantile(counts: &[u64], part: f64) -> Option<Duration> {
     let all: f64 = counts.iter().map(|count| *count as f64).sum();
     let (mut below, mut start) = (0.0, 0.0);
@@ -80,7 +81,7 @@ impl Metrics {
             .any(|(name, value)| name == label && values.contains(*value))
     }
 
-    /// Begins a metric; its samples follow. `kind` is `counter`, `gauge` or `histogram`.
+    /// Writes the header that precedes a metric's samples. `kind` is `counter`, `gauge` or `histogram`.
     pub fn begin(&mut self, name: &str, kind: &str, help: &str) {
         self.line(format_args!("# HELP {name} {help}"));
         self.line(format_args!("# TYPE {name} {kind}"));
@@ -117,13 +118,13 @@ impl Metrics {
         writeln!(self.text, "{text}").expect("writing to a string cannot fail");
     }
 
-    /// The text.
+    /// Returns the formatted metrics.
     pub fn into_text(self) -> String {
         self.text
     }
 }
 
-/// Formats the labels that follow a metric's name. `up_to` is a bucket's upper bound.
+/// Formats the labels that follow a metric's name. `upper_bound` adds a bucket's `le` label.
 fn written(labels: &[(&str, &str)], up_to: Option<&str>) -> String {
     let end = up_to.map(|end| ("le", end));
     let labels = labels.iter().copied().chain(end);
@@ -148,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_estimated_from_their_buckets() {
+    fn quantiles_are_interpolated_within_buckets() {
         let median = |counts: &[u64]| quantile(counts, 0.5).map(|median| median.as_millis());
         assert_eq!(median(&[]), None);
         assert_eq!(median(&[0, 0]), None);
@@ -163,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_histogram_adds_its_buckets_up_and_labels_may_hold_any_text() {
+    fn histogram_buckets_are_cumulative_and_labels_are_escaped() {
         let mut durations = Durations::default();
         for millis in [3, 5, 30, 60_000] {
             durations.record(Duration::from_millis(millis));

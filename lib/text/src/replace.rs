@@ -1,4 +1,4 @@
-//! Replaces a file as a whole.
+//! Replaces a file atomically.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -7,11 +7,11 @@ use std::{
     path::Path,
 };
 
-/// Writes a file that is created with `mode`: under a hidden name first, then renamed, so that after a power cut either
-/// the old one is there, or the new one. The folder must exist.
+/// Atomically replaces `path` with a file that has `mode`. It writes a hidden file and then renames it, so a power cut
+/// leaves either the old or the new contents. The directory must exist.
 ///
 /// # Errors
-/// Those of `write`, and of the file system. The old file is then as it was.
+/// If `write` or the file system fails. An error before the rename leaves the old file unchanged.
 pub fn replace(path: &Path, mode: u32, write: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
     let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else {
         return Err(io::ErrorKind::InvalidFilename.into());
@@ -19,7 +19,7 @@ pub fn replace(path: &Path, mode: u32, write: impl FnOnce(&mut File) -> io::Resu
     let mut unfinished = std::ffi::OsString::from(".");
     unfinished.push(name);
     let unfinished = folder.join(unfinished);
-    // Left over from an interrupted write, with unknown permissions.
+    // Remove any leftover from an interrupted write, because its permissions are unknown.
     match fs::remove_file(&unfinished) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_replaced_as_a_whole_or_not_at_all() {
+    fn file_replacement_is_atomic() {
         let folder = std::env::temp_dir().join(format!("bramble-replace-{}", std::process::id()));
         fs::create_dir(&folder).unwrap();
         let path = folder.join("key");

@@ -1,21 +1,21 @@
-//! Finds the pieces and the end of a body in what has arrived. Pure.
+//! Decodes body framing from buffered bytes, without I/O.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use httparse::Status;
 
 use super::Error;
 
-/// Longest line with the size of a chunk, and most bytes of trailers.
+/// The size limit for a chunk-size line, and for all trailers together.
 const LONGEST_LINE: usize = 16 << 10;
 
-/// The remaining part of a body.
+/// The state of the body decoder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Framing {
-    /// This many bytes.
+    /// A fixed-length body with this many bytes left.
     Length(u64),
-    /// All until the connection ends.
+    /// The body continues until the connection closes.
     UntilClosed,
-    /// The size of a chunk.
+    /// A chunk-size line comes next.
     ChunkSize,
     /// This many bytes of a chunk, followed by a line ending.
     Chunk(u64),
@@ -28,12 +28,12 @@ pub(crate) enum Framing {
 pub(crate) enum Step {
     Data(Bytes),
     End,
-    /// More has to arrive.
+    /// More input is needed.
     More,
 }
 
 impl Framing {
-    /// Takes what is next out of `arrived`.
+    /// Decodes and consumes the next part of the body from `buffer`.
     pub(crate) fn step(&mut self, arrived: &mut BytesMut) -> Result<Step, Error> {
         self.skip_to_data(arrived)?;
         let piece = match self {
@@ -47,12 +47,13 @@ impl Framing {
                 arrived.split_to(bytes)
             }
         };
-        // So that the last piece is known as such, and is sent together with the end. A fault is found again at the next step.
+        // Look ahead, so that the last chunk can be sent together with the end of the body. Any error recurs in the
+        // next step.
         _ = self.skip_to_data(arrived);
         Ok(Step::Data(piece.freeze()))
     }
 
-    /// Skips the lines between chunks that have arrived so far.
+    /// Consumes the complete framing lines before the next chunk's data.
     fn skip_to_data(&mut self, arrived: &mut BytesMut) -> Result<(), Error> {
         while matches!(self, Self::ChunkSize | Self::Chunk(0) | Self::Trailers(_)) {
             let mut line = arrived.iter().take(LONGEST_LINE);

@@ -1,4 +1,4 @@
-//! Writes the head of a request, and reads that of a response. Pure.
+//! Serialises request heads and parses response heads, without I/O.
 
 use std::mem::MaybeUninit;
 
@@ -15,35 +15,36 @@ use crate::{
     server, target,
 };
 
-/// The typical number of headers.
+/// The number of headers that can be parsed without allocating.
 const USUAL_HEADERS: usize = 64;
 
-/// The most that the head of a response may have.
+/// Size limits for a response head.
 #[derive(Clone, Copy, Debug)]
 pub struct HeadLimit {
-    /// Its length.
+    /// The maximum length in bytes.
     pub bytes: usize,
-    /// The number of its headers.
+    /// The maximum number of headers.
     pub headers: usize,
 }
 
 /// A request without its body.
 #[derive(Clone, Copy, Debug)]
 pub struct RequestHead<'a> {
-    /// Its method.
+    /// The request method.
     pub method: &'a Method,
-    /// With the query; the slash at its beginning may be missing. It is sent [as the client sent it](target::restore).
+    /// The path and query, with an optional leading slash. It is [restored to its original form](target::restore) when
+    /// sent.
     pub path: &'a str,
     /// The value of `Host`.
     pub host: &'a [u8],
-    /// Its other headers.
+    /// The headers other than `Host`.
     pub headers: &'a Headers,
 }
 
 impl RequestHead<'_> {
-    /// Whether a [`server`] treats it as an ordinary request if its body has the length `bytes`.
+    /// Returns whether [`server`] would treat this request as ordinary, given a body of `body_bytes`.
     pub fn is_ordinary(&self, bytes: usize) -> bool {
-        // For the rest of the first line, the lines of the host and of the length, and the empty one.
+        // Covers the rest of the request line, the `Host` and `Content-Length` lines, and the blank line.
         const AROUND: usize = 64;
         let head = self.path.len() + self.host.len() + self.headers.bytes() + AROUND;
         head.saturating_add(bytes) <= server::LONGEST
@@ -52,7 +53,8 @@ impl RequestHead<'_> {
             && !self.headers.contains(ESCAPES)
     }
 
-    /// Appends it to `out`, for a body of this `length`, or else for one in chunks. What the headers say of that does not count.
+    /// Appends the head to `out`, for a body of `length` bytes or a chunked body if that is `None`. Any existing
+    /// framing headers are replaced.
     pub(super) fn write(&self, length: Option<u64>, out: &mut Vec<u8>) {
         out.extend_from_slice(self.method.as_str().as_bytes());
         out.extend_from_slice(b" /");
@@ -62,7 +64,7 @@ impl RequestHead<'_> {
         write_line(HOST, self.host, out);
         self.headers
             .write(&[CONTENT_LENGTH, TRANSFER_ENCODING, HOST, ESCAPES], out);
-        // Some servers insist on a length where a method is meant to have a body.
+        // Some servers require `Content-Length` for methods that normally have a body.
         let has_body = matches!(*self.method, Method::POST | Method::PUT | Method::PATCH);
         match length {
             Some(0) if !has_body && !self.headers.contains(CONTENT_LENGTH) => {}
@@ -73,7 +75,7 @@ impl RequestHead<'_> {
     }
 }
 
-/// The head of a response, and what it says of the connection.
+/// A parsed response head, with its framing and keep-alive state.
 #[derive(Debug)]
 pub(super) struct ResponseHead {
     pub(super) response: Response<()>,
@@ -81,11 +83,12 @@ pub(super) struct ResponseHead {
     pub(super) is_kept_alive: bool,
     /// Whether HTTP forbids a body here.
     pub(super) has_no_body: bool,
-    /// Whether it had the header [`FRAMED`].
+    /// Whether the response had the [`FRAMED`] header.
     pub(super) is_framed: bool,
 }
 
-/// Whether `arrived` is worth parsing again after the first `seen` bytes were examined. A head may arrive byte by byte.
+/// Returns whether `buffer` may hold a complete head, given that its first `seen` bytes did not. This avoids reparsing
+/// a head that arrives byte by byte.
 pub(crate) fn may_be_whole(arrived: &[u8], seen: usize, longest: usize) -> bool {
     let new = &arrived[seen.saturating_sub(2)..];
     let has_empty_line = || {
@@ -95,8 +98,8 @@ pub(crate) fn may_be_whole(arrived: &[u8], seen: usize, longest: usize) -> bool 
     seen == 0 || arrived.len() >= longest || has_empty_line()
 }
 
-/// Takes the head of the response to a request with `method` out of `arrived`, once all of it is there. Informational responses
-/// before it are dropped.
+/// Parses and consumes a response head from `buffer`, or returns `None` if it is incomplete. Skips informational
+/// responses. `method` is the request's method.
 pub(super) fn parse(
     arrived: &mut BytesMut,
     method: &Method,
@@ -135,7 +138,7 @@ pub(super) fn parse(
     Ok(None)
 }
 
-/// The head that was `parsed` from `text`.
+/// Builds a [`ResponseHead`] from httparse's result for `text`.
 fn read(
     parsed: &httparse::Response<'_, '_>,
     status: StatusCode,
@@ -182,11 +185,12 @@ fn has_no_body(method: &Method, status: StatusCode) -> bool {
         || matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED)
 }
 
-/// Removes `Transfer-Encoding` from the headers of a response, together with the `Content-Length` that it overrides. Returns whether
-/// the body is chunked, or `None` if there is no such header.
+/// Removes `Transfer-Encoding` from a response's headers, together with the `Content-Length` that it overrides. Returns
+/// whether the body is chunked, or `None` if there is no such header.
 ///
 /// # Errors
-/// [`Error::Encoded`] if the body has any other transfer coding: the caller would get it undecoded, with no header to say so.
+/// [`Error::UnsupportedEncoding`] for any other transfer coding, because the caller would receive an encoded body with
+/// no header to indicate it.
 #[inline]
 pub fn take_transfer_encoding(
     headers: &mut Headers,
@@ -210,7 +214,7 @@ pub fn take_transfer_encoding(
     }
 }
 
-/// The length that `headers` give a body. One that they repeat is left there once.
+/// Parses `Content-Length`, and collapses identical repeated values into one header.
 fn length(headers: &mut Headers) -> Result<Option<u64>, Error> {
     if let Some(length) = headers.content_length() {
         return Ok(Some(length));

@@ -1,8 +1,8 @@
-//! The client's side.
+//! The HTTP/1.1 client.
 //!
-//! A connection has neither a task nor channels. The call that uses it drives it: first the future that waits for the response,
-//! then the response's body. Both also send what there is of the request's body, since a function may answer while it reads. So an
-//! unread response stops its sender, and a dropped one cuts it off.
+//! A connection has no task or channels of its own. The response future drives it first, and then the response body.
+//! Both also keep sending the request body, because a function may respond while it is still reading. An unread
+//! response therefore applies back-pressure, and dropping a response aborts it.
 
 mod framing;
 mod head;
@@ -36,7 +36,7 @@ pub use head::{HeadLimit, RequestHead, take_transfer_encoding};
 pub use trust::Trust;
 use upload::Upload;
 
-/// Bytes that are read at once: few at first, and more while a long body comes.
+/// The read size starts small and grows while a long body is arriving.
 const FIRST_READ: usize = 4 << 10;
 const LONGEST_READ: usize = 64 << 10;
 
@@ -47,13 +47,13 @@ const ACKNOWLEDGED_EXCHANGES: u32 = 1000;
 /// Why an exchange failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The connection had ended before a byte was sent.
+    /// The connection was closed before anything was sent.
     #[error("the connection was already closed")]
     Untouched,
-    /// The other side closed the connection without a byte of a response. Only with TLS does that say that it meant to.
+    /// The server closed the connection without responding. Only TLS guarantees that the close was deliberate.
     #[error("the connection was closed before a response arrived")]
     Closed,
-    /// It broke without a byte of a response.
+    /// The connection failed before any of the response arrived.
     #[error("the connection failed before a response arrived")]
     Unanswered,
     /// The connection ended in the middle of the response.
@@ -65,12 +65,12 @@ pub enum Error {
     /// The response's body has a transfer coding that cannot be passed on.
     #[error("the response has a Transfer-Encoding other than chunked: use Content-Encoding for compression")]
     Encoded,
-    /// The client failed to send its request.
+    /// Reading the request body failed.
     #[error("the request body was interrupted")]
     Body(#[source] BoxError),
 }
 
-/// One connection, with the exchange that is under way on it.
+/// A client connection and the state of its current exchange.
 #[derive(Debug)]
 pub struct Connection<S, B> {
     stream: S,
@@ -81,7 +81,7 @@ pub struct Connection<S, B> {
     head_limit: HeadLimit,
     /// The remaining part of the response body.
     framing: Framing,
-    /// Whether the other side takes another request after this one.
+    /// Whether the server accepts another request after this one.
     is_kept_alive: bool,
     trust: Arc<Trust>,
     /// How many responses have arrived.
@@ -93,12 +93,12 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
     B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin,
 {
-    /// A connection on which nothing was sent yet.
+    /// Wraps a stream that has not been used yet.
     pub fn new(stream: S, head_limit: HeadLimit) -> Self {
         Self::with_trust(stream, head_limit, Arc::default())
     }
 
-    /// The same, sharing what it learns about the server with the other connections of a pool.
+    /// Like [`Self::new`], but shares `trust` with the other connections to the same server.
     pub fn with_trust(stream: S, head_limit: HeadLimit, trust: Arc<Trust>) -> Self {
         Self {
             stream,
@@ -113,12 +113,12 @@ where
         }
     }
 
-    /// The stream itself, which is neither to be read nor written.
+    /// Returns the underlying stream. Do not read from it or write to it directly.
     pub fn get_mut(&mut self) -> &mut S {
         &mut self.stream
     }
 
-    /// Sends a request, and returns the head of its response; [`Self::poll_data`] has the rest.
+    /// Sends a request and returns the response head. Read the body with [`Self::poll_data`].
     pub async fn exchange(&mut self, request: &RequestHead<'_>, body: B) -> Result<Response<()>, Error> {
         self.is_kept_alive = false;
         let is_scanned = self.exchanges == 0 || !self.trust.is_complete();
@@ -144,7 +144,7 @@ where
         .await
     }
 
-    /// Takes the head of the response, if all of it has arrived.
+    /// Parses and consumes the response head, if it is complete.
     fn take_head(&mut self, request: &RequestHead<'_>) -> Result<Option<Response<()>>, Error> {
         let parsed = head::parse(&mut self.arrived, request.method, self.head_limit);
         if matches!(parsed, Err(Error::Invalid(_)))
@@ -168,7 +168,7 @@ where
         Ok(Some(head.response))
     }
 
-    /// The next piece of the response's body.
+    /// Polls for the next chunk of the response body.
     pub fn poll_data(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Error>> {
         self.upload.go_on(&mut self.stream, context)?;
         loop {
@@ -195,7 +195,7 @@ where
         }
     }
 
-    /// How many bytes of the response's body are left, if that is known.
+    /// Returns the number of bytes left in the response body, if known.
     pub fn remaining(&self) -> Option<u64> {
         match self.framing {
             Framing::Length(bytes) => Some(bytes),
@@ -203,7 +203,7 @@ where
         }
     }
 
-    /// Ends the exchange; returns whether another one may follow.
+    /// Finishes the exchange, and returns whether the connection can be reused.
     pub fn finish(&mut self) -> bool {
         let is_open = self.remaining() == Some(0) && self.is_kept_alive;
         if is_open && !self.arrived.is_empty() {
@@ -216,8 +216,8 @@ where
         is_whole && !self.trust.is_lost() && (self.trust.is_complete() || !self.upload.may_forge())
     }
 
-    /// Whether an idle connection is worth keeping: as far as the runtime has noticed, the server has not closed it, and has sent no
-    /// surplus bytes on any connection.
+    /// Returns whether an idle connection should stay in the pool. The server must not have closed it or sent surplus
+    /// bytes on any connection. This only considers events that the runtime has already seen.
     pub fn is_quiet(&mut self) -> bool {
         let read = self.poll_read(&mut Context::from_waker(Waker::noop()));
         if matches!(read, Poll::Ready(Ok(1..))) {
@@ -226,7 +226,7 @@ where
         read.is_pending() && !self.trust.is_lost()
     }
 
-    /// Whether the next request may be sent on an idle connection. Unlike [`Self::is_quiet`], this also asks the kernel about the
+    /// Returns whether an idle connection can take another request. Unlike [`Self::is_healthy`], this also peeks at the
     /// stream's `socket`, unless the server is Bramble's own.
     pub fn is_reusable(&mut self, socket: impl FnOnce(&mut S) -> &mut TcpStream) -> bool {
         let is_quiet = self.is_quiet();

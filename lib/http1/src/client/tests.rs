@@ -1,4 +1,4 @@
-//! Exchanges over an in-memory pipe that passes a limited number of bytes at a time.
+//! Tests the client over an in-memory pipe that passes a limited number of bytes at a time.
 
 use std::convert::Infallible;
 
@@ -30,7 +30,7 @@ fn in_pieces(pieces: Vec<Vec<u8>>) -> AnyBody {
     StreamBody::new(futures_util::stream::iter(frames)).boxed_unsync()
 }
 
-/// The response, with all of its body.
+/// Sends a request and returns the response with its complete body.
 async fn call(
     connection: &mut Connection<DuplexStream, AnyBody>,
     method: Method,
@@ -83,7 +83,7 @@ async fn outcome(method: Method, text: &str) -> String {
 
 #[tokio::test]
 #[rustfmt::skip] // One line each.
-async fn a_response_ends_where_http_says_however_it_is_cut_into_pieces() {
+async fn response_framing_is_independent_of_read_boundaries() {
     let chunked = "HTTP/1.1 200 OK|Transfer-Encoding: chunked||";
     let encoded = Error::Encoded.to_string();
     for (text, expected) in [
@@ -125,7 +125,7 @@ async fn a_response_ends_where_http_says_however_it_is_cut_into_pieces() {
 }
 
 #[test]
-fn heads_and_lines_between_chunks_have_limits() {
+fn oversized_heads_chunk_lines_and_trailers_are_rejected() {
     let parse = |text: String| head::parse(&mut text.as_str().into(), &Method::GET, LIMIT);
     let with_headers = |count| format!("HTTP/1.1 200 OK\r\n{}\r\n", "a: b\r\n".repeat(count));
     let most = parse(with_headers(LIMIT.headers)).unwrap().unwrap();
@@ -139,7 +139,7 @@ fn heads_and_lines_between_chunks_have_limits() {
 }
 
 #[test]
-fn a_post_without_a_body_says_so_and_a_get_does_not() {
+fn empty_post_has_content_length_but_empty_get_does_not() {
     for (method, length) in [(Method::POST, "content-length: 0\r\n"), (Method::GET, "")] {
         let head = RequestHead {
             method: &method,
@@ -169,7 +169,7 @@ async fn a_connection_with_surplus_bytes_is_not_reused() {
 }
 
 #[tokio::test]
-async fn surplus_bytes_on_one_connection_end_the_reuse_of_all_connections_to_that_server() {
+async fn surplus_bytes_disable_all_connection_reuse_for_the_server() {
     let trust = Arc::<Trust>::default();
     let connect = async |sent: &[u8]| {
         let (near, mut far) = duplex(1 << 10);
@@ -208,7 +208,7 @@ async fn a_connection_is_not_reused_after_a_request_that_could_forge_a_message()
 }
 
 #[tokio::test]
-async fn surplus_bytes_that_the_runtime_has_not_noticed_or_the_servers_kernel_holds_back_are_found() {
+async fn surplus_bytes_still_buffered_in_the_kernel_are_detected() {
     use std::io::{Read as _, Write as _};
 
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -221,7 +221,7 @@ async fn surplus_bytes_that_the_runtime_has_not_noticed_or_the_servers_kernel_ho
         host: b"replica",
         headers: &Headers::default(),
     };
-    // A new connection acknowledges at once. After a few exchanges, it waits for the next request to carry the acknowledgement.
+    // A new connection sends ACKs immediately. After a few exchanges, the kernel delays them until the next request.
     const EXCHANGES: usize = 30;
     let server = std::thread::spawn(move || {
         for _ in 0..EXCHANGES {
@@ -240,7 +240,7 @@ async fn surplus_bytes_that_the_runtime_has_not_noticed_or_the_servers_kernel_ho
 }
 
 #[tokio::test]
-async fn hyper_echoes_any_body_while_it_is_sent_whatever_the_headers_say_of_its_length() {
+async fn bodies_round_trip_through_hyper_despite_wrong_framing_headers() {
     let mut random = fastrand::Rng::with_seed(21);
     for _ in 0..30 {
         let (near, far) = duplex(random.usize(1..5000));
@@ -276,7 +276,7 @@ async fn hyper_echoes_any_body_while_it_is_sent_whatever_the_headers_say_of_its_
 }
 
 #[test]
-fn a_request_that_is_called_ordinary_is_one() {
+fn is_ordinary_agrees_with_the_server_limits() {
     let mut headers = Headers::default();
     headers.append(crate::name::USER_AGENT, "a");
     let head = RequestHead {

@@ -1,7 +1,7 @@
-//! How far a server can be trusted to send exactly one response to each request.
+//! Tracks whether a server can be trusted to send exactly one response per request.
 //!
-//! HTTP/1.1 matches responses to requests by their order alone. If a server sends more than it announced, the next caller on that
-//! connection would get the surplus as its response (docs/internals/decisions/0032-the-invocation-path.md).
+//! HTTP/1.1 matches responses to requests only by their order. If a server sends more than it declared, the next caller
+//! on that connection would receive the surplus as its response (docs/internals/decisions/0032-the-invocation-path.md).
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -13,13 +13,13 @@ use crate::{Headers, Name};
 #[derive(Debug, Default)]
 pub struct Trust {
     is_node: bool,
-    /// A response has lacked [`crate::name::FRAMED`].
+    /// Whether any response lacked [`crate::name::FRAMED`].
     is_foreign: AtomicBool,
     has_sent_surplus: AtomicBool,
 }
 
 impl Trust {
-    /// For the gateway of another node, which frames every response itself.
+    /// Creates the trust state for another node's gateway, which frames every response itself.
     pub fn node() -> Self {
         Self {
             is_node: true,
@@ -38,7 +38,7 @@ impl Trust {
     }
 
     pub(super) fn note_foreign_response(&self) {
-        // Read first: threads that only read do not contend for the flag.
+        // Check before writing, to avoid contention on the flag.
         if !self.is_node && self.is_complete() {
             self.is_foreign.store(true, Relaxed);
         }
@@ -50,18 +50,20 @@ impl Trust {
     }
 }
 
-/// Whether a response comes from Python's `http.server`. Unlike other servers, it neither skips a request body that its handler did
-/// not read nor closes the connection. It takes the body for the start of the next request, and quotes it in the error for that caller.
+/// Returns whether a response comes from Python's `http.server`. Unlike other servers, it neither skips an unread
+/// request body nor closes the connection. It parses the body as the next request, and quotes it in an error to the
+/// next caller.
 pub(super) fn leaves_bodies_unread(response: &Headers) -> bool {
     const SERVER: Name = Name::new("server");
     let server = response.get(SERVER).unwrap_or_default();
     server.starts_with(b"BaseHTTP/") || server.starts_with(b"SimpleHTTP/")
 }
 
-/// Looks for the word `HTTP` in a request, which arrives in pieces.
+/// Searches a streamed request for the string `HTTP`.
 ///
-/// A heuristic: unless the function decodes its input, a caller needs that word to forge a message. That is a second request, for a server that leaves the body unread, or a second response, for
-/// one that echoes its input and miscounts the length.
+/// This is a heuristic. Unless the function decodes its input, a caller needs that string to forge a message. The
+/// forgery could be a second request, if the server leaves the body unread, or a second response, if the server echoes
+/// its input with the wrong length.
 #[derive(Debug, Default)]
 pub(super) struct ForgeryScan {
     last_bytes: [u8; 3],

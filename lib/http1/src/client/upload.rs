@@ -1,4 +1,4 @@
-//! Sends a request: its head and what there is of its body in one write, the rest as it comes.
+//! Sends a request. The head and any available body data go in one write, and the rest is streamed.
 
 use std::{
     io::{IoSlice, Write as _},
@@ -13,29 +13,28 @@ use tokio::io::AsyncWrite;
 use super::{Error, RequestHead, trust::ForgeryScan};
 use crate::BoxError;
 
-/// Room for heads that an idle connection keeps.
+/// The largest head buffer that an idle connection retains.
 const KEPT: usize = 2 << 10;
 
 /// The unsent part of a request.
 #[derive(Debug)]
 pub(super) struct Upload<B> {
-    /// `None` once all of it was taken.
+    /// The request body, or `None` once it has been fully read.
     body: Option<B>,
-    /// The number of bytes to take from it; `None` if it is sent in chunks.
+    /// The number of body bytes left to read, or `None` for chunked encoding.
     left: Option<u64>,
-    /// The data to write next, in this order: the head or the size of a chunk, from `written` on; a piece of the body; the end of its
-    /// chunk.
+    /// The head or a chunk-size line. The next write consists of `prefix[written..]`, `chunk` and `suffix`.
     before: Vec<u8>,
     written: usize,
     piece: Bytes,
     after: &'static [u8],
     pub(super) has_body: bool,
     is_begun: bool,
-    /// Whether the stream may still hold some of what was written, as TLS does.
+    /// Whether the stream may still be buffering written data, as TLS does.
     is_unflushed: bool,
-    /// Whether the other side takes no more. It may have answered all the same.
+    /// Whether the server has stopped accepting data. It may still have sent a response.
     is_refused: bool,
-    /// `None` if the server needs no such precaution.
+    /// The scan for forged messages, or `None` if the server is trusted.
     scan: Option<ForgeryScan>,
 }
 
@@ -58,7 +57,7 @@ impl<B> Default for Upload<B> {
 }
 
 impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
-    /// Begins with a request, after the last one was finished.
+    /// Starts a new request. The previous request must be finished.
     pub(super) fn begin(&mut self, head: &RequestHead<'_>, body: B, is_scanned: bool) {
         self.scan = is_scanned.then(ForgeryScan::default);
         if let Some(scan) = &mut self.scan {
@@ -75,7 +74,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
         head.write(self.left, &mut self.before);
     }
 
-    /// Returns whether all was sent.
+    /// Finishes the request, and returns whether it was sent completely.
     pub(super) fn finish(&mut self) -> bool {
         let is_whole = self.is_done() && !self.is_refused;
         if self.before.capacity() > KEPT {
@@ -84,7 +83,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
         is_whole
     }
 
-    /// Whether the request has what it takes to forge a second message.
+    /// Returns whether the request could contain a forged HTTP message.
     pub(super) fn may_forge(&self) -> bool {
         self.scan.as_ref().is_some_and(|scan| scan.has_match)
     }
@@ -98,7 +97,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
         !self.before.is_empty() || !self.piece.is_empty() || !self.after.is_empty()
     }
 
-    /// Sends as much as can be sent now; `context` is woken when there is more.
+    /// Sends as much as possible without blocking. `context` is woken when more can be sent.
     pub(super) fn go_on(
         &mut self,
         stream: &mut (impl AsyncWrite + Unpin),
@@ -109,13 +108,13 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
                 self.take_piece(context).map_err(Error::Body)?;
             }
             if !self.has_unsent() {
-                // A failure shows when the response is read.
+                // A flush error surfaces when the response is read.
                 self.is_unflushed = self.is_unflushed && Pin::new(stream).poll_flush(context).is_pending();
                 return Ok(());
             }
             let slices = [&self.before[self.written..], &self.piece, self.after].map(IoSlice::new);
             let sent = if self.piece.is_empty() && self.after.is_empty() {
-                // Quicker in the kernel.
+                // A plain write is faster than a vectored write of one buffer.
                 Pin::new(&mut *stream).poll_write(context, &slices[0])
             } else {
                 Pin::new(&mut *stream).poll_write_vectored(context, &slices)
@@ -132,14 +131,14 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
         }
     }
 
-    /// Takes the next piece of the body, or its end, if that is there.
+    /// Queues the next chunk or the end of the body, if it is ready.
     fn take_piece(&mut self, context: &mut Context<'_>) -> Result<(), BoxError> {
         while let Some(body) = &mut self.body
             && self.piece.is_empty()
             && let Poll::Ready(frame) = Pin::new(&mut *body).poll_frame(context)
         {
             let is_last = frame.is_none() || body.is_end_stream();
-            // Trailers are for one connection only.
+            // Trailers are not forwarded.
             let piece = frame.transpose().map_err(Into::into)?;
             let piece = piece.and_then(|frame| frame.into_data().ok());
             self.piece = piece.unwrap_or_default();
@@ -180,7 +179,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Upload<B> {
             self.written = 0;
         }
         if self.piece.is_empty() {
-            // It shares its memory with what the client sends next.
+            // Release the chunk, because it shares a buffer with the client's next data.
             self.piece = Bytes::new();
         }
     }

@@ -1,7 +1,7 @@
-//! The headers of one message, kept as the lines that are sent. Pure.
+//! The headers of one message, stored in their wire format.
 //!
-//! A proxy asks for some thirty names in each message, of which nearly none is there, and passes the rest on. So each name has one
-//! of 64 bits, which says at once that it is missing; only where that bit is set are the lines searched.
+//! A proxy looks up about thirty names per message, almost all of them absent, and forwards the other headers. Each
+//! name therefore hashes to one bit of a 64-bit filter, and the lines are searched only if that bit is set.
 
 pub mod name;
 #[cfg(test)]
@@ -14,11 +14,11 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 
 use name::{CONNECTION, CONTENT_LENGTH, HOP_BY_HOP};
 
-/// Room for the lines that proxies add, and for their bytes.
+/// Spare capacity for the headers that a proxy adds.
 const ADDED_LINES: usize = 6;
 const ADDED_BYTES: usize = 256;
 
-/// The name of a header that a program knows.
+/// A static header name, with its precomputed filter bit.
 #[derive(Clone, Copy, Debug)]
 pub struct Name {
     text: &'static str,
@@ -26,7 +26,7 @@ pub struct Name {
 }
 
 impl Name {
-    /// `text` is a name in lower case.
+    /// Creates a header name. `text` must be lower case.
     pub const fn new(text: &'static str) -> Self {
         Self {
             text,
@@ -47,13 +47,13 @@ const fn bit_of(name: &[u8]) -> u64 {
     1 << ((5 * length + *last as usize + 3 * name[length / 2] as usize) % 64)
 }
 
-/// Headers in the order in which they came, with names in lower case.
+/// An ordered list of headers, with lower-case names.
 #[derive(Clone, Default)]
 pub struct Headers {
-    /// `name: value\r\n` for each of the lines, and between them what was removed or replaced.
+    /// The `name: value\r\n` text of every line, including lines that were removed or replaced.
     text: Vec<u8>,
     lines: Vec<Line>,
-    /// The bits of all their names, and of those that were removed.
+    /// The filter bits of all names. Removing a header does not clear its bit.
     bits: u64,
 }
 
@@ -99,7 +99,7 @@ impl Headers {
         }
     }
 
-    /// Those that httparse has `found` in `head`.
+    /// Builds the list from the headers that httparse parsed out of `head`.
     pub(crate) fn parsed(found: &[httparse::Header<'_>], head: &[u8]) -> Self {
         let place = |part: &[u8]| part.as_ptr().addr().wrapping_sub(head.as_ptr().addr());
         let first = found
@@ -112,7 +112,7 @@ impl Headers {
             let start = place(name.as_bytes()) - first;
             let colon = start + name.len();
             let end = colon + 2 + value.len() + 2;
-            // Nearly every line is as it would be written.
+            // Almost every line is already in canonical form, and can be indexed in place.
             if place(value) == first + colon + 2
                 && lines[colon + 1] == b' '
                 && lines.get(end - 2..end) == Some(b"\r\n")
@@ -133,11 +133,11 @@ impl Headers {
         self.index(start, start + name.len(), self.text.len());
     }
 
-    /// Takes in a line of the text whose name may be in any case.
+    /// Indexes a line that is already in `text`, and converts its name to lower case.
     #[inline(always)]
     fn index(&mut self, start: usize, colon: usize, end: usize) {
         let name = &mut self.text[start..colon];
-        // Eight letters at a time cost as much as one.
+        // Converting eight bytes at a time is as fast as converting one.
         match name.last_chunk_mut::<8>() {
             Some(last) => last.make_ascii_lowercase(),
             None => name.make_ascii_lowercase(),
@@ -176,14 +176,15 @@ impl Headers {
         self.bits |= line.bit;
     }
 
-    /// Adds a header behind the others. `value` has no line breaks: it is another header's, or the program's own.
+    /// Appends a header. `value` must not contain line breaks, so it should come from another header or from trusted
+    /// code.
     #[inline(always)]
     pub fn append(&mut self, name: Name, value: impl AsRef<[u8]>) {
         debug_assert!(HeaderValue::from_bytes(value.as_ref()).is_ok());
         self.add(name, |text| text.extend_from_slice(value.as_ref()));
     }
 
-    /// The same, in place of those with this name.
+    /// Like [`Self::append`], but replaces any headers with this name.
     #[inline(always)]
     pub fn insert(&mut self, name: Name, value: impl AsRef<[u8]>) {
         self.remove(&[name]);
@@ -207,13 +208,13 @@ impl Headers {
         searched.iter().filter(move |line| line.is(name, &self.text))
     }
 
-    /// The values of the headers with this name.
+    /// Returns the values of all headers with this name.
     #[inline]
     pub fn all(&self, name: Name) -> impl DoubleEndedIterator<Item = &[u8]> {
         self.lines(name).map(|line| &self.text[line.value()])
     }
 
-    /// The first of them.
+    /// Returns the value of the first header with this name.
     #[inline]
     pub fn get(&self, name: Name) -> Option<&[u8]> {
         self.all(name).next()
@@ -225,13 +226,13 @@ impl Headers {
         self.lines(name).next().is_some()
     }
 
-    /// The members of the list that the headers with this name make up.
+    /// Returns the comma-separated tokens in all headers with this name.
     pub fn words(&self, name: Name) -> impl DoubleEndedIterator<Item = &[u8]> {
         let words = self.all(name).flat_map(|value| value.split(|byte| *byte == b','));
         words.map(<[u8]>::trim_ascii)
     }
 
-    /// Whether that list has `word`, in any case.
+    /// Returns whether any header with this name lists `token`, ignoring case.
     #[inline]
     pub fn has_word(&self, name: Name, word: &str) -> bool {
         self.contains(name)
@@ -240,7 +241,7 @@ impl Headers {
                 .any(|its| its.eq_ignore_ascii_case(word.as_bytes()))
     }
 
-    /// The length of the body, if there is exactly one header for it, and that is a number.
+    /// Returns `Content-Length` if it occurs exactly once and is a valid number.
     pub(crate) fn content_length(&self) -> Option<u64> {
         let mut lengths = self.all(CONTENT_LENGTH);
         decimal(lengths.next()?).filter(|_| lengths.next().is_none())
@@ -260,7 +261,7 @@ impl Headers {
             .retain(|line| line.bit & bits == 0 || !line.is_among(names, text));
     }
 
-    /// Removes the headers with this name whose values are `unwanted`.
+    /// Removes the headers with this name whose value matches `predicate`.
     #[inline]
     pub fn remove_if(&mut self, name: Name, unwanted: impl Fn(&[u8]) -> bool) {
         if self.bits & name.bit != 0 {
@@ -270,7 +271,7 @@ impl Headers {
         }
     }
 
-    /// Removes headers that concern the connection only, including those listed in `Connection`.
+    /// Removes hop-by-hop headers, including those listed in `Connection`.
     pub fn remove_hop_by_hop(&mut self) {
         let is_usual =
             |word: &&[u8]| word.eq_ignore_ascii_case(b"keep-alive") || word.eq_ignore_ascii_case(b"close");
@@ -288,16 +289,16 @@ impl Headers {
         self.lines.len()
     }
 
-    /// Returns an upper bound on their size when written, in bytes.
+    /// Returns an upper bound on the serialised size, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.text.len()
     }
 
-    /// Appends their lines to `out`, but for those with these names.
+    /// Appends all header lines to `out`, skipping the names in `except`.
     #[inline]
     pub(crate) fn write(&self, except: &[Name], out: &mut Vec<u8>) {
         let bits = bits_of(except);
-        // Lines that follow each other are copied at once.
+        // Adjacent lines are copied together.
         let mut run = 0..0;
         for line in &self.lines {
             if line.bit & bits != 0 && line.is_among(except, &self.text) {
@@ -313,7 +314,7 @@ impl Headers {
     }
 }
 
-/// A number of nothing but digits, which leaves room for what hyper marks with the largest ones.
+/// Parses a number of 1 to 18 digits. The limit excludes the largest `u64` values, which hyper uses as sentinels.
 pub(crate) fn decimal(word: &[u8]) -> Option<u64> {
     let is_number = (1..=18).contains(&word.len()) && word.iter().all(u8::is_ascii_digit);
     is_number.then(|| {
@@ -332,7 +333,7 @@ pub(crate) fn write_line(name: Name, value: &[u8], out: &mut Vec<u8>) {
 }
 
 impl fmt::Debug for Headers {
-    /// Only the names: values may be secrets.
+    /// Prints only the names, because values may be secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names = self.lines.iter().map(|line| &self.text[line.name()]);
         f.debug_list()
@@ -355,7 +356,7 @@ impl From<&HeaderMap> for Headers {
 }
 
 impl From<Headers> for HeaderMap {
-    /// Without those that a map cannot hold: names of more than 64 KiB, and more than 32,768 of them.
+    /// Skips headers that exceed the limits of a `HeaderMap`, which are 64 KiB per name and 32,768 entries.
     fn from(headers: Headers) -> Self {
         let text = Bytes::from(headers.text);
         let mut map = Self::try_with_capacity(headers.lines.len() + 2).unwrap_or_default();

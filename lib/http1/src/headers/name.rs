@@ -1,4 +1,4 @@
-//! Names of headers that HTTP or this crate gives a meaning.
+//! Standard header names, and the names that this crate defines.
 
 #![cfg_attr(not(test), expect(missing_docs, reason = "each is what it says"))]
 
@@ -14,13 +14,14 @@ pub const TRANSFER_ENCODING: Name = Name::new("transfer-encoding");
 pub const UPGRADE: Name = Name::new("upgrade");
 pub const USER_AGENT: Name = Name::new("user-agent");
 
-/// Records which escapes of the request's [target](crate::target) the client did not send.
+/// Records which percent-escapes in the request [target](crate::target) were added after the client sent it.
 pub const ESCAPES: Name = Name::new("x-bramble-escapes");
 
-/// Sent by Bramble's watchdog and built-in servers, which frame every response themselves: no surplus bytes follow it, whatever the function does.
+/// Guarantees that no surplus bytes follow the response. Bramble's watchdog and built-in servers send it, because they
+/// frame every response themselves.
 pub const FRAMED: Name = Name::new("x-bramble-framed");
 
-/// Those that concern one connection, not the request or response.
+/// The headers that apply to a single connection and must not be forwarded.
 pub(super) const HOP_BY_HOP: [Name; 10] = [
     CONNECTION,
     FRAMED,

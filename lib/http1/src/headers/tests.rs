@@ -15,7 +15,7 @@ fn written(headers: &Headers, except: &[Name]) -> String {
 }
 
 #[test]
-fn headers_are_forwarded_in_order_with_lower_case_names_and_unchanged_values() {
+fn names_are_lower_cased_and_order_and_values_are_preserved() {
     let headers = parse("B: Ä 1|Host: h|X-A_LONG^NAME-OF-21ST: A|B: 2|");
     assert_eq!(
         written(&headers, &[HOST]),
@@ -28,7 +28,7 @@ fn headers_are_forwarded_in_order_with_lower_case_names_and_unchanged_values() {
 }
 
 #[test]
-fn lines_are_written_in_one_form_however_they_came() {
+fn header_whitespace_and_line_endings_are_normalised() {
     let headers = parse("A:1|B:\t2|C:  3|D: 4 |E: 5\nF:|G: |H: 6|I:\n");
     assert_eq!(
         written(&headers, &[]),
@@ -48,7 +48,7 @@ fn hop_by_hop_headers_are_not_forwarded() {
 }
 
 #[test]
-fn headers_match_a_header_map_after_any_operations_even_if_names_share_a_bit() {
+fn headers_behave_like_header_map_despite_hash_collisions() {
     let names = ["abcde", "xbcde", "aycde", "host", "x-a"].map(Name::new);
     assert_eq!(names[0].bit, names[1].bit);
     let mut random = fastrand::Rng::with_seed(21);

@@ -1,4 +1,4 @@
-//! A client's connection. It has no buffers while nothing is under way.
+//! A connection from a client. It holds no buffers while idle.
 
 use std::{
     future::poll_fn,
@@ -19,18 +19,18 @@ use super::{
     request::{LONGEST, Parsed, Request, parse},
 };
 
-/// Time within which the rest of an ordinary request follows its beginning. A client that writes head and body apart may wait
-/// 40 ms for an acknowledgement in between.
+/// An ordinary request must arrive completely within this time. A client that writes the head and body separately may
+/// wait 40 ms for a delayed ACK in between.
 const WHOLE_WITHIN: Duration = Duration::from_millis(100);
 
-/// Time limit for the last words of TLS, which a client that reads nothing never takes.
+/// The timeout for sending the TLS `close_notify`, which blocks if the client is not reading.
 const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 
 /// The next event on a connection.
 pub(super) enum Next {
     Ordinary(Request),
     Other,
-    /// The client has left, or has been idle for too long.
+    /// The client disconnected or was idle for too long.
     Nothing,
 }
 
@@ -39,7 +39,7 @@ pub(super) struct Client<S> {
     /// Received bytes that are not part of an accepted request.
     unread: Vec<u8>,
     idle_limit: Option<Duration>,
-    /// One for all requests: to put it off costs little.
+    /// Reused across requests, because resetting is cheap.
     timer: Pin<Box<Sleep>>,
 }
 
@@ -53,7 +53,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
         }
     }
 
-    /// Waits for the next request. One that is not taken does not count as ordinary.
+    /// Waits for the next request. It is ordinary only if `accepts` returns `true` for it.
     pub(super) async fn next(&mut self, takes: impl Fn(&str, &crate::Headers) -> bool) -> Next {
         // How many bytes were parsed, and the time limit that the timer was set to.
         let (mut seen, mut limit) = (0, None);
@@ -71,7 +71,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
                 }
                 match self.poll_more(context) {
                     Poll::Ready(true) => {}
-                    // A client that has only stopped sending still reads what is wrong with half a request.
+                    // A client that half-closes in the middle of a request can still read an error response.
                     Poll::Ready(false) if seen > 0 => return Poll::Ready(Next::Other),
                     Poll::Ready(false) => return Poll::Ready(Next::Nothing),
                     Poll::Pending => break,
@@ -101,7 +101,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
         !self.unread.is_empty()
     }
 
-    /// Reads up to the length of an ordinary request; `false` if the connection has ended.
+    /// Reads more data, up to the size limit for an ordinary request. Returns `false` if the connection has closed.
     fn poll_more(&mut self, context: &mut Context<'_>) -> Poll<bool> {
         let mut room = [MaybeUninit::uninit(); LONGEST];
         let mut read = ReadBuf::uninit(&mut room[self.unread.len()..]);
@@ -110,7 +110,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
         Poll::Ready(outcome.is_ok() && !read.filled().is_empty())
     }
 
-    /// Waits for `future`; `None` if the client leaves before. That goes unnoticed once it has sent a further request.
+    /// Waits for `future`, or returns `None` if the client disconnects first. A disconnect is not detected once the
+    /// client has pipelined another request.
     pub(super) async fn unless_it_leaves<F: Future + Unpin>(&mut self, mut future: F) -> Option<F::Output> {
         poll_fn(|context| {
             if let Poll::Ready(output) = Pin::new(&mut future).poll(context) {
@@ -125,10 +126,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
         .await
     }
 
-    /// Sends `first` and `then`, at once if that can be done; `None` if the connection broke.
+    /// Sends `first` and `second`, in one write if possible. Returns `None` if the connection failed.
     pub(super) async fn send(&mut self, first: &[u8], then: &[u8]) -> Option<()> {
         let sent = if then.is_empty() {
-            // Quicker in the kernel.
+            // A plain write is faster than a vectored write of one buffer.
             self.stream.write_all(first).await
         } else {
             self.stream.write_all_buf(&mut Buf::chain(first, then)).await
@@ -137,12 +138,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
         self.stream.flush().await.ok()
     }
 
-    /// Ends the connection in order.
+    /// Shuts the connection down cleanly.
     pub(super) async fn close(mut self) {
         _ = timeout(CLOSE_LIMIT, self.stream.shutdown()).await;
     }
 
-    /// The connection as it was before the present request.
+    /// Returns the connection, rewound to the start of the current request.
     pub(super) fn rewind(self) -> Rewound<S> {
         Rewound::new(self.unread.into(), self.stream)
     }

@@ -1,7 +1,7 @@
-//! A connection for hyper on which request targets that it would refuse are [escaped](crate::target).
+//! A stream wrapper that [escapes](crate::target) request targets that hyper would reject.
 //!
-//! It follows the requests only to find the start of each one, and refuses nothing. If it loses track (an upgrade, a very long head,
-//! a malformed request), the rest of the connection passes unchanged.
+//! It parses requests only to find where each one starts, and never rejects any. If it loses track after an upgrade, a
+//! very long head or a malformed request, the rest of the stream passes through unchanged.
 
 use std::{
     io,
@@ -22,22 +22,22 @@ use crate::{
     target,
 };
 
-/// The most headers that a request may have for the next one to be found.
+/// Tracking stops at a request with more headers than this.
 const MOST_HEADERS: usize = 128;
 
-/// A client's connection, starting at the beginning of a request.
+/// A client connection whose request targets are escaped as they are read.
 pub struct Escaping<S> {
     stream: S,
     position: Position,
     /// Bytes that were read from the stream and not passed on yet.
     held: BytesMut,
-    /// How many of them have been examined and may be passed on.
+    /// The number of buffered bytes that have been examined and can be passed on.
     cleared: usize,
 }
 
 /// The position of the next unexamined byte within a request.
 enum Position {
-    /// In a head, of which this many bytes were not enough.
+    /// In a head that is still incomplete after this many bytes.
     Head(usize),
     /// In a body with this many bytes left.
     Body(u64),
@@ -75,7 +75,7 @@ impl Position {
             }
             Self::Chunks(framing, copy) => {
                 let mut skipped = 0;
-                // In slices, so that the copy stays small.
+                // Process the input in slices to keep the copy small.
                 for slice in bytes.chunks(4 << 10) {
                     copy.extend_from_slice(slice);
                     skipped += slice.len();
@@ -112,7 +112,7 @@ impl<S> Escaping<S> {
         }
     }
 
-    /// Examines the held bytes. Returns how many may be passed on, which is 0 while a head is incomplete.
+    /// Examines the buffered bytes. Returns how many can be passed on, which is 0 while a head is incomplete.
     fn examine(&mut self) -> usize {
         let skipped = self.position.skip_body(&self.held);
         match self.position {
@@ -150,7 +150,8 @@ impl<S> Escaping<S> {
     }
 }
 
-/// Returns `bytes` with `target`, which is a slice of them, escaped. Returns `None` if there is no need, or its line is incomplete.
+/// Returns a copy of `bytes` with `target`, which must be a subslice, escaped. Returns `None` if nothing needs escaping
+/// or the request line is incomplete.
 fn escape_head(bytes: &[u8], target: &str) -> Option<BytesMut> {
     let (escaped, marks) = target::escape(target)?;
     let (method, rest) = bytes.split_at(target.as_ptr().addr() - bytes.as_ptr().addr());
@@ -162,7 +163,7 @@ fn escape_head(bytes: &[u8], target: &str) -> Option<BytesMut> {
 }
 
 impl<S> Escaping<Rewound<S>> {
-    /// The connection itself, which must not be read.
+    /// Returns the underlying stream. Do not read from it directly.
     pub fn get_mut(&mut self) -> &mut S {
         self.stream.get_mut()
     }
@@ -270,7 +271,7 @@ mod tests {
     const ESCAPED: &str = "GET /?%%3C%3E HTTP/1.1|x-bramble-escapes: 011|a: <||";
 
     #[tokio::test]
-    async fn every_target_of_a_connection_is_escaped_and_bodies_are_not() {
+    async fn every_request_target_is_escaped_but_bodies_are_not() {
         for before in [
             String::new(),
             "|GET / HTTP/1.0||".to_owned(),
@@ -288,7 +289,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_changed_or_lost_once_the_next_request_cannot_be_found() {
+    async fn stream_is_unchanged_after_an_upgrade_or_malformed_request() {
         for before in [
             "GET / HTTP/1.1|Upgrade: websocket||",
             "CONNECT host:1 HTTP/1.1||",

@@ -1,11 +1,11 @@
-//! Checks the `Host` header of a request (RFC 9112, 3.2). Pure.
+//! Validates the `Host` header of a request (RFC 9112, section 3.2).
 
 use http::Version;
 
 /// Checks the values of a request's `Host` headers.
 ///
 /// # Errors
-/// The text of the 400 response that the request must get.
+/// Returns the text for a 400 response if the header is missing, repeated or malformed.
 pub fn check_host<'a>(
     version: Version,
     mut hosts: impl Iterator<Item = &'a [u8]>,

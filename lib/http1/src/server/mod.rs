@@ -1,8 +1,9 @@
-//! The server's side, for ordinary requests.
+//! A fast HTTP/1.1 server for ordinary requests.
 //!
-//! A request is *ordinary* if it is HTTP/1.1 with a usual method and a path, has at most 64 headers, none of them `Expect`, `Upgrade`
-//! or `Transfer-Encoding`, is at most 16 KiB long with its body, and comes whole within 100 ms. Nothing is refused here: at the first
-//! request that is not ordinary, be it ever so wrong, [`serve`] returns the connection with that request unread.
+//! A request is *ordinary* if it uses HTTP/1.1 with a common method and a path as its target, fits in 16 KiB including
+//! its body, and arrives completely within 100 ms. It may have up to 64 headers, but not `Expect`, `Upgrade` or
+//! `Transfer-Encoding`. This server never rejects a request. At the first request that is not ordinary, even a
+//! malformed one, [`serve`] returns the connection with that request unread.
 
 mod client;
 mod escaping;
@@ -37,29 +38,30 @@ pub use rewound::Rewound;
 
 /// Handles the ordinary requests of one connection.
 pub trait Service {
-    /// The body of its responses. One that fails cuts the connection.
+    /// The response body type. A body error closes the connection.
     type Body: Body<Data = Bytes> + Unpin;
 
-    /// Whether it takes an ordinary request for `path`; any other counts as not ordinary.
+    /// Returns whether the service handles `path`. Requests for other paths are treated as not ordinary.
     fn takes(&self, path: &str) -> bool;
 
-    /// Whether it takes such a request with these headers.
+    /// Returns whether the service handles a request with these headers.
     fn takes_headers(&self, _headers: &Headers) -> bool {
         true
     }
 
-    /// Answers a request that it takes. The future, or the body, is dropped when the client leaves.
+    /// Responds to an accepted request. The future or the body is dropped if the client disconnects.
     fn answer(&self, request: Request) -> impl Future<Output = Response<Self::Body>>;
 
-    /// Whether the next response is to say that it is the last one of its connection.
+    /// Returns whether the connection should close after the next response.
     fn is_leaving(&self) -> bool;
 }
 
-/// Serves ordinary requests on `stream`; returns it if another one comes.
+/// Serves ordinary requests on `stream`, and returns the stream if any other request arrives.
 ///
-/// The connection ends when no request has come for `idle_limit`, and when `ends` returns: at once if it is idle, else after the
-/// present request or the time that `ends` returns; if that request is another one, to end it is up to the caller. It is shut down in order (with TLS: `close_notify`) only if every request that
-/// was given to the service has had all of its response.
+/// The connection closes after `idle_timeout` without a request, or when `shutdown` completes. A request in progress
+/// then gets the grace period that `shutdown` returns. If that request is not ordinary, the caller must close the
+/// connection. The stream is shut down cleanly (with `close_notify` for TLS) only if every request passed to the
+/// service received its complete response.
 pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     stream: S,
     service: impl Service,
@@ -104,7 +106,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     None
 }
 
-/// Answers one request; returns whether that was the last one, or `None` if the connection broke.
+/// Responds to one request. Returns whether the connection should now close, or `None` if it failed.
 async fn exchange<S: AsyncRead + AsyncWrite + Unpin>(
     client: &mut Client<S>,
     service: &impl Service,

@@ -1,4 +1,4 @@
-//! Reads an ordinary request, and knows any other. Pure.
+//! Parses ordinary requests and detects all others, without I/O.
 
 use std::mem::MaybeUninit;
 
@@ -11,22 +11,22 @@ use crate::{
     name::{CONTENT_LENGTH, EXPECT, TRANSFER_ENCODING, UPGRADE},
 };
 
-/// Most bytes of an ordinary request, with its body.
+/// The maximum size of an ordinary request, including its body.
 pub(crate) const LONGEST: usize = 16 << 10;
 
-/// Most headers of one.
+/// The maximum number of headers in an ordinary request.
 pub(crate) const MOST_HEADERS: usize = 64;
 
-/// An ordinary request, all of it.
+/// A fully received ordinary request.
 #[derive(Debug)]
 pub struct Request {
-    /// Its method.
+    /// The request method.
     pub method: Method,
-    /// Its path and query.
+    /// The path and query.
     pub target: PathAndQuery,
-    /// Its headers.
+    /// The request headers.
     pub headers: Headers,
-    /// Its body.
+    /// The complete body.
     pub body: Bytes,
 }
 
@@ -35,12 +35,13 @@ pub struct Request {
 pub(super) enum Parsed {
     /// An ordinary request of this many bytes.
     Whole(Request, usize),
-    /// The beginning of what may be one.
+    /// An incomplete request that may still turn out to be ordinary.
     Partial,
     Other,
 }
 
-/// Reads the request at the beginning of `arrived`. It is ordinary only if `takes` accepts its path and headers.
+/// Parses the request at the start of `buffer`. It is ordinary only if `accepts` returns `true` for its path and
+/// headers.
 pub(super) fn parse(arrived: &[u8], takes: impl Fn(&str, &Headers) -> bool) -> Parsed {
     let mut room = [MaybeUninit::uninit(); MOST_HEADERS];
     let mut parsed = httparse::Request::new(&mut []);
@@ -51,7 +52,8 @@ pub(super) fn parse(arrived: &[u8], takes: impl Fn(&str, &Headers) -> bool) -> P
     }
 }
 
-/// The request whose head was `parsed` from the first `head` bytes of `arrived`; `None` if it is not ordinary.
+/// Builds a request from the head that was parsed from the first `head_len` bytes of `buffer`. Returns `None` if it is
+/// not ordinary.
 fn read(
     parsed: &httparse::Request<'_, '_>,
     head: usize,

@@ -1,4 +1,4 @@
-//! Sends a response: its head and what there is of its body in one write, the rest as it comes.
+//! Sends a response. The head and any available body data go in one write, and the rest is streamed.
 
 use std::{
     future::poll_fn,
@@ -24,22 +24,22 @@ use crate::{
     name::{CONNECTION, CONTENT_LENGTH, DATE, TRANSFER_ENCODING},
 };
 
-/// Pieces that are already available are combined up to this size, which is cheaper than one write for each.
+/// Available chunks are combined up to this size, which is cheaper than writing each separately.
 const GATHERED: usize = 32 << 10;
 
-/// Room for the first line, the headers that are added here, and a short body.
+/// Extra capacity for the status line, added headers and a short body.
 const ROOM: usize = 256;
 
 /// The unsent part of a body.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Left {
-    /// It has none, whatever its headers say.
+    /// The response has no body, regardless of its headers.
     Nothing,
     Bytes(u64),
     Chunks,
 }
 
-/// Sends the response to a request, which `is_head` if it wants no body; `None` if that broke off.
+/// Sends a response, omitting the body if `is_head` is set. Returns `None` if it could not be sent completely.
 pub(super) async fn send<S, B>(
     client: &mut Client<S>,
     response: Response<B>,
@@ -51,7 +51,7 @@ where
     B: Body<Data = Bytes> + Unpin,
 {
     let (mut out, mut left, mut body) = begin(response, is_head, is_last);
-    // Follows `out` without being copied.
+    // A large chunk is written after `out` instead of being copied into it.
     let mut long = Bytes::new();
     let mut is_whole = true;
     while left != Left::Nothing && !body.is_end_stream() {
@@ -60,7 +60,7 @@ where
                 .send(&std::mem::take(&mut out), &std::mem::take(&mut long))
                 .await?;
             left.end_piece(&mut out);
-            // A long response holds up no other.
+            // Yield, so that a long response does not starve other connections.
             yield_now().await;
         }
         let piece = match poll_fn(|context| Poll::Ready(poll_piece(&mut body, context))).await {
@@ -107,14 +107,14 @@ enum Piece {
 
 fn poll_piece<B: Body<Data = Bytes> + Unpin>(body: &mut B, context: &mut Context<'_>) -> Poll<Piece> {
     Pin::new(body).poll_frame(context).map(|frame| match frame {
-        // Trailers are for one connection only.
+        // Trailers are not forwarded.
         Some(Ok(frame)) => frame.into_data().map_or(Piece::End, Piece::Data),
         Some(Err(_)) => Piece::Failed,
         None => Piece::End,
     })
 }
 
-/// The head of a response, how its body is sent, and that body.
+/// Serialises the response head. Returns it with the body's framing and the body itself.
 fn begin<B: Body>(response: Response<B>, is_head: bool, is_last: bool) -> (Vec<u8>, Left, B) {
     let Response {
         status,
@@ -170,7 +170,8 @@ fn begin<B: Body>(response: Response<B>, is_head: bool, is_last: bool) -> (Vec<u
 }
 
 impl Left {
-    /// Appends the prefix for a piece of length `bytes` to `out`. Returns `false` if the piece exceeds the declared length.
+    /// Appends the prefix for a chunk of length `bytes` to `out`. Returns `false` if the chunk exceeds the declared
+    /// length.
     fn begin_piece(&mut self, bytes: usize, out: &mut Vec<u8>) -> bool {
         match self {
             Self::Bytes(left) if *left >= bytes as u64 => *left -= bytes as u64,
@@ -186,7 +187,7 @@ impl Left {
         }
     }
 
-    /// Appends the end of the body to `out`; returns `false` if more was promised.
+    /// Appends the body terminator to `out`. Returns `false` if the body was shorter than declared.
     fn end(self, out: &mut Vec<u8>) -> bool {
         if self == Self::Chunks {
             out.extend_from_slice(b"0\r\n\r\n");

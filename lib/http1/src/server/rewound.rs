@@ -1,4 +1,4 @@
-//! A connection from which bytes that were read can be read again.
+//! A stream that replays bytes that were already read.
 
 use std::{
     io,
@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A connection at the beginning of a request that is not ordinary, for another server.
+/// A connection that was rewound to the start of a request, so that another server can handle it.
 pub struct Rewound<S> {
     unread: Bytes,
     stream: S,
@@ -26,7 +26,7 @@ impl<S> Rewound<S> {
         Self { unread, stream }
     }
 
-    /// The connection itself, which is not to be read.
+    /// Returns the underlying stream. Do not read from it directly.
     pub fn get_mut(&mut self) -> &mut S {
         &mut self.stream
     }
@@ -42,7 +42,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Rewound<S> {
             return Pin::new(&mut self.stream).poll_read(context, buffer);
         }
         let bytes = self.unread.len().min(buffer.remaining());
-        // With the last of them goes their memory.
+        // Taking the last bytes also frees the buffer.
         buffer.put_slice(&self.unread.split_to(bytes));
         Poll::Ready(Ok(()))
     }

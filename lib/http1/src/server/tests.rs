@@ -1,4 +1,4 @@
-//! Clients on a pipe in memory, on a clock that jumps.
+//! Tests the server over an in-memory pipe, with a paused clock.
 
 use std::{convert::Infallible, future::pending};
 
@@ -24,7 +24,7 @@ const IDLE: Duration = Duration::from_secs(30);
 
 type AnyBody = BoxBody<Bytes, &'static str>;
 
-/// Answers as the path says, else with all that it was asked. Takes everything but `/other`.
+/// Returns fixed responses for some paths, and otherwise echoes the request. Accepts every path except `/other`.
 struct Echo;
 
 fn whole(bytes: impl Into<Bytes>) -> AnyBody {
@@ -37,7 +37,7 @@ fn in_pieces(pieces: Vec<Result<Vec<u8>, &'static str>>, never_ends: bool) -> An
     http_body_util::BodyExt::boxed(StreamBody::new(frames))
 }
 
-/// Pieces of all sizes around those at which they are gathered.
+/// Returns chunks of random sizes, both below and above the batching limit.
 fn long_pieces() -> Vec<Vec<u8>> {
     let mut random = fastrand::Rng::with_seed(21);
     let piece = |_| vec![random.alphabetic() as u8; random.usize(..3) * random.usize(..20_000)];
@@ -114,7 +114,8 @@ async fn by_hyper(stream: impl AsyncRead + AsyncWrite + Unpin) {
         .await;
 }
 
-/// A client, and the server, which returns whether hyper had to take over. It has to end after `ends`, with 5 s of patience.
+/// Starts a server that shuts down after `shutdown`, with a 5-second grace period. Returns the client's stream and the
+/// server task, which yields whether hyper took over.
 fn connect(at_once: usize, ends: Duration) -> (DuplexStream, JoinHandle<bool>) {
     let (near, far) = duplex(at_once);
     let ends = async move {
@@ -131,7 +132,8 @@ fn connect(at_once: usize, ends: Duration) -> (DuplexStream, JoinHandle<bool>) {
     (near, tokio::spawn(server))
 }
 
-/// Sends `text`, in which `|` ends a line; returns all that comes until the connection ends or has been quiet for long.
+/// Sends `text`, in which `|` ends a line. Returns everything received until a timeout or until the connection closes,
+/// which appends `END`.
 async fn talk(stream: DuplexStream, text: &str) -> String {
     let (mut reader, mut writer) = tokio::io::split(stream);
     let (text, mut all) = (text.replace('|', "\r\n"), Vec::new());
@@ -154,7 +156,7 @@ async fn outcome(text: &str) -> (String, bool) {
 
 #[tokio::test(start_paused = true)]
 #[rustfmt::skip] // One line each.
-async fn a_response_is_framed_as_its_body_and_status_and_the_method_require() {
+async fn response_framing_depends_on_body_status_and_method() {
     for (request, response) in [
         ("POST /?a HTTP/1.1|Content-Length: 2||hi", "200 OK|date: today|content-length: 30||POST /?a content-length: 2|hi"),
         ("GET /empty HTTP/1.1|length: 9||", "200 OK|date: today|content-length: 0||"),
@@ -176,7 +178,7 @@ async fn a_response_is_framed_as_its_body_and_status_and_the_method_require() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_long_body_arrives_whole_with_a_length_and_in_chunks() {
+async fn long_body_arrives_intact_with_either_framing() {
     let sent = String::from_utf8(long_pieces().concat()).unwrap();
     let (with_length, _) = outcome(&format!("GET /long HTTP/1.1|length: {}||", sent.len())).await;
     assert!(with_length.ends_with(&format!("||{sent}")));
@@ -187,7 +189,7 @@ async fn a_long_body_arrives_whole_with_a_length_and_in_chunks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unusual_request_goes_to_hyper_unread_after_earlier_ones_are_answered() {
+async fn unusual_request_falls_back_to_hyper_after_earlier_responses() {
     let post = |length: usize| format!("POST / HTTP/1.1|content-length: {length}||{}", "a".repeat(length));
     let with_headers = |count| format!("GET / HTTP/1.1|{}|", "a: b|".repeat(count));
     for ordinary in [post(LONGEST - 42), with_headers(MOST_HEADERS)] {
@@ -224,7 +226,7 @@ async fn an_unusual_request_goes_to_hyper_unread_after_earlier_ones_are_answered
 }
 
 #[tokio::test(start_paused = true)]
-async fn requests_with_any_small_damage_are_understood_as_hyper_understands_them() {
+async fn mutated_requests_get_the_same_response_as_from_hyper() {
     let mut random = fastrand::Rng::with_seed(21);
     let requests =
         "POST /a?b=c HTTP/1.1|Host: h|Content-Length: 19||GET /in HTTP/1.1||\nGET /d HTTP/1.1|E: f||";
@@ -246,7 +248,7 @@ async fn requests_with_any_small_damage_are_understood_as_hyper_understands_them
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_body_that_follows_its_head_a_moment_later_is_ordinary() {
+async fn slightly_delayed_body_does_not_fall_back_to_hyper() {
     let (mut client, server) = connect(1000, 10 * IDLE);
     client
         .write_all(b"PUT / HTTP/1.1\r\ncontent-length: 2\r\n\r\n")
@@ -258,7 +260,7 @@ async fn a_body_that_follows_its_head_a_moment_later_is_ordinary() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_client_that_leaves_ends_its_call_before_the_response_and_within_it() {
+async fn disconnect_cancels_the_call_before_or_during_the_response() {
     for path in ["/never", "/endless"] {
         let (client, server) = connect(1000, 10 * IDLE);
         talk(client, &format!("GET {path} HTTP/1.1||")).await;
@@ -267,7 +269,7 @@ async fn a_client_that_leaves_ends_its_call_before_the_response_and_within_it() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_connection_ends_when_it_has_been_idle_since_its_last_response_for_too_long() {
+async fn idle_timeout_restarts_after_each_response() {
     let (mut client, server) = connect(1000, 10 * IDLE);
     sleep(IDLE - Duration::from_secs(1)).await;
     client.write_all(b"GET /slow HTTP/1.1\r\n\r\n").await.unwrap();
@@ -277,7 +279,7 @@ async fn a_connection_ends_when_it_has_been_idle_since_its_last_response_for_too
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_connection_that_has_to_end_finishes_its_request_if_that_does_not_take_too_long() {
+async fn shutdown_gives_the_current_request_a_grace_period() {
     let late = "HTTP/1.1 200 OK|date: today|content-length: 4|connection: close||lateEND";
     for (text, expected, seconds) in [
         ("", "END", 1),
@@ -291,7 +293,7 @@ async fn a_connection_that_has_to_end_finishes_its_request_if_that_does_not_take
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_that_has_begun_to_arrive_when_its_connection_has_to_end_is_answered() {
+async fn partly_received_request_is_served_during_shutdown() {
     let (mut client, _server) = connect(1000, Duration::from_millis(20));
     client
         .write_all(b"PUT / HTTP/1.1\r\ncontent-length: 2\r\n\r\n")

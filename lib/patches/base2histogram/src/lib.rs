@@ -1,10 +1,10 @@
-//! An empty stand-in for the crate `base2histogram`, under `[patch.crates-io]`.
+//! A stub that replaces the `base2histogram` crate through `[patch.crates-io]`.
 //!
-//! openraft records the sizes of its batches in histograms, and shows them only with a feature that Bramble does not
-//! enable. The crate that it takes for this builds lookup tables of 26 MB at first use, more than all the rest of a
-//! controller. This one has the part of the interface that openraft names, and records nothing.
+//! openraft records batch sizes in histograms, but exposes them only with a feature that Bramble does not enable. The
+//! real crate builds 26 MB of lookup tables on first use, which is more than the rest of a controller needs. This stub
+//! implements only the API that openraft uses, and records nothing.
 //!
-//! When it goes: docs/internals/decisions/0006-base2histogram-stand-in.md.
+//! See docs/internals/decisions/0006-base2histogram-stand-in.md for when it can be removed.
 
 #![warn(missing_docs)]
 
@@ -15,7 +15,7 @@ use std::{fmt, marker::PhantomData};
 pub struct Histogram<T = ()>(PhantomData<T>);
 
 impl<T> Histogram<T> {
-    /// An empty histogram.
+    /// Creates an empty histogram.
     pub fn new() -> Self {
         Self(PhantomData)
     }
@@ -26,7 +26,7 @@ impl<T> Histogram<T> {
     /// Does nothing.
     pub fn record_n(&mut self, _value: u64, _count: u64) {}
 
-    /// All zero.
+    /// Returns zero for every percentile.
     pub fn percentile_stats(&self) -> PercentileStats {
         PercentileStats::default()
     }
@@ -58,12 +58,12 @@ impl fmt::Display for PercentileStats {
 pub struct AsciiChart;
 
 impl AsciiChart {
-    /// An empty chart.
+    /// Creates an empty chart.
     pub fn new() -> Self {
         Self
     }
 
-    /// The same chart.
+    /// Returns the chart unchanged.
     #[must_use]
     pub fn add(self, _name: impl Into<String>, _histogram: Histogram) -> Self {
         self
