@@ -17,7 +17,7 @@ use crate::{
     headers::{I18N, INTERNAL, REFUSED},
 };
 
-/// A response to an invocation; in a box, since it is handed up through a dozen functions.
+/// The response to a call. It is boxed because it is returned through a dozen functions.
 pub(crate) type Answer = Box<http1::Response<Body>>;
 
 const ALLOW: Name = Name::new("allow");
@@ -27,7 +27,7 @@ const RETRY_AFTER: Name = Name::new("retry-after");
 pub const RUNS_BY_ITSELF: &str =
     "not invoked: Bramble runs scheduled functions itself and does not need the cron connector\n";
 
-/// A plain-text response.
+/// Returns a plain-text response.
 pub fn text_response(status: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
     (*plain(status, text.into())).into()
 }
@@ -59,14 +59,14 @@ fn plain(status: StatusCode, text: Bytes) -> Answer {
     answer
 }
 
-/// A plain-text response, marked as the platform's, so that it is not mistaken for the function's.
+/// Returns a plain-text response with a header that shows that it comes from the gateway, not the function.
 fn platform_response(status: StatusCode, text: impl Into<Bytes>) -> Answer {
     let mut answer = plain(status, text.into());
     answer.headers.append(INTERNAL, "gateway");
     answer
 }
 
-/// The client has disconnected. The status is counted, but the response is never read.
+/// Returns 499 for a client that disconnected. The status is counted, but the response is never read.
 pub(crate) fn client_left() -> Answer {
     plain(
         StatusCode::from_u16(CLIENT_LEFT).expect("three digits"),
@@ -74,12 +74,12 @@ pub(crate) fn client_left() -> Answer {
     )
 }
 
-/// No function can have this name.
+/// Returns 404 for a path that contains no valid function name.
 pub(crate) fn no_such_path() -> Answer {
     platform_response(StatusCode::NOT_FOUND, "404 page not found\n")
 }
 
-/// No function has this name. OpenFaaS clients recognise the start of the message, and expect the full name.
+/// Returns 404 for an unknown function. OpenFaaS clients recognise the start of the message, and expect the full name.
 pub(crate) fn unknown_function(function: &str) -> Answer {
     let function = function
         .parse()
@@ -92,7 +92,7 @@ pub(crate) fn unknown_function(function: &str) -> Answer {
     platform_error(StatusCode::NOT_FOUND, &text)
 }
 
-/// This node has not received any routes from a controller yet.
+/// Returns 503 when this node has not received any routes yet.
 pub(crate) fn nothing_known_yet() -> Answer {
     platform_error(
         StatusCode::SERVICE_UNAVAILABLE,
@@ -104,7 +104,7 @@ pub(crate) fn nothing_known_yet() -> Answer {
     )
 }
 
-/// The function is not in this node's routes, but these may be out of date.
+/// Returns 503 when the function is missing from routes that may be out of date.
 pub(crate) fn routes_unconfirmed() -> Answer {
     let mut answer = platform_error(
         StatusCode::SERVICE_UNAVAILABLE,
@@ -118,7 +118,7 @@ pub(crate) fn routes_unconfirmed() -> Answer {
     answer
 }
 
-/// The request's `Host` header is missing, repeated or malformed.
+/// Returns 400 for a missing, repeated or malformed `Host` header.
 pub(crate) fn bad_host(problem: &'static str) -> Answer {
     let mut answer = platform_response(StatusCode::BAD_REQUEST, problem);
     answer.headers.append(CONNECTION, "close");
@@ -132,7 +132,7 @@ pub fn refuse_bad_host<B>(request: &Request<B>) -> Option<Response<Body>> {
     Some((*bad_host(problem)).into())
 }
 
-/// Functions do not support this method.
+/// Returns 405 for a method that functions do not support.
 pub(crate) fn method_not_allowed() -> Answer {
     let mut answer = platform_error(
         StatusCode::METHOD_NOT_ALLOWED,
@@ -147,7 +147,7 @@ pub(crate) fn method_not_allowed() -> Answer {
     answer
 }
 
-/// With what a hop puts in front of it, the path is longer than any can be.
+/// Returns 414 when adding the hop prefix would make the path too long.
 pub(crate) fn path_too_long() -> Answer {
     platform_error(
         StatusCode::URI_TOO_LONG,
@@ -158,7 +158,7 @@ pub(crate) fn path_too_long() -> Answer {
     )
 }
 
-/// Functions cannot be service workers.
+/// Returns 403 for an attempt to register a function as a service worker.
 pub(crate) fn no_service_worker() -> Answer {
     platform_error(
         StatusCode::FORBIDDEN,
@@ -169,12 +169,12 @@ pub(crate) fn no_service_worker() -> Answer {
     )
 }
 
-/// For OpenFaaS's cron connector ([`crate::is_cron_connector`]).
+/// Returns the response for OpenFaaS's cron connector (see [`crate::is_cron_connector`]).
 pub(crate) fn runs_by_itself() -> Answer {
     platform_response(StatusCode::OK, RUNS_BY_ITSELF)
 }
 
-/// No replica became ready in time.
+/// Returns 503 when no replica became ready in time.
 pub(crate) fn no_replica(function: &str, limit: Duration) -> Answer {
     let seconds = limit.as_secs_f32();
     let text = message!(
@@ -186,7 +186,8 @@ pub(crate) fn no_replica(function: &str, limit: Duration) -> Answer {
     not_started(StatusCode::SERVICE_UNAVAILABLE, &text)
 }
 
-/// The function would not start in time. Unlike 503, status 429 does not count as a failure of the function.
+/// Returns 429 when the function is unlikely to start in time. Unlike 503, this does not count as a failure of the
+/// function.
 pub(crate) fn too_many_starts(function: &FunctionName) -> Answer {
     let text = message!(
         "gateway.overloaded-namespace",
@@ -198,7 +199,7 @@ pub(crate) fn too_many_starts(function: &FunctionName) -> Answer {
     not_started(StatusCode::TOO_MANY_REQUESTS, &text)
 }
 
-/// A sleeping replica did not wake in time.
+/// Returns 429 when a sleeping replica did not wake in time.
 pub(crate) fn not_woken(function: &str, limit: Duration) -> Answer {
     let text = message!(
         "gateway.overloaded-node",
@@ -215,7 +216,7 @@ fn not_started(status: StatusCode, text: &Message) -> Answer {
     answer
 }
 
-/// No replica is going to be ready soon.
+/// Returns 503 when no replica is expected to become ready soon.
 pub(crate) fn cannot_run(function: &str, reason: &Message) -> Answer {
     let text = message!(
         "gateway.cannot-run",
@@ -228,7 +229,7 @@ pub(crate) fn cannot_run(function: &str, reason: &Message) -> Answer {
     answer
 }
 
-/// The function has as many invocations here as it may have.
+/// Returns 429 when the function has reached this node's limit on concurrent calls.
 pub(crate) fn too_many(function: &str, most: u32) -> Answer {
     come_back(&message!(
         "gateway.too-many-calls",
@@ -241,7 +242,7 @@ pub(crate) fn too_many(function: &str, most: u32) -> Answer {
     ))
 }
 
-/// All replicas stayed busy until the time limit.
+/// Returns 429 when all replicas stayed busy until the timeout.
 pub(crate) fn all_busy(function: &str, limit: Duration) -> Answer {
     let seconds = limit.as_secs_f32();
     come_back(&message!(
@@ -258,7 +259,7 @@ fn come_back(text: &Message) -> Answer {
     answer
 }
 
-/// No replica could be reached. The message matches OpenFaaS.
+/// Returns 500 when no replica could be reached. The message matches OpenFaaS.
 pub(crate) fn unreachable(function: &str) -> Answer {
     platform_error(
         StatusCode::INTERNAL_SERVER_ERROR,
@@ -270,7 +271,7 @@ pub(crate) fn unreachable(function: &str) -> Answer {
     )
 }
 
-/// The replica broke off before it answered. The call may have had an effect.
+/// Returns 502 when the replica closed the connection before responding. The call may have had side effects.
 pub(crate) fn broken(function: &str) -> Answer {
     let text = message!(
         "gateway.connection-closed",
@@ -280,7 +281,7 @@ pub(crate) fn broken(function: &str) -> Answer {
     platform_error(StatusCode::BAD_GATEWAY, &text)
 }
 
-/// The function's response has a transfer coding that the gateway cannot pass on.
+/// Returns 502 when the function used a transfer coding that the gateway cannot forward.
 pub(crate) fn unsupported_coding() -> Answer {
     platform_error(
         StatusCode::BAD_GATEWAY,
@@ -292,7 +293,7 @@ pub(crate) fn unsupported_coding() -> Answer {
     )
 }
 
-/// The function did not respond in time.
+/// Returns 504 when the function did not respond in time.
 pub(crate) fn timed_out(function: &str, limit: Duration) -> Answer {
     let seconds = limit.as_secs_f32();
     let text = message!(
@@ -305,7 +306,7 @@ pub(crate) fn timed_out(function: &str, limit: Duration) -> Answer {
     platform_error(StatusCode::GATEWAY_TIMEOUT, &text)
 }
 
-/// For another gateway: the request was not processed here, try elsewhere.
+/// Returns a 503 that signals to another gateway that the request was not processed and can be retried elsewhere.
 pub(crate) fn refused(why: &'static str) -> Answer {
     let mut answer = platform_response(StatusCode::SERVICE_UNAVAILABLE, Bytes::new());
     answer.headers.append(REFUSED, why);

@@ -39,13 +39,13 @@ const NEWER_ROUTES_LIMIT: Duration = Duration::from_secs(15);
 /// How long a call waits for the first routes of a node that has just started.
 const FIRST_ROUTES: Duration = Duration::from_secs(3);
 
-/// How long a call waits if the routes name no controller that could be asked.
+/// How long a call waits if the routes list no controller to query.
 const ROUTES_TRAVEL: Duration = Duration::from_millis(400);
 
-/// How long the last known leader has before the other controllers are asked too, and the pause before a controller is asked again.
+/// The last known leader's head start over the other controllers, and the delay between retries.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Longest response of a leader that is asked for its revision.
+/// The size limit for the leader's response to a revision query.
 const MAX_LATEST_BYTES: usize = 1024;
 
 /// The revision of the leader's routes. Each request costs the leader a round of heartbeats, so a node
@@ -59,7 +59,7 @@ pub(crate) struct LatestRevision {
 }
 
 impl Inner {
-    /// Waits for a function with this `name` that satisfies `wanted`. Returns `None` if it does not exist.
+    /// Waits for a function called `name` that satisfies `predicate`. Returns `None` if it does not exist.
     ///
     /// # Errors
     /// Returns the response for the client if this node cannot confirm that its routes are current.
@@ -82,7 +82,7 @@ impl Inner {
             let (limit, failure): (_, Option<fn() -> Answer>) = if latest.is_some() {
                 (NEWER_ROUTES_LIMIT, Some(answers::routes_unconfirmed))
             } else if routes.nodes.is_empty() {
-                // A node that has received routes knows at least one node: itself.
+                // No routes have arrived yet, because they always include at least this node.
                 (FIRST_ROUTES, Some(answers::nothing_known_yet))
             } else if routes.leader.is_none() && routes.controllers.is_empty() {
                 (ROUTES_TRAVEL, None)
@@ -118,7 +118,8 @@ impl Inner {
         }
     }
 
-    /// Asks the controllers for their revision. Only the leader responds with one, and it may not be the leader that `routes` name.
+    /// Queries all controllers for the latest revision. Only the leader returns one, but the leader in `routes` may be
+    /// out of date.
     async fn ask_controllers(&self, routes: &Routes) -> Option<Generation> {
         let mut asked = FuturesUnordered::new();
         let others = routes.controllers.iter().filter(|id| Some(**id) != routes.leader);

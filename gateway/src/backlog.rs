@@ -1,6 +1,6 @@
-//! Paces the functions that wait to start, and refuses a call early if it is unlikely to be served in time.
+//! Throttles function starts, and refuses a call early if it is unlikely to be served in time.
 //!
-//! Namespaces take turns to start functions, so each has its own [`Backlog`], and is judged by its own recent pace.
+//! Namespaces take turns to start functions, so each has its own [`Backlog`] and its own measured start rate.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -21,18 +21,19 @@ const FLOOR: usize = 32;
 /// The namespaces that are waiting share [`FLOOR`], but each gets at least this much.
 const MIN_SHARE: usize = 4;
 
-/// The period over which the pace is measured. A backlog must last this long before it refuses calls, so neither a burst
-/// nor an election does.
+/// The period over which the start rate is measured. A backlog must last this long before it refuses calls, so bursts
+/// and elections cause no refusals.
 const WINDOW: Duration = Duration::from_secs(15);
 
-/// The number of waiting functions that counts as overload. Below it, the leader hears about all of them at once.
+/// The number of waiting functions that counts as overload. Below this, all of them are reported to the leader
+/// immediately.
 const OVERLOAD: usize = 64;
 
 /// The number of functions that the leader is asked to start at once during overload. Namespaces share it, and each
 /// gets at least one, so a newcomer never waits behind another namespace's backlog.
 const AT_ONCE: usize = 8;
 
-/// A namespace's permits for asking the leader.
+/// A namespace's permits for requesting replicas from the leader.
 #[derive(Debug)]
 struct Turns(Arc<Semaphore>);
 
@@ -62,7 +63,7 @@ struct Backlog {
     starts: VecDeque<Instant>,
     /// When the backlog reached its `floor`, unless it has since dropped to half of that.
     long_since: Option<Instant>,
-    /// Its share of [`FLOOR`] at the last call.
+    /// This namespace's share of [`FLOOR`] as of the last call.
     floor: usize,
 }
 
@@ -74,7 +75,7 @@ impl Backlog {
             .drain(..self.starts.partition_point(|at| now - *at > WINDOW));
         if self.waiting.len() >= self.floor && !self.waiting.contains_key(function) {
             let is_measured = now - *self.long_since.get_or_insert(now) >= WINDOW;
-            // A quarter of the limit is kept in reserve, because the pace varies.
+            // A quarter of the limit is held in reserve, because the start rate varies.
             let expected_starts =
                 self.starts.len() as u128 * (limit * 3 / 4).as_millis() / WINDOW.as_millis();
             if is_measured && self.waiting.len() as u128 >= expected_starts {
@@ -167,8 +168,9 @@ impl Waiter<'_> {
             .expect("the semaphore is never closed")
     }
 
-    /// Checks the call's progress after each of the first three quarters of its time limit. Returns `true` as soon as
-    /// the functions ahead of it start too slowly for it to be served. A sudden flood joins before its pace is known.
+    /// Checks progress after each of the first three quarters of the call's time limit. Returns `true` as soon as the
+    /// functions ahead are starting too slowly for the call to be served. This catches a sudden flood, which is
+    /// admitted before the start rate is known.
     pub(crate) async fn falls_behind(&self) -> bool {
         let namespace = self.function.namespace();
         let mut before = self.backlogs.lock()[namespace].started;
@@ -178,7 +180,7 @@ impl Waiter<'_> {
             let backlog = &self.backlogs.lock()[namespace];
             best_quarter =
                 best_quarter.max(backlog.started - std::mem::replace(&mut before, backlog.started));
-            // A short stall, such as an election or an image pull, says nothing about the pace.
+            // A short stall, such as an election or an image pull, does not reflect the start rate.
             let is_measured = best_quarter > 0 || self.limit / 4 * quarters > WINDOW;
             let ahead = backlog.ahead_of(self.function.name());
             if is_measured && ahead >= FLOOR && ahead as u64 > best_quarter * u64::from(4 - quarters) {
@@ -212,8 +214,8 @@ mod tests {
 
     const LIMIT: Duration = Duration::from_secs(60);
 
-    /// Runs for five minutes, given the new functions and the starts in each second. Returns the number of refusals
-    /// and the longest wait.
+    /// Simulates five minutes, given the number of new functions and starts in each second. Returns the number of
+    /// refusals and the longest wait.
     fn simulate(calls: fn(u64) -> usize, starts: fn(u64) -> usize) -> (usize, Duration) {
         let (mut backlog, mut queue, began) = (Backlog::default(), VecDeque::new(), Instant::now());
         let (mut refusals, mut longest) = (0, Duration::ZERO);
@@ -235,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn lasting_overload_refuses_only_the_excess_and_serves_the_rest_in_time() {
+    fn sustained_overload_refuses_only_excess_calls() {
         let (refusals, longest) = simulate(|_| 20, |_| 5);
         assert!((4000..4500).contains(&refusals), "{refusals}");
         assert!(longest < LIMIT, "{longest:?}");
@@ -250,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_backlog_is_refused_if_many_namespaces_are_waiting() {
+    fn backlog_limit_shrinks_when_many_namespaces_are_waiting() {
         for (namespaces, is_admitted) in [(1, true), (30, false)] {
             let (mut backlog, now) = (Backlog::default(), Instant::now());
             for function in ["a", "b", "c", "d", "e"] {
@@ -284,7 +286,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_backlog_refuses_only_further_functions_of_its_own_namespace() {
+    async fn full_backlog_refuses_only_new_functions_in_its_namespace() {
         let name = |name: &str| name.parse::<FunctionName>().unwrap();
         let backlogs = Backlogs::default();
         let functions: Vec<_> = (0..40).map(|number| name(&format!("f{number}.ada"))).collect();

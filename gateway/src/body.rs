@@ -31,7 +31,7 @@ enum Kind {
     Empty,
     Words(Bytes),
     Pooled(PooledBody),
-    // In boxes, so that the usual ones are cheap to move.
+    // These variants are boxed so that the common ones are cheap to move.
     Incoming(Box<Incoming>),
     Hop(Box<transport::Answer>),
     Other(UnsyncBoxBody<Bytes, BoxError>),
@@ -51,12 +51,12 @@ impl std::fmt::Debug for Kind {
 }
 
 impl Body {
-    /// No body.
+    /// Creates an empty body.
     pub fn empty() -> Self {
         Self::default()
     }
 
-    /// A body of any other type, boxed: for responses that share a listener with the gateway's.
+    /// Boxes a body of any other type, for services that share a listener with the gateway.
     pub fn other<B>(body: B) -> Self
     where
         B: HttpBody<Data = Bytes> + Send + 'static,

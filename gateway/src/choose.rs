@@ -1,17 +1,17 @@
-//! Chooses the replica for a call: the less busy of two random ones.
+//! Chooses a replica for each call by picking the less busy of two at random.
 //!
-//! This is nearly as good as comparing all replicas, and does not send every gateway to the same replica at once. The
-//! load is what this gateway knows: its own calls, plus all gateways' calls to local replicas. Remote load would arrive
-//! from the leader a second late, when most calls are over, and would steer all gateways to the same replica. On a tie,
-//! a local replica wins unless it is stopped, which saves a hop.
+//! This is nearly as good as comparing all replicas, and avoids sending every gateway to the same one. The load
+//! includes this gateway's own calls and all calls to local replicas. Remote load is not used, because it would arrive
+//! from the leader a second late and steer all gateways to the same replica. On a tie, a running local replica wins,
+//! which saves a hop.
 
 use api::ReplicaId;
 
 use crate::table::{ReplicaLocation, Target};
 
-/// Returns the replica for the next call, or `None` if there is none other than `not`. A replica that recently refused
-/// a connection or is at its limit is chosen only as a last resort. `now_ms` is the time since the gateway started, and
-/// `chance` returns a random number below its argument.
+/// Returns the replica for the next call, or `None` if there is none other than `excluded`. A replica that recently
+/// refused a connection or is at its limit is chosen only as a last resort. `now_ms` is the time since the gateway
+/// started, and `random` returns a random number below its argument.
 pub(crate) fn choose(
     targets: &[Target],
     not: Option<ReplicaId>,
@@ -29,7 +29,7 @@ pub(crate) fn choose(
     }
 }
 
-/// The less busy of two that are `usable`.
+/// Picks two `usable` replicas at random and returns the less busy one.
 fn less_busy(
     targets: &[Target],
     usable: impl Fn(&Target) -> bool,
@@ -46,7 +46,7 @@ fn less_busy(
     let distance = |target: &Target| match target.place {
         ReplicaLocation::Here(Some(_)) => 0,
         ReplicaLocation::There(_) => 1,
-        // It would have to be started first.
+        // A stopped replica would have to start first.
         ReplicaLocation::Here(None) => 2,
     };
     let rank = |target: &Target| (target.load.known(), distance(target));
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn the_busiest_of_many_is_never_chosen_and_all_others_are() {
+    fn every_replica_except_the_busiest_gets_calls() {
         let targets: Vec<Target> = (0..5).map(there).collect();
         let _call = busy(&targets[3].load);
         let mut seen = std::collections::BTreeSet::new();
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_refused_a_connection_is_avoided_for_a_while_if_there_is_another() {
+    fn replica_is_temporarily_avoided_after_refusing_a_connection() {
         let targets = [there(1), there(2)];
         targets[0].load.avoid(1_000);
         for _ in 0..50 {

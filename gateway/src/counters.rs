@@ -38,9 +38,9 @@ pub(crate) struct FunctionCounts {
     in_flight: AtomicU32,
     waiting: AtomicU32,
     was_demanded: AtomicBool,
-    /// The counts for the status that nearly every call has.
+    /// The counts for status 200, which is by far the most common.
     ok: Ended,
-    /// Write-locked when a status is seen for the first time, read-locked otherwise.
+    /// The counts for other statuses. A write lock is needed only when a status first occurs.
     others: RwLock<BTreeMap<u16, Ended>>,
     /// The queue for calls while all replicas are at their limit.
     pub(crate) line: Arc<Line>,
@@ -48,7 +48,7 @@ pub(crate) struct FunctionCounts {
     pub(crate) routed: Arc<Notify>,
     /// The leader's last explanation of why the function cannot run.
     pub(crate) problem: Problem,
-    /// The reason why the last failed call failed.
+    /// The reason for the most recent failure.
     pub(crate) last_error: LastError,
 }
 
@@ -95,7 +95,7 @@ impl FunctionCounts {
         others.entry(status).or_default().record(took);
     }
 
-    /// How long the calls took, by status.
+    /// Returns a histogram of call durations for each status.
     pub(crate) fn durations(&self) -> BTreeMap<u16, Durations> {
         let others = self.others.read();
         let others = others.iter().map(|(status, ended)| (*status, ended));
@@ -112,7 +112,7 @@ impl FunctionCounts {
         self.ok.count() + others.sum::<u64>()
     }
 
-    /// Whether nothing was ever counted here.
+    /// Returns whether the function has had no calls or demand on this gateway.
     pub(crate) fn is_unused(&self) -> bool {
         self.started.load(Relaxed) == 0 && !self.was_demanded.load(Relaxed)
     }
@@ -122,12 +122,12 @@ impl FunctionCounts {
         self.in_flight.load(Relaxed) > 0 || self.is_demanded()
     }
 
-    /// Whether the leader is being asked for a replica.
+    /// Returns whether anything is waiting for a replica of this function.
     pub(crate) fn is_demanded(&self) -> bool {
         self.waiting.load(Relaxed) > 0
     }
 
-    /// The counts in the form that is reported, without the replicas.
+    /// Builds the report for this function, without the per-replica counts.
     pub(crate) fn report(&self, function: &FunctionName, created: Option<Timestamp>) -> FunctionCounters {
         let succeeded = self.succeeded();
         let others = self.others.read();
@@ -174,9 +174,9 @@ fn by_duration<'a>(all: impl Iterator<Item = &'a Ended>) -> Vec<u64> {
 /// The load of one replica.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaLoad {
-    /// Calls of this gateway to the replica.
+    /// The number of calls in flight from this gateway.
     own: AtomicU32,
-    /// Calls running on this node, from any gateway; stays 0 for replicas elsewhere.
+    /// The number of calls in flight from any gateway. Always 0 for a remote replica.
     here: AtomicU32,
     /// The number of calls that have started on this node.
     begun: AtomicU64,
@@ -192,12 +192,11 @@ pub(crate) struct ReplicaLoad {
     line: Arc<Line>,
 }
 
-/// How long a replica that refused a connection, or was busy, is avoided if there is another: until the leader has
-/// noticed.
+/// How long to prefer other replicas after one was busy or refused a connection. This gives the leader time to react.
 const AVOIDED_MS: u64 = 5_000;
 
 impl ReplicaLoad {
-    /// Sets how many calls it takes at once.
+    /// Sets the maximum number of concurrent calls.
     pub(crate) fn limit_to(&self, most: u32) {
         self.limit.store(most, Relaxed);
         self.line.resize(most as usize);
@@ -211,7 +210,7 @@ impl ReplicaLoad {
         }
     }
 
-    /// Whether it has as many calls of this gateway as it takes at once.
+    /// Returns whether this gateway's calls alone have reached the replica's limit.
     pub(crate) fn is_full(&self) -> bool {
         self.limit().is_some_and(|most| self.own() >= most)
     }
@@ -221,7 +220,7 @@ impl ReplicaLoad {
         self.avoid_until_ms.store(now_ms + AVOIDED_MS, Relaxed);
     }
 
-    /// Whether it did so a short while ago.
+    /// Returns whether the replica was recently busy or refused a connection.
     pub(crate) fn is_avoided(&self, now_ms: u64) -> bool {
         self.avoid_until_ms.load(Relaxed) > now_ms
     }
@@ -231,12 +230,12 @@ impl ReplicaLoad {
         self.own.load(Relaxed).max(self.here.load(Relaxed))
     }
 
-    /// Calls of this gateway under way.
+    /// Returns the number of calls in flight from this gateway.
     pub(crate) fn own(&self) -> u32 {
         self.own.load(Relaxed)
     }
 
-    /// Calls under way on this node.
+    /// Returns the number of calls in flight from any gateway, if the replica is local.
     pub(crate) fn here(&self) -> u32 {
         self.here.load(SeqCst)
     }
@@ -261,7 +260,7 @@ impl LocalCall {
         Self { load, turn: None }
     }
 
-    /// Waits for its turn at a replica with a limit; returns `false` if that does not come within `patience`.
+    /// Waits for a free slot at a replica with a concurrency limit. Returns `false` after `max_wait`.
     pub(crate) async fn wait_for_turn(&mut self, patience: Duration) -> bool {
         if self.turn.is_none() {
             self.turn = timeout(patience, self.load.line.clone().turn()).await.ok();
@@ -276,7 +275,8 @@ impl Drop for LocalCall {
     }
 }
 
-/// Counts as waiting for a replica, on behalf of a console run that another gateway may count as a call.
+/// A guard that reports a console run as waiting for a replica. It does not count as a call, because another gateway
+/// may count that.
 #[derive(Debug)]
 pub struct Demand(Arc<FunctionCounts>);
 
@@ -294,7 +294,7 @@ impl Drop for Demand {
     }
 }
 
-/// One call of this gateway, from its first byte to its last.
+/// A guard that tracks one call through this gateway, from its first byte to its last.
 #[derive(Debug)]
 pub(crate) struct Call {
     counts: Arc<FunctionCounts>,
@@ -306,7 +306,6 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// Starts a call.
     pub(crate) fn begin(counts: Arc<FunctionCounts>) -> Self {
         counts.started.fetch_add(1, Relaxed);
         counts.in_flight.fetch_add(1, Relaxed);
@@ -320,7 +319,7 @@ impl Call {
         }
     }
 
-    /// Notes that it waits for a replica. Returns whether it is the only one that does.
+    /// Marks the call as waiting for a replica. Returns `true` if no call was waiting before.
     pub(crate) fn wait(&mut self) -> bool {
         if self.waiting {
             return false;
@@ -330,25 +329,25 @@ impl Call {
         self.counts.waiting.fetch_add(1, Relaxed) == 0
     }
 
-    /// The number of active and waiting calls of its function on this node, including this one.
+    /// Returns the number of active and waiting calls to the same function on this node, including this call.
     pub(crate) fn together(&self) -> u32 {
         let waiting = self.counts.waiting.load(Relaxed);
         self.counts.in_flight.load(Relaxed).saturating_add(waiting)
     }
 
-    /// Waits for its turn at a function with a limit; returns `false` if that does not come within `patience`.
+    /// Waits for a free slot at a function with a concurrency limit. Returns `false` after `max_wait`.
     pub(crate) async fn wait_for_turn(&mut self, patience: Duration) -> bool {
         let turn = timeout(patience, self.counts.line.clone().turn()).await;
         self.turn = turn.ok();
         self.turn.is_some()
     }
 
-    /// Whether it has its turn.
+    /// Returns whether the call holds one of the function's concurrency slots.
     pub(crate) fn has_turn(&self) -> bool {
         self.turn.is_some()
     }
 
-    /// Notes that it no longer waits.
+    /// Marks the call as in flight again.
     pub(crate) fn stop_waiting(&mut self) {
         if std::mem::take(&mut self.waiting) {
             self.counts.waiting.fetch_sub(1, Relaxed);
@@ -356,7 +355,7 @@ impl Call {
         }
     }
 
-    /// Assigns it to this replica, and no longer to another.
+    /// Assigns the call to `replica`, and releases any previous replica.
     pub(crate) fn go_to(&mut self, replica: &Arc<ReplicaLoad>) {
         replica.own.fetch_add(1, Relaxed);
         if let Some(before) = self.replica.replace(replica.clone()) {
@@ -439,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_that_goes_to_another_replica_leaves_the_first() {
+    fn reassigning_a_call_releases_the_previous_replica() {
         let (first, second) = (Arc::<ReplicaLoad>::default(), Arc::<ReplicaLoad>::default());
         let mut call = Call::begin(Arc::default());
         call.go_to(&first);

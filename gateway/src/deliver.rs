@@ -22,18 +22,18 @@ use crate::{
     timeline::Step,
 };
 
-/// The time that a call waits for its turn at a limited replica before it tries another one. Its gateway cannot see
-/// the calls that other gateways send there.
+/// How long a call waits at a full replica before trying another. This can happen because a gateway cannot see the
+/// calls that other gateways send.
 const TURN_LIMIT: Duration = Duration::from_millis(250);
 
-/// The time that a call waits for its turn if it cannot be sent again.
+/// How long a call waits at a full replica if it cannot be resent.
 const LONG_TURN_LIMIT: Duration = Duration::from_secs(50);
 
 /// The delay after a watchdog reports that its function is still processing an abandoned call.
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
 
 impl Inner {
-    /// Sends the request to `target`, which is here at `local`, and returns its response, marked with this node's name.
+    /// Sends the request to the local replica `target`, waking it if necessary. The response carries this node's name.
     pub(crate) async fn deliver(
         &self,
         target: &Target,
@@ -101,8 +101,7 @@ impl Inner {
         Ok(answer)
     }
 
-    /// Removes from a function's response the headers that concern the connection, and those that only gateways may
-    /// set.
+    /// Removes hop-by-hop and gateway-only headers from a function's response, and adds this node's name.
     fn mark(&self, answer: &mut Answer) {
         let is_tunnel = answer.status == StatusCode::SWITCHING_PROTOCOLS;
         let headers = &mut answer.headers;

@@ -36,19 +36,19 @@ use crate::{
 /// The gateway's configuration.
 #[derive(Clone, Debug)]
 pub struct GatewayConfig {
-    /// This node.
+    /// This node's id.
     pub node: NodeId,
-    /// Its name at the start, which responses of its replicas carry (`X-Bramble-Node`).
+    /// The node's initial name, for the `X-Bramble-Node` response header.
     pub name: String,
     /// The version of this program (`X-Served-By`).
     pub version: String,
-    /// Longest time from the last piece of a request that was sent to the function to the beginning of its response, if the
-    /// bramble has no other setting. The response itself has no time limit.
+    /// The default timeout between sending the last chunk of a request and the start of the response. The response body
+    /// has no time limit.
     pub invoke_limit: Duration,
     /// The default time that a request waits for a ready replica, or for its turn at one.
     pub wait_limit: Duration,
-    /// Most invocations of one function that clients of this node may have under way or waiting. Each takes some 30 kB and
-    /// a connection on both sides, which other functions and the portal need too.
+    /// The maximum number of active and waiting calls per function on this node. Each uses about 30 kB and two
+    /// connections, which other functions and the portal also need.
     pub max_calls: u32,
 }
 
@@ -65,8 +65,7 @@ impl Default for GatewayConfig {
     }
 }
 
-/// Receives invocations and forwards them to replicas, here or on another node. Cheap to clone; clones are the same
-/// gateway.
+/// Receives calls and forwards them to local or remote replicas. Clones are cheap and share their state.
 #[derive(Clone, Debug)]
 pub struct Gateway(pub(crate) Arc<Inner>);
 
@@ -76,14 +75,14 @@ pub(crate) struct Inner {
     pub(crate) client: Client,
     pub(crate) table: ArcSwap<Table>,
     maker: Mutex<Maker>,
-    /// Changes with every table.
+    /// Signalled whenever a new route table is published.
     pub(crate) changed: watch::Sender<()>,
     pub(crate) latest_revision: LatestRevision,
     /// Notified when a call starts waiting for a replica.
     pub(crate) wake: Notify,
-    /// How many replicas of this node were woken from their sleep by a call.
+    /// How many times a call has woken a local replica.
     pub(crate) wakes: Arc<AtomicU64>,
-    /// Notified when a call waits for a replica of this node that is stopped.
+    /// Notified when a call is waiting for a stopped local replica.
     pub(crate) start: Notify,
     /// The functions whose calls wait for a first replica.
     pub(crate) starting: Backlogs,
@@ -92,7 +91,7 @@ pub(crate) struct Inner {
     pub(crate) job_callers: JobCallers,
     pub(crate) job_limit: JobLimit,
     pub(crate) traces: OpenTraces,
-    /// Limits the credentials that controllers check for this gateway at once.
+    /// Limits the number of concurrent credential checks that are sent to controllers.
     pub(crate) lookups: Semaphore,
     pub(crate) began: Instant,
     pub(crate) node_name: ArcSwap<HeaderValue>,
@@ -101,10 +100,10 @@ pub(crate) struct Inner {
 }
 
 impl Gateway {
-    /// A gateway without routes. `client` connects to the other nodes.
+    /// Creates a gateway without routes. `client` connects to the other nodes.
     ///
     /// # Panics
-    /// If the configured name or version has characters that no header can carry.
+    /// If the configured name or version is not a valid header value.
     pub fn new(config: GatewayConfig, client: Client) -> Self {
         Self(Arc::new(Inner {
             node_name: ArcSwap::from_pointee(header(config.name.clone())),
@@ -135,15 +134,15 @@ impl Gateway {
         String::from_utf8_lossy(name.as_bytes()).into_owned()
     }
 
-    /// Sets the name that responses of this node's replicas carry from now on.
+    /// Sets the node name for the `X-Bramble-Node` response header.
     ///
     /// # Panics
-    /// If the name has characters that no header can carry.
+    /// If the name is not a valid header value.
     pub fn rename(&self, name: &str) {
         self.0.node_name.store(Arc::new(header(name.to_owned())));
     }
 
-    /// Stores the leader's routes, unless they are older than the present ones.
+    /// Stores the leader's routes, unless they are older than the current routes.
     pub fn set_routes(&self, routes: Routes) {
         self.change(|maker| {
             let revision = routes.revision;
@@ -160,8 +159,8 @@ impl Gateway {
 
     /// Sets the HTTP addresses of local replicas. An unloaded replica has `None`, and calls to it wait for an address.
     ///
-    /// Once this returns, no call gets a connection to an address that its replica has left. Calls that already have one
-    /// continue, so take a [`Self::hold`] first or close their connections before giving the address to another function.
+    /// Once this returns, no call gets a connection to a replica's old address. Calls that already have one continue,
+    /// so take a [`Self::hold`] first or close their connections before giving the address to another function.
     pub fn set_local(&self, addresses: &BTreeMap<ReplicaId, Option<SocketAddr>>) {
         self.change(|maker| maker.set_local(addresses));
     }
@@ -180,12 +179,12 @@ impl Gateway {
         self.0.maker.lock()
     }
 
-    /// The present routes.
+    /// Returns the current routes.
     pub fn routes(&self) -> Arc<Routes> {
         self.0.table.load().routes.clone()
     }
 
-    /// Notified at every change of the routes.
+    /// Returns a receiver that is notified whenever the routes change.
     pub fn changes(&self) -> watch::Receiver<()> {
         self.0.changed.subscribe()
     }
@@ -222,8 +221,8 @@ impl Gateway {
             .collect()
     }
 
-    /// Invocations under way on this node's `replica`, from all gateways. A draining replica can stop when there are
-    /// none.
+    /// Returns the number of calls in flight on the local `replica`, from all gateways. A draining replica can stop
+    /// when this is zero.
     pub fn local_in_flight(&self, replica: ReplicaId) -> u32 {
         self.local_load(replica).map_or(0, |load| load.here())
     }
@@ -233,8 +232,8 @@ impl Gateway {
         maker.load(replica).cloned()
     }
 
-    /// Waits until an invocation has started waiting for a replica since the last call, so that the agent can request
-    /// one from the leader.
+    /// Completes when a call has started waiting for a replica since this method last completed. The agent then
+    /// requests a replica from the leader.
     pub async fn woken(&self) {
         self.0.wake.notified().await;
     }

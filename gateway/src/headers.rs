@@ -19,17 +19,17 @@ pub(crate) const CALL_ID: Name = Name::new("x-call-id");
 pub(crate) const START_TIME: Name = Name::new("x-start-time");
 /// The program that received the call.
 pub(crate) const SERVED_BY: Name = Name::new("x-served-by");
-/// The name of the node whose replica answered.
+/// The name of the node whose replica responded.
 pub(crate) const NODE: Name = Name::new("x-bramble-node");
-/// From gateway to gateway: this node did not process the call.
+/// Signals to another gateway that this node did not process the call.
 pub(crate) const REFUSED: Name = Name::new("x-bramble-refused");
-/// Set on responses of the platform instead of the function.
+/// Marks a response that comes from the platform, not the function.
 pub(crate) const INTERNAL: Name = Name::new("x-openfaas-internal");
 /// The message id of an error response from the platform. Functions cannot set it.
 pub(crate) const I18N: Name = Name::new(api::message::HEADER);
-/// W3C Trace Context's header, with which a client asks for a timeline.
+/// The W3C Trace Context header, which a client sends to request a timeline.
 pub(crate) const TRACEPARENT: Name = Name::new("traceparent");
-/// From gateway to gateway: asks for the timeline of a hop, and returns it. Clients and functions cannot set it.
+/// Requests and returns the timeline of a hop between gateways. Clients and functions cannot set it.
 pub(crate) const TIMELINE: Name = Name::new("x-bramble-timeline");
 
 /// These mark the items of a job. Clients cannot set them.
@@ -37,10 +37,10 @@ pub(crate) const JOB: Name = Name::new(api::jobs::JOB_HEADER);
 pub(crate) const TASK: Name = Name::new(api::jobs::TASK_HEADER);
 /// The version of the source code that an item must use.
 pub(crate) const VERSION: Name = Name::new("x-function-version");
-/// Tells the watchdog the time limit for jobs, unless it is the default. Clients cannot set it.
+/// Passes a non-default job time limit to the watchdog. Clients cannot set it.
 pub(crate) const JOB_LIMIT: Name = Name::new("x-bramble-job-limit");
 pub(crate) const TIME_LEFT: Name = Name::new(api::jobs::TIME_LEFT_HEADER);
-/// Set by OpenFaaS's connectors, with their names.
+/// The name of the OpenFaaS connector that sent the request.
 const CONNECTOR: Name = Name::new("x-connector");
 
 /// The value of [`INTERNAL`] on a watchdog's 429.
@@ -59,25 +59,27 @@ const FORWARDED: [Name; 5] = [
     FORWARDED_PROTO,
 ];
 
-/// Removes headers that concern the connection only, including those listed in `Connection`.
+/// Removes hop-by-hop headers, including those listed in `Connection`.
 pub fn remove_hop_by_hop(map: &mut HeaderMap) {
     let mut headers = Headers::from(&*map);
     headers.remove_hop_by_hop();
     *map = headers.into();
 }
 
-/// Whether OpenFaaS's cron connector sends this request. The leader runs the same functions at the same times.
+/// Returns whether the request comes from OpenFaaS's cron connector. Such calls would duplicate the leader's own
+/// schedule.
 pub fn is_cron_connector(headers: &HeaderMap) -> bool {
     names_cron_connector(&headers.into())
 }
 
-/// A function that hands on the headers with which it was called, for example by the leader, hands on a call id, too.
+/// Like [`is_cron_connector`]. A request with a call id does not match, because it comes from a function that forwarded
+/// its own request headers.
 pub(crate) fn names_cron_connector(headers: &Headers) -> bool {
     headers.all(CONNECTOR).any(|name| name == b"cron-connector") && !headers.contains(CALL_ID)
 }
 
-/// The protocol of a valid upgrade request or response. Unencrypted HTTP/2 is excluded: a client that asks for it
-/// gets HTTP/1.1, which it accepts.
+/// Returns the protocol of a valid upgrade request or response. `h2c` is ignored, so such clients continue with
+/// HTTP/1.1.
 pub(crate) fn upgrade_of(headers: &Headers) -> Option<Vec<u8>> {
     let wanted = headers.get(UPGRADE)?;
     let h2c = wanted
@@ -86,7 +88,7 @@ pub(crate) fn upgrade_of(headers: &Headers) -> Option<Vec<u8>> {
     (headers.has_word(CONNECTION, "upgrade") && !h2c).then(|| wanted.to_vec())
 }
 
-/// Restores an upgrade after the headers of the connection were removed.
+/// Restores the upgrade headers after hop-by-hop headers were removed.
 pub(crate) fn put_upgrade(headers: &mut Headers, protocol: &[u8]) {
     headers.insert(CONNECTION, "upgrade");
     headers.insert(UPGRADE, protocol);
@@ -107,7 +109,7 @@ pub(crate) fn lacks_version(answer: &Answer) -> bool {
     answer.status == StatusCode::GONE && answer.headers.get(INTERNAL) == Some(LIMITER)
 }
 
-/// Deducts `waited` from the time that an inner call has left.
+/// Deducts `waited` from the time that a nested call has left.
 pub(crate) fn deduct(headers: &mut Headers, waited: Duration) {
     let left = headers
         .get(TIME_LEFT)
@@ -117,7 +119,7 @@ pub(crate) fn deduct(headers: &mut Headers, waited: Duration) {
     }
 }
 
-/// Gives a response without a content type that of the request, as OpenFaaS does.
+/// Copies the request's content type to a response that has none, as OpenFaaS does.
 pub(crate) fn give_type(request: &Headers, answer: &mut Headers) {
     if !answer.contains(CONTENT_TYPE) {
         answer.append(CONTENT_TYPE, request.get(CONTENT_TYPE).unwrap_or(b"text/plain"));
@@ -142,15 +144,15 @@ pub fn remove_forwarded(headers: &mut HeaderMap) {
     }
 }
 
-/// Marks, among its extensions, a request that came to this node over HTTPS.
+/// A request extension that marks a request received over HTTPS.
 #[derive(Clone, Copy, Debug)]
 pub struct OverHttps;
 
-/// The extension of a request that came to the port for public functions.
+/// A request extension that marks a request received on the port for public functions.
 #[derive(Clone, Copy, Debug)]
 pub struct FromOutside;
 
-/// The extension of a request that a function has made with `bramble.call`.
+/// A request extension that identifies the function that made the request with `bramble.call`.
 #[derive(Clone, Debug)]
 pub struct FromFunction(pub api::FunctionName);
 
@@ -158,18 +160,19 @@ pub struct FromFunction(pub api::FunctionName);
 #[derive(Debug)]
 pub struct Caller {
     pub(crate) ip: IpAddr,
-    /// With the port: unusual, but it is what functions written for OpenFaaS get, and one that parses the text as `ip:port`
-    /// would fail without it.
+    /// The value for `X-Forwarded-For`. It includes the port, as in OpenFaaS, because functions may parse it as
+    /// `ip:port`.
     address: String,
     is_https: bool,
-    /// Outsiders get no timelines, which would name private functions.
+    /// Whether the client used the port for public functions. Such clients get no timelines, which would reveal private
+    /// functions.
     pub(crate) is_outside: bool,
-    /// The namespace of the calling function, if the client is known to be one.
+    /// The caller's namespace, if the caller is a function.
     pub(crate) namespace: Option<Box<str>>,
 }
 
 impl Caller {
-    /// The client at `address`, which has connected with or without HTTPS.
+    /// Creates a caller for the client at `address`.
     pub fn new(address: SocketAddr, is_https: bool) -> Self {
         Self {
             ip: address.ip(),
@@ -226,7 +229,8 @@ pub(crate) fn prepare(
     headers.append(START_TIME, itoa::Buffer::new().format(nanoseconds));
 }
 
-/// Marks the values that differ in every call as sensitive: HTTP/2 does not add such values to its header tables, which costs less.
+/// Marks the values that differ in every call as sensitive, so that HTTP/2 does not waste time adding them to its
+/// header tables.
 pub(crate) fn never_index(headers: &mut HeaderMap) {
     for (name, value) in headers {
         value.set_sensitive(name == CALL_ID.as_str() || name == START_TIME.as_str());
@@ -244,7 +248,7 @@ mod tests {
             .collect()
     }
 
-    /// Prepares `map`; returns the headers of a response to it.
+    /// Prepares the request headers in `map`, and returns the matching response headers.
     fn prepared(map: &mut HeaderMap) -> HeaderMap {
         prepared_from(map, false)
     }
@@ -267,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_gets_what_openfaas_gives_it() {
+    fn function_receives_the_same_headers_as_in_openfaas() {
         let mut headers = map(&[
             ("host", "bramble.local:8080"),
             ("authorization", "Basic eA=="),
@@ -323,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cron_connector_is_known_by_its_name_among_others() {
+    fn cron_connector_is_detected_by_its_header() {
         let names = [
             ("x-connector", "connector-sdk"),
             ("x-connector", "cron-connector"),
@@ -350,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_without_a_content_type_has_the_requests_or_is_plain_text() {
+    fn content_type_defaults_to_the_request_type_or_plain_text() {
         let sign = |request: &[(&'static str, &str)], answer: &[(&'static str, &str)]| {
             let mut answer = Headers::from(&map(answer));
             give_type(&Headers::from(&map(request)), &mut answer);

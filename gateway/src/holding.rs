@@ -1,5 +1,5 @@
-//! Holds calls to a sleeping local replica: at its gate while it is frozen, or until it has an address again if it is
-//! stopped.
+//! Holds calls to a sleeping local replica. Calls to a frozen replica wait at its gate, and calls to a stopped replica
+//! wait until it has an address again.
 
 use std::{
     fmt::Display,
@@ -43,7 +43,7 @@ impl Gate {
     /// Reports a call, and returns once the gate is open.
     pub(crate) async fn pass(&self) {
         loop {
-            // Listens before it looks, so that an opening in between is not missed.
+            // Subscribe before checking, so that no notification is missed.
             let opened = self.opened.notified();
             if !self.is_closed() {
                 return;
@@ -55,7 +55,7 @@ impl Gate {
 
     fn close(&self) {
         self.is_closed.store(true, SeqCst);
-        // Forgets a call that came while it was closed before.
+        // Discard any notification left over from the last time the gate was closed.
         _ = pin!(self.called.notified()).poll(&mut Context::from_waker(Waker::noop()));
     }
 
@@ -65,11 +65,11 @@ impl Gate {
     }
 }
 
-/// Holds the calls to a replica back until it is dropped.
+/// A guard that holds back calls to a replica until dropped.
 #[derive(Debug)]
 pub struct Hold {
     load: Arc<ReplicaLoad>,
-    /// How many replicas were woken by a call.
+    /// How many times a call has woken a local replica.
     wakes: Arc<AtomicU64>,
 }
 
@@ -90,11 +90,11 @@ impl Drop for Hold {
 }
 
 impl Gateway {
-    /// Holds calls to this node's `replica` back; `None` if there are any under way.
+    /// Holds back new calls to the local `replica`. Returns `None` if any call is in flight.
     pub fn hold(&self, replica: ReplicaId) -> Option<Hold> {
         let load = self.local_load(replica)?;
         load.gate.close();
-        // A call counts itself before it looks at the gate: it is seen here, or waits there.
+        // A call increments the counter before checking the gate, so it is either counted here or blocked there.
         let wakes = Arc::clone(&self.0.wakes);
         let hold = Hold { load, wakes };
         (hold.load.here() == 0).then_some(hold)
@@ -141,7 +141,7 @@ impl Inner {
         }
     }
 
-    /// Like [`Self::awake`], but within the time limit of a call to `function`.
+    /// Like [`Self::wait_until_awake`], but within the time limit of a call to `function`.
     ///
     /// # Errors
     /// Returns the response for the client if the replica does not wake in time, or is not expected to.
@@ -163,7 +163,7 @@ impl Inner {
                 .unwrap_or(self.config.wait_limit);
             let route = table.routes.functions.get(&function);
             let has_others = route.is_some_and(|route| route.ready.len() > 1);
-            // Leaves time to try another replica, or to respond before the client's gateway blames the function.
+            // Leave time to try another replica, or to respond before the client's gateway reports a function timeout.
             let patience = if can_be_resent && has_others {
                 limit / 2
             } else {

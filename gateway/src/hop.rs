@@ -26,25 +26,27 @@ use crate::{
     tunnel,
 };
 
-/// Reason for refusing a hop: neither that replica nor another one of its function is here.
+/// Reason for refusing a hop when this node has no replica of the function.
 const REPLICA_GONE: &str = "replica-gone";
 
-/// Reason for refusing a hop: the replica has as many calls as it takes at once.
+/// Reason for refusing a hop when the replica is at its concurrency limit.
 const REPLICA_BUSY: &str = "replica-busy";
 
-/// Reason for refusing a hop: the sender does not know that the function is protected.
+/// Reason for refusing a hop when the function is protected but the sender has not checked the caller.
 const CALLER_UNCHECKED: &str = "caller-unchecked";
 
 impl Gateway {
-    /// Serves an invocation forwarded by the gateway of `peer`: with the requested replica, else with another one of
-    /// the same function on this node, else not at all (503 with `X-Bramble-Refused`).
+    /// Serves an invocation forwarded by the gateway of `peer`.
+    ///
+    /// Uses the requested replica, or another local replica of the same function. If neither exists, responds with 503
+    /// and `X-Bramble-Refused`.
     pub async fn invoke_hop(&self, peer: NodeId, request: Request<Incoming>) -> Response<Body> {
         (*self.0.invoke_hop(peer, request.into()).await).into()
     }
 }
 
 impl Inner {
-    /// [`Gateway::invoke_hop`], however the request was read.
+    /// Implements [`Gateway::invoke_hop`] for requests from either HTTP parser.
     pub(crate) async fn invoke_hop(&self, peer: NodeId, mut outgoing: Outgoing) -> Answer {
         outgoing.headers.remove_hop_by_hop();
         self.job_limit.announce(&mut outgoing.headers);
@@ -74,7 +76,7 @@ impl Inner {
             outgoing.headers.remove(&protection::RESERVED);
         }
         let mut refused = None;
-        // Two attempts, since the first replica may have died just now.
+        // Try twice, because the first replica may have just died.
         for _ in 0..2 {
             let Some(target) = self.own_replica(replica, called.function, refused) else {
                 break;
@@ -106,7 +108,7 @@ impl Inner {
         answers::refused(REPLICA_GONE)
     }
 
-    /// The replica that another gateway requested if it is here, else one of the same function.
+    /// Returns the requested replica if it is local, or else another local replica of the same function.
     fn own_replica(&self, wanted: ReplicaId, function: &str, refused: Option<ReplicaId>) -> Option<Target> {
         let table = self.table.load();
         if Some(wanted) != refused
@@ -123,7 +125,7 @@ impl Inner {
         choose(&here, refused, self.now_ms(), |below| fastrand::usize(..below)).cloned()
     }
 
-    /// The response when a replica of this node broke off its own.
+    /// Returns the error response for a broken connection to a local replica.
     fn broken_off(&self, function: &str) -> Answer {
         let mut answer = answers::broken(function.split('.').next().unwrap_or(function));
         self.name_node(&mut answer.headers);
@@ -143,10 +145,10 @@ impl Inner {
         let path = path::to_hop(target.replica, &entry.function, rest, entry.policy.is_some());
         let mut answer = match remote.send(&self.client, outgoing, &path).await {
             Some(sent) => sent?,
-            // Apart, so that other calls do not take its memory.
+            // Boxed, so that other calls do not pay for the size of this future.
             None => Box::pin(self.request(remote.peer, path, outgoing)).await?,
         };
-        // Without a node's name, the response is not from a gateway: that node no longer accepts us.
+        // A response without a node name is not from a gateway, which means that the peer no longer accepts this node.
         match answer.headers.get(REFUSED) {
             Some(why) if why == REPLICA_BUSY.as_bytes() => return Err(AttemptError::Busy),
             None if answer.headers.contains(NODE) => {}

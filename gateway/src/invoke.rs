@@ -33,8 +33,8 @@ use crate::{
     waiting::RouteChanges,
 };
 
-/// The time that a call waits for new replicas after all refused it. The leader marks a node as down after 4.5 s, and a
-/// replica starts within a few seconds.
+/// How long a call waits for new replicas after all of them have refused it. The leader marks a node as down after 4.5
+/// s, and a replica starts within a few seconds.
 const REFUSED_LIMIT: Duration = Duration::from_secs(10);
 
 /// The delay before retrying a replica that refused, even without new routes. It may have restarted before the leader
@@ -103,7 +103,7 @@ impl Gateway {
     }
 
     /// Forwards a queued request for `/function/{name}[.{namespace}][/path]` to a replica. The response must start
-    /// within `least`, or within the function's own limit if that is longer.
+    /// within `min_timeout`, or within the function's own limit if that is longer.
     pub async fn invoke_queued(&self, request: Request<Bytes>, least: Duration) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let mut outgoing = Outgoing::new(&parts, Source::Whole(body));
@@ -156,7 +156,7 @@ impl Inner {
         if private_errors::reveals_error(answer.status, &answer.headers) {
             answer = Box::pin(self.hide_error(answer, outgoing.target.as_str(), caller, error_key)).await;
         }
-        // The type of a 304 would replace that of the cached response.
+        // A content type on a 304 would replace the cached response's content type.
         if !matches!(
             answer.status,
             StatusCode::SWITCHING_PROTOCOLS | StatusCode::NOT_MODIFIED
@@ -178,7 +178,7 @@ impl Inner {
         headers::prepare(request, caller, is_proxy, now, call_id, &self.user_agent);
     }
 
-    /// Routes a call using the current `table`. `least` is the minimum time limit for the response.
+    /// Routes a call using the current `table`, allowing at least `min_timeout` for the response.
     async fn dispatch(
         &self,
         table: Guard<Arc<Table>>,
@@ -439,7 +439,7 @@ mod tests {
 
     #[test]
     #[expect(unreachable_code, reason = "only the types are looked at")]
-    fn the_state_of_a_waiting_invocation_stays_small() {
+    fn invocation_futures_stay_small() {
         fn gateway() -> &'static Gateway {
             unreachable!("only its type is looked at")
         }

@@ -25,7 +25,8 @@ use crate::{
     table::ReplicaLocation,
 };
 
-/// How long a call is still extended after its job. This covers a change of leader, and the rest of the handler.
+/// How long a call's timeout stays suspended after its job ends. This covers a change of leader and the rest of the
+/// handler.
 const AFTER_JOB: Duration = Duration::from_secs(15);
 
 /// The functions that recently had a job running.
@@ -44,7 +45,7 @@ impl JobCallers {
 pub(crate) struct JobLimit(AtomicU32);
 
 impl JobLimit {
-    /// Puts the limit in a request, replacing whatever the client has claimed.
+    /// Sets the limit header on a request, replacing any value from the client.
     pub(crate) fn announce(&self, headers: &mut Headers) {
         headers.remove(&[JOB_LIMIT]);
         if let seconds @ 1.. = self.0.load(Ordering::Relaxed) {
@@ -68,7 +69,7 @@ pub struct JobCalls {
     pub source: Option<u64>,
     /// The deadline of the call that started the job.
     pub deadline: Option<Instant>,
-    /// Further request headers.
+    /// Additional request headers.
     pub headers: HeaderMap,
     /// Whether the function's errors must be hidden from the client.
     pub hides_errors: bool,
@@ -79,22 +80,22 @@ pub struct JobCalls {
 /// A function's response to an item.
 #[derive(Debug)]
 pub struct ItemResponse {
-    /// Its status.
+    /// The HTTP status code.
     pub status: u16,
-    /// Its content type, which defaults to that of the item.
+    /// The content type, which defaults to the item's.
     pub content_type: String,
-    /// Its body.
+    /// The response body.
     pub body: Bytes,
 }
 
 /// Why a worker did not respond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoResponse {
-    /// It did not start the item.
+    /// The worker did not start the item.
     Refused,
-    /// It cannot run the job's version of the code.
+    /// The worker cannot run the job's version of the code.
     OtherVersion,
-    /// It may have started the item.
+    /// The connection was lost, and the worker may have started the item.
     Lost,
 }
 
@@ -150,7 +151,8 @@ impl Gateway {
         outgoing.headers.append(JOB, &job.id);
         if let Some(task) = &job.task {
             outgoing.headers.append(TASK, task);
-            // Its absence proves to the watchdog that this is not a client's request from an older gateway.
+            // Omitting this header proves to the watchdog that this is not a client request forwarded by an older
+            // gateway.
             outgoing.headers.remove(&[headers::START_TIME]);
         } else if let Some(version) = job.source {
             outgoing.headers.append(VERSION, version.to_string());
@@ -205,7 +207,7 @@ impl Gateway {
 }
 
 impl ItemResponse {
-    /// Creates the response for an item whose own is unusable.
+    /// Creates a 502 response to replace an unusable one.
     pub fn bad_gateway(message: &api::Message) -> Self {
         Self {
             status: StatusCode::BAD_GATEWAY.as_u16(),

@@ -19,7 +19,7 @@ use transport::BoxError;
 
 use crate::{Body, Gateway, answers::Answer, counters::FunctionCounts, headers::I18N};
 
-/// File and line of what failed in the source code of a function.
+/// The header that gives the file and line of an error in a function's source code.
 pub(crate) const FUNCTION_ERROR: Name = Name::new("x-function-error");
 
 /// The message id of a runtime's or watchdog's explanation.
@@ -51,7 +51,7 @@ impl LastError {
     }
 }
 
-/// What the head of a failed response says about the error.
+/// The error details from a failed response's status and headers.
 struct Head {
     status: StatusCode,
     /// Whether the body is an explanation from a gateway or a runtime. Otherwise it is the function's own content.
@@ -96,7 +96,8 @@ impl Head {
         }
     }
 
-    /// A runtime starts its `text` with the file and line, but its id covers only the rest.
+    /// Converts `text` to a translatable message. A runtime prefixes the text with the file and line, but the message
+    /// id covers only the rest.
     fn explanation(self, text: String) -> Message {
         if let Some((file, line)) = self.place
             && let Some(rest) = text.strip_prefix(&format!("{file}, line {line}: "))
@@ -117,7 +118,7 @@ impl Head {
 /// Returns the first line of `body` that is not blank, or `None` if the body is not text.
 fn first_line(body: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(&body[..body.len().min(MAX_TEXT_BYTES)]);
-    // The last letter may have been cut.
+    // The last character may have been truncated.
     let line = text.trim_end_matches('\u{fffd}').trim().lines().next()?;
     let is_binary = line.contains(['\u{fffd}', '\0']);
     (!is_binary).then(|| line.replace(char::is_control, " "))
@@ -130,7 +131,7 @@ impl Gateway {
     }
 }
 
-/// Records the start of `answer` in `counts` if the call failed.
+/// Records the start of `response` in `counts` if the call failed.
 pub(crate) fn capture(answer: &mut Answer, counts: &Arc<FunctionCounts>) {
     if answer.status.is_server_error() {
         answer.body = Body::other(CapturedBody {
@@ -241,7 +242,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_functions_own_response_is_kept_apart_from_the_explanation() {
+    async fn response_body_is_recorded_separately_from_the_error_text() {
         let counts = Arc::<FunctionCounts>::default();
         assert_eq!(reported(&counts, answer(404, &[], "no")).await, None);
         let long = "aä".repeat(1000);
@@ -261,7 +262,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_gateways_errors_keep_their_id_and_nested_ids_are_dropped() {
+    async fn gateway_message_ids_are_preserved_and_nested_ids_are_dropped() {
         let counts = Arc::<FunctionCounts>::default();
         let timed_out = answers::timed_out("env", Duration::from_secs(5));
         let error = reported(&counts, timed_out).await.unwrap();

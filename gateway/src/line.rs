@@ -1,7 +1,7 @@
 //! Limits concurrent calls, and queues the others in order of arrival.
 //!
 //! If a function sets `max_inflight`, each gateway limits its own calls to the sum of the limits of all ready replicas.
-//! Each replica also has a line on its own node, for the calls from all gateways.
+//! Each replica also has a limiter on its own node, for the calls from all gateways.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 /// The highest limit, which exceeds the number of concurrent calls that any gateway allows.
 const LONGEST: usize = 1 << 20;
 
-/// A queue in which calls wait for their turn.
+/// A resizable concurrency limit that admits waiting calls in order of arrival.
 #[derive(Debug)]
 pub(crate) struct Line {
     turns: Semaphore,
@@ -22,12 +22,12 @@ pub(crate) struct Line {
 struct Size {
     /// The limit on concurrent calls.
     most: usize,
-    /// The number of calls above the limit, left over from a higher one.
+    /// The number of running calls above the limit, after it was lowered.
     excess: usize,
 }
 
 impl Default for Line {
-    /// Creates a line in which no call has a turn yet.
+    /// Creates a limiter with a limit of zero.
     fn default() -> Self {
         Self {
             turns: Semaphore::new(0),
@@ -61,7 +61,7 @@ impl Line {
     }
 }
 
-/// The turn of one call; the next one's comes when it is dropped.
+/// A permit for one call to run. Dropping it admits the next call.
 #[derive(Debug)]
 pub(crate) struct Turn(Arc<Line>);
 
@@ -85,7 +85,7 @@ mod tests {
         tokio::spawn(line.clone().turn())
     }
 
-    /// Which calls have their turn, once each had a chance to run.
+    /// Lets all tasks run, then returns the indices of the calls that are no longer waiting.
     async fn with_turn(calls: &[JoinHandle<Turn>]) -> Vec<usize> {
         for _ in 0..10 {
             tokio::task::yield_now().await;
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn calls_run_in_order_and_a_cancelled_one_blocks_no_other() {
+    async fn calls_run_in_order_and_cancelled_calls_are_skipped() {
         let line = Arc::<Line>::default();
         line.resize(1);
         let mut calls: Vec<_> = (0..4).map(|_| call(&line)).collect();
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_shrinking_line_lets_running_calls_finish() {
+    async fn lowering_the_limit_lets_running_calls_finish() {
         let line = Arc::<Line>::default();
         line.resize(3);
         let mut calls: Vec<_> = (0..5).map(|_| call(&line)).collect();

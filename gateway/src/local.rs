@@ -8,17 +8,19 @@ use transport::BoxError;
 
 use crate::{answers::Answer, pool::Pool, request::Outgoing};
 
-/// Idle time after which a connection is closed: well below the 30 s after which watchdogs close it.
+/// Idle time after which a connection is closed. It is well below the watchdogs' 30 s timeout.
 const IDLE_LIMIT: Duration = Duration::from_secs(10);
 
-/// Idle time after which a connection is not used for a call that must not be repeated: some servers close after 2 s
-/// (gunicorn) or 5 s (Node.js), and if one closes just then, it is unknown whether it accepted the call.
+/// The maximum idle time of a connection that is reused for a non-idempotent call.
+///
+/// Some servers close connections after 2 s (gunicorn) or 5 s (Node.js). If that races with a request, the gateway
+/// cannot know whether the request was processed.
 const TRUSTED: Duration = Duration::from_secs(1);
 
 /// Time limit for connecting to a replica on this node.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
 
-/// The most that a replica may send before a body.
+/// The size limit for the head of a replica's response.
 pub(crate) const HEAD_LIMIT: HeadLimit = HeadLimit {
     bytes: 512 << 10,
     headers: 1024,
@@ -27,16 +29,16 @@ pub(crate) const HEAD_LIMIT: HeadLimit = HeadLimit {
 /// The reason why a replica did not respond.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LocalError {
-    /// It refused the connection: the call was not processed.
+    /// The replica refused the connection, so the call was not processed.
     #[error("the replica at {address} is not accepting connections")]
     Refused {
-        /// Its address.
+        /// The replica's address.
         address: SocketAddr,
         /// The cause.
         #[source]
         source: io::Error,
     },
-    /// The replica has left this address, so the request was not sent.
+    /// The replica no longer has this address, so the request was not sent.
     #[error("the replica no longer has this address")]
     Retired,
     /// The response was invalid, incomplete or missing.
@@ -65,7 +67,7 @@ impl Local {
         }
     }
 
-    /// Keeps further calls away from this address, which another function may get next. Calls in flight continue.
+    /// Stops sending calls to this address, because it may be reassigned to another function. Calls in flight continue.
     pub(crate) fn retire(&self) {
         self.idle.close();
     }
@@ -86,7 +88,7 @@ impl Local {
         connected
     }
 
-    /// Sends a request for `path` to the replica; again if an idle connection turns out to be unusable, and that does no harm.
+    /// Sends a request for `path` to the replica. If a pooled connection fails, retries on a new one when that is safe.
     pub(crate) async fn send(&self, outgoing: &Outgoing, path: &str) -> Result<Answer, LocalError> {
         let head = outgoing.head(path, self.host.as_bytes());
         let is_idempotent = head.method.is_idempotent();
@@ -130,7 +132,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_connection_is_discarded_if_the_replica_leaves_while_it_is_being_opened() {
+    async fn connect_fails_if_the_replica_is_retired_while_connecting() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let local = Local::new(listener.local_addr().unwrap());
         let mut connecting = pin!(local.connect());

@@ -23,7 +23,7 @@ use crate::{
 /// The timeout for a client's handshake and for the head of each request.
 pub const IDLE_PATIENCE: Duration = Duration::from_secs(30);
 
-/// A client's connection at the start of a request that hyper has to serve.
+/// A client connection, rewound to the start of a request that hyper must serve.
 type Unserved = Escaping<Rewound<Box<dyn Stream>>>;
 
 /// A listener's policy for one client connection.
@@ -41,7 +41,7 @@ pub trait Admission: Sync {
         None
     }
 
-    /// Whether the next response is to be the last one.
+    /// Returns whether the connection should close after the next response.
     fn is_leaving(&self) -> bool;
 
     /// Waits until the connection must close, and returns the time left for an invocation in flight.
@@ -49,9 +49,9 @@ pub trait Admission: Sync {
 }
 
 impl Gateway {
-    /// Serves the ordinary invocations of `caller`; returns the connection when it brings another request.
+    /// Serves the ordinary invocations of `caller`, and returns the connection if any other kind of request arrives.
     ///
-    /// Boxed, so that it is compiled here, for speed.
+    /// The future is boxed so that it is compiled in this crate, which is optimised for speed.
     pub fn serve<'a>(
         &'a self,
         stream: Box<dyn Stream>,
@@ -72,7 +72,7 @@ impl Gateway {
         })
     }
 
-    /// Serves the hops that come on serial connections, on `threads`.
+    /// Returns a handler that serves hops from serial connections on `threads`.
     pub fn serial_host(&self, threads: Threads) -> SerialHost {
         let gateway = self.0.clone();
         Arc::new(move |stream, peer| {
@@ -89,7 +89,7 @@ async fn serve_hops(gateway: Arc<Inner>, mut stream: Box<dyn Stream>, peer: Seri
         peer: &peer,
     };
     if let Some(mut other) = server::serve(stream, service, Some(IDLE_PATIENCE), peer.shutdown()).await {
-        // The peer sends this request again, by HTTP/2.
+        // The peer resends this request over HTTP/2.
         _ = timeout(IDLE_PATIENCE, other.shutdown()).await;
     }
 }
@@ -138,7 +138,8 @@ impl Service for ForNode<'_> {
     type Body = Body;
 
     fn takes(&self, path: &str) -> bool {
-        // Not by a controller's state, whose lock Raft holds at times. HTTP/2 decides about those that the routes do not have.
+        // Check the routes rather than the controller's state, which Raft sometimes locks. Peers that are missing from
+        // the routes fall back to HTTP/2 and are checked there.
         let is_member = self.gateway.table.load().routes.nodes.contains_key(&self.peer.id);
         is_member && path.starts_with(HOP_PREFIX)
     }

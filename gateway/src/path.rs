@@ -21,7 +21,7 @@ pub(crate) const CHECKED_HOP_PREFIX: &str = "/v1/invoke/checked/";
 pub(crate) struct Called<'a> {
     /// The function as the client wrote it: `name` or `name.namespace`.
     pub(crate) function: &'a str,
-    /// The rest, including the query; empty or beginning with `/` or `?`.
+    /// The remaining path and query. It is empty or starts with `/` or `?`.
     pub(crate) rest: &'a str,
 }
 
@@ -39,10 +39,10 @@ pub(crate) fn hop(path: &str) -> Option<(ReplicaId, Called<'_>)> {
     Some((replica.parse().ok()?, called(rest)?))
 }
 
-/// The path of a hop to `replica` of `function`.
+/// Returns the path for a hop to `replica` of `function`.
 pub(crate) fn to_hop(replica: ReplicaId, function: &FunctionName, rest: &str, is_checked: bool) -> String {
     let mut number = itoa::Buffer::new();
-    // As both are displayed, which costs five times as much.
+    // This matches the `Display` output of both values, but is five times faster.
     let (replica, name) = (number.format(replica.0), function.name());
     [
         if is_checked {
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn the_function_sees_what_follows_its_name() {
+    fn function_receives_the_path_after_its_name() {
         assert_eq!(parts("/function/env"), Some(("env", "/".into())));
         assert_eq!(parts("/function/env/"), Some(("env", "/".into())));
         assert_eq!(parts("/function/env/a/b"), Some(("env", "/a/b".into())));
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hop_is_read_as_it_was_written() {
+    fn hop_path_round_trips() {
         let function: FunctionName = "env".parse().unwrap();
         for rest in ["", "/", "/a%2Fb?x=1", "?x=1"] {
             let path = to_hop(ReplicaId(7), &function, rest, false);

@@ -26,7 +26,8 @@ use transport::{BoxError, Stream};
 
 use crate::{answers::Answer, request_body::RequestBody};
 
-/// The number of idle connections that are always retained. Each costs about 5 kB on this node and 12 kB in a replica.
+/// The number of idle connections that are retained for the full idle timeout. Each costs about 5 kB on this node and
+/// 12 kB in a replica.
 const IDLE_FEW: usize = 64;
 
 /// The idle time for which additional connections are retained. Calls tend to arrive in waves, and each wave would
@@ -36,7 +37,7 @@ const IDLE_MANY: Duration = Duration::from_secs(2);
 /// Maximum number of idle connections.
 const IDLE_MOST: usize = 1024;
 
-/// Idle time after which another runtime may take a connection. To move it costs more than a call does.
+/// Idle time after which another runtime may take a connection. Moving a connection costs more than a call.
 const FORSAKEN: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
@@ -45,19 +46,19 @@ pub(crate) struct Pool {
     limit: Duration,
     head_limit: HeadLimit,
     trust: Arc<Trust>,
-    /// The last one was used last.
+    /// Idle connections, with the most recently used at the back.
     idle: Mutex<VecDeque<Idle>>,
     sweeping: AtomicBool,
     is_closed: AtomicBool,
-    /// Counts the connections, idle or not, and itself.
+    /// The strong count is the number of connections, idle or busy, plus one.
     all: Arc<()>,
 }
 
-/// One connection; always boxed, because it moves often.
+/// A pooled connection. It is always boxed, because it is moved often.
 #[derive(Debug)]
 pub(crate) struct Link {
     connection: Connection<Box<dyn Stream>, RequestBody>,
-    /// The runtime that watches its socket.
+    /// The runtime that the socket is registered with.
     runtime: runtime::Id,
     _counted: Arc<()>,
 }
@@ -69,7 +70,8 @@ struct Idle {
 }
 
 impl Link {
-    /// Moves it to the present runtime, unless something has arrived: its own runtime may have been too busy to notice.
+    /// Moves the connection to the current runtime. Returns `false` if the socket is closed or has unread data, which
+    /// the previous runtime may have been too busy to notice.
     fn move_to(&mut self, here: runtime::Id) -> bool {
         let stream = self.connection.get_mut();
         let socket = stream.socket().as_fd().try_clone_to_owned();
@@ -84,7 +86,7 @@ impl Link {
 }
 
 impl Pool {
-    /// Creates a pool that closes connections after they have been idle for `limit`.
+    /// Creates a pool that closes idle connections after `idle_timeout`.
     pub(crate) fn new(limit: Duration, head_limit: HeadLimit, trust: Trust) -> Arc<Self> {
         Arc::new(Self {
             limit,
@@ -97,7 +99,7 @@ impl Pool {
         })
     }
 
-    /// A new connection of this pool, whose socket the present runtime watches.
+    /// Wraps `stream` as a connection of this pool. Its socket must be registered with the current runtime.
     pub(crate) fn link(&self, stream: Box<dyn Stream>) -> Box<Link> {
         Box::new(Link {
             connection: Connection::with_trust(stream, self.head_limit, self.trust.clone()),
@@ -106,7 +108,8 @@ impl Pool {
         })
     }
 
-    /// Takes a connection that has been idle for `limit` at most: the one that this runtime used last, so that the others expire.
+    /// Takes a connection that has been idle for at most `max_idle`. Prefers this runtime's most recently used
+    /// connection, so that the others can expire.
     pub(crate) fn take(&self, limit: Duration) -> Option<Box<Link>> {
         let (now, here) = (Instant::now(), Handle::current().id());
         let forsaken = now.checked_sub(FORSAKEN);
@@ -130,7 +133,7 @@ impl Pool {
         }
     }
 
-    /// Sends a request on `link`, which comes here after the response.
+    /// Sends a request on `link`, which returns to the pool after the response.
     pub(crate) async fn exchange(
         self: &Arc<Self>,
         mut link: Box<Link>,
@@ -189,7 +192,7 @@ async fn sweep(pool: Weak<Pool>) {
             link.connection.is_quiet() && since.elapsed() < limit
         });
         if idle.is_empty() {
-            // Frees the memory of the last peak as well.
+            // Also free the capacity left over from the last peak.
             *idle = VecDeque::new();
             pool.sweeping.store(false, Ordering::Release);
             return;
@@ -197,10 +200,10 @@ async fn sweep(pool: Weak<Pool>) {
     }
 }
 
-/// The body of a response; drives its connection.
+/// A response body that drives its pooled connection.
 #[derive(Debug)]
 pub(crate) struct PooledBody {
-    /// `None` only while it is dropped.
+    /// `None` only during `drop`.
     link: Option<Box<Link>>,
     home: Arc<Pool>,
 }
@@ -253,7 +256,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn surplus_connections_are_closed_soon_and_the_rest_at_the_limit() {
+    async fn surplus_idle_connections_are_closed_before_the_rest() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let limit = 5 * IDLE_MANY;
         let pool = Pool::new(limit, crate::local::HEAD_LIMIT, Trust::default());
@@ -275,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_of_another_runtime_is_taken_unless_it_was_closed_although_that_runtime_has_not_noticed() {
+    fn connection_moves_between_runtimes_only_if_still_open() {
         for is_closed in [false, true] {
             let [other, this] = [(); 2].map(|()| Builder::new_current_thread().enable_all().build().unwrap());
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

@@ -1,7 +1,7 @@
 //! Hides the errors of private functions from callers other than their owners.
 //!
 //! A function in the same namespace is an owner. The portal proves ownership with an error key, which it gets from the
-//! management API. Only a controller can check a key, so one is asked, but only after a call has failed.
+//! management API. Checking a key requires a request to a controller, so it happens only after a call has failed.
 
 use std::time::Duration;
 
@@ -40,8 +40,10 @@ pub(crate) fn take_key(request: &mut Headers) -> Option<Box<str>> {
     key
 }
 
-/// Whether a response may quote a function's code or error. Those of gateways never do, and a status such as 404 is an
-/// ordinary result unless the runtime has explained it.
+/// Returns whether a response may contain a function's code or error text.
+///
+/// Gateway responses never do, and a status such as 404 is an ordinary result unless the runtime has added error
+/// headers.
 pub(crate) fn reveals_error(status: StatusCode, headers: &Headers) -> bool {
     let is_explained = || headers.contains(FUNCTION_ERROR) || headers.contains(FUNCTION_ERROR_I18N);
     (status.is_server_error() || status.is_client_error() && is_explained()) && !headers.contains(I18N)

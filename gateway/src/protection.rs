@@ -46,10 +46,11 @@ pub(crate) const RESERVED: [Name; 5] = [
     Name::new("x-bramble_caller"),
 ];
 
-/// The most passwords and call keys that one gateway has controllers check at once.
+/// The maximum number of concurrent password and call key lookups per gateway.
 pub(crate) const MAX_LOOKUPS: usize = 8;
 
-/// How long a lookup waits for its turn, and then for each controller. A password takes a Pi half a second.
+/// How long a lookup waits for its turn, and then for each controller. Verifying a password takes half a second on a
+/// Pi.
 const LOOKUP_LIMIT: Duration = Duration::from_secs(5);
 
 /// The maximum size of a password or call key that is sent to a controller.
@@ -58,7 +59,7 @@ const MAX_CREDENTIAL_BYTES: usize = 8 << 10;
 /// The maximum size of an identity, which is enough for a deployer of every namespace.
 const MAX_IDENTITY_BYTES: usize = 64 << 10;
 
-/// How long a refusal waits for newer routes, so that a new token or grant works at once.
+/// How long to wait for newer routes before refusing a call, so that a new token or grant works immediately.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(1);
 
 /// How long to wait for this node to notice a replica that has just started, and the pause between attempts.
@@ -280,7 +281,7 @@ impl Inner {
         Err(Denial::NoController)
     }
 
-    /// Has a controller check a credential. Returns `None` if it cannot.
+    /// Verifies a credential with `controller`. Returns `None` if the lookup fails.
     async fn look_up(
         &self,
         controller: Peer,

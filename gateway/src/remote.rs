@@ -18,25 +18,25 @@ use crate::{
     request::{AttemptError, Outgoing},
 };
 
-/// The number of calls within [`IDLE_LIMIT`] for which a serial connection saves as much as its handshake costs.
+/// The number of calls within [`IDLE_TIMEOUT`] for which a serial connection saves as much as its handshake costs.
 const WORTH_A_HANDSHAKE: u32 = 32;
 
-/// Most handshakes at once.
+/// The maximum number of concurrent handshakes.
 const OPENING: u32 = 4;
 
-/// Idle time after which a connection is closed: below the 30 s after which the other node closes it.
+/// Idle time after which a connection is closed. It is below the other node's 30 s timeout.
 const IDLE_LIMIT: Duration = Duration::from_secs(25);
 
-/// Pause after a connection could not be opened: the node may be of an older version, or have as many as it serves.
+/// The delay after a failed connection attempt. The node may run an older version or be at its connection limit.
 const PAUSE: Duration = Duration::from_secs(30);
 
-/// Room for the head of a replica's response, and for all that its node adds.
+/// The size limit for a response head, which allows for the headers that the replica's node adds.
 const HEAD_LIMIT: HeadLimit = HeadLimit {
     bytes: 2 * local::HEAD_LIMIT.bytes,
     headers: 2 * local::HEAD_LIMIT.headers,
 };
 
-/// Another node.
+/// A remote node and its pool of serial connections.
 #[derive(Debug)]
 pub(crate) struct Remote {
     pub(crate) peer: Peer,
@@ -44,17 +44,17 @@ pub(crate) struct Remote {
     demand: Mutex<Demand>,
 }
 
-/// Decides when another connection is opened. Pure.
+/// Decides when to open another connection, without doing any I/O.
 #[derive(Debug, Default)]
 struct Demand {
-    /// How many calls have found no idle connection, and when the first of them did.
+    /// The number of calls that found no idle connection, and the time of the first.
     missed: Option<(u32, Instant)>,
     opening: u32,
     paused_until: Option<Instant>,
 }
 
 impl Demand {
-    /// Notes that a call found no idle connection; returns whether one is to be opened now.
+    /// Records that a call found no idle connection, and returns whether to open one now.
     fn missed(&mut self, now: Instant) -> bool {
         if self.opening >= OPENING || self.paused_until.is_some_and(|end| now < end) {
             return false;
@@ -85,7 +85,7 @@ impl Remote {
         }
     }
 
-    /// Sends the request for `path` on a serial connection; `None` if none has taken it.
+    /// Sends the request for `path` on a serial connection. Returns `None` if the caller should fall back to HTTP/2.
     pub(crate) async fn send(
         self: &Arc<Self>,
         client: &Client,

@@ -14,7 +14,7 @@ use crate::{
 /// Why an attempt failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AttemptError {
-    /// The request was not processed: another replica may be tried.
+    /// The request was not processed, so another replica may be tried.
     Refused,
     /// The request was not processed, because the replica is at its limit.
     Busy,
@@ -26,7 +26,7 @@ pub(crate) enum AttemptError {
 #[derive(Debug)]
 pub(crate) struct Upgrade {
     pub(crate) protocol: Vec<u8>,
-    /// Its connection, once the upgrade is confirmed.
+    /// Resolves to the client's connection once the upgrade is confirmed.
     pub(crate) client: OnUpgrade,
 }
 
@@ -34,7 +34,7 @@ pub(crate) struct Upgrade {
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     pub(crate) method: Method,
-    /// The path and query with which it came.
+    /// The original path and query.
     pub(crate) target: PathAndQuery,
     pub(crate) headers: Headers,
     pub(crate) source: Source,
@@ -90,12 +90,12 @@ impl Outgoing {
         }
     }
 
-    /// Whether the request is idempotent: then it is repeated after a broken connection.
+    /// Returns whether the request is safe to repeat after a broken connection.
     pub(crate) fn is_repeatable(&self) -> bool {
         self.method.is_safe() && matches!(self.source, Source::Empty) && self.upgrade.is_none()
     }
 
-    /// The head of the request for `path` of `host`.
+    /// Returns the request head for `path` on `host`.
     pub(crate) fn head<'a>(&'a self, path: &'a str, host: &'a [u8]) -> RequestHead<'a> {
         RequestHead {
             method: &self.method,
@@ -105,7 +105,7 @@ impl Outgoing {
         }
     }
 
-    /// The request for an upgrade by a replica on this node; `None` if its body cannot be sent again.
+    /// Builds an upgrade request for a local replica. Returns `None` if the body cannot be resent.
     pub(crate) fn to_replica(&self, path: PathAndQuery, host: &str) -> Option<Request<RequestBody>> {
         let mut request = self.attempt(path.into(), self.source.reader()?);
         let headers = request.headers_mut();
@@ -115,7 +115,7 @@ impl Outgoing {
         Some(request)
     }
 
-    /// The request for another node's gateway; `None` if its body cannot be sent again.
+    /// Builds a request for another node's gateway. Returns `None` if the body cannot be resent.
     pub(crate) fn to_gateway(&self, uri: Uri) -> Option<Request<transport::Body>> {
         Some(self.attempt(uri, self.source.reader()?.into()))
     }

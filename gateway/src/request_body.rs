@@ -24,14 +24,14 @@ use crate::drained_body::DrainedBody;
 /// most 4 MiB.
 const REMEMBERED: usize = 64 << 10;
 
-/// A request's body; returns one reader per attempt to send it.
+/// A request body that provides a new reader for each attempt.
 #[derive(Debug)]
 pub enum Source {
     /// There is no body.
     Empty,
-    /// It is all here.
+    /// The whole body is in memory.
     Whole(Bytes),
-    /// The client sends it piece by piece.
+    /// The client streams the body in chunks.
     Streamed(Arc<Mutex<State>>),
 }
 
@@ -42,7 +42,7 @@ pub struct State {
     remembered_bytes: usize,
     /// Whether there will be no further attempt, so that chunks are no longer retained.
     settled: bool,
-    /// The reader that may read: the last one that was returned.
+    /// The number of the newest reader, which is the only valid one.
     reader: u32,
     /// Whether something was read since the last check.
     moved: bool,
@@ -102,7 +102,7 @@ impl Source {
         }
     }
 
-    /// Its length, if all of it is here.
+    /// Returns the body's length, or `None` if it is streamed.
     pub(crate) fn whole_length(&self) -> Option<usize> {
         match self {
             Self::Empty => Some(0),
@@ -133,7 +133,7 @@ impl Source {
         poll_fn(|context| state.lock().read_ahead(context)).await;
     }
 
-    /// Whether a piece of the body was sent since the last call.
+    /// Returns whether a chunk has been sent since this method was last called.
     pub(crate) fn moved(&self) -> bool {
         match self {
             Self::Empty | Self::Whole(_) => false,
@@ -172,7 +172,8 @@ impl From<RequestBody> for transport::Body {
 }
 
 impl State {
-    /// Ready when the client left before it had sent everything. If it leaves later, hyper drops the call.
+    /// Buffers the body, and returns `Ready` if the client disconnects before sending all of it. After that point,
+    /// hyper drops the call on a disconnect.
     fn read_ahead(&mut self, context: &mut Context<'_>) -> Poll<()> {
         while !self.settled && self.remembered_bytes < REMEMBERED {
             match ready!(Pin::new(&mut self.incoming).poll_frame(context)) {
@@ -195,7 +196,7 @@ impl State {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         if self.settled {
-            // The pieces that this reader has sent are not needed again.
+            // The chunks that this reader has sent are no longer needed.
             for _ in 0..std::mem::take(position) {
                 self.remembered.pop_front();
             }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use api::ReplicaId;
 use tokio::time::Instant;
 
-/// The number of refusals after which a call waits for new routes: one replica is tried, then one other.
+/// The number of refusals after which a call waits for new routes.
 const ATTEMPTS: u32 = 2;
 
 /// The retry state of one call.
@@ -41,12 +41,12 @@ pub(crate) enum Next<T> {
 /// The event that a call waits for before it loads the routes again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
-    /// Nothing: load the routes immediately.
+    /// Reload the routes without waiting.
     Nothing,
     /// A free slot in a function that limits its concurrent calls.
     Turn,
-    /// Nothing yet, but subscribe to route changes. Loading the routes between subscribing and waiting ensures that no
-    /// change is missed.
+    /// Subscribe to route changes without waiting yet. Reloading the routes between subscribing and waiting ensures
+    /// that no change is missed.
     Subscribe { was_refused: bool },
     /// A replica, because the function has none that is ready.
     Replica,

@@ -39,7 +39,7 @@ impl RunCall {
 }
 
 impl Gateway {
-    /// Asks the leader for a replica of `function` as a waiting call does, until the result is dropped.
+    /// Requests a replica of `function` from the leader, as a waiting call does, until the returned guard is dropped.
     pub fn demand(&self, function: &FunctionName) -> Option<Demand> {
         let counts = self.0.table.load().find(&function.to_string())?.counts.clone();
         let demand = Demand::new(counts);
@@ -47,8 +47,8 @@ impl Gateway {
         Some(demand)
     }
 
-    /// Wakes this node's `replica`, and opens the connection for a run. Returns `None` if it is not ready for one,
-    /// or does not have this `version` of the source code yet.
+    /// Wakes the local `replica` and opens the connection for a run. Returns `None` if the replica is not ready, or
+    /// does not have this `version` of the source code yet.
     pub async fn open_run(
         &self,
         function: &FunctionName,
@@ -68,7 +68,7 @@ impl Gateway {
         };
         let (mut sender, connection) = handshake(TokioIo::new(stream)).await.ok()?;
         tokio::spawn(connection.with_upgrades());
-        // No client can send the mark of a job's item. An older watchdog responds to this path without running any code.
+        // Clients cannot send the task header. An older watchdog responds to this path without running any code.
         let request = Request::get("/_/health")
             .header(header::HOST, &local.host)
             .header(header::CONNECTION, "upgrade")

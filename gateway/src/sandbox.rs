@@ -19,7 +19,7 @@ const COOKIE: Name = Name::new("cookie");
 const SERVICE_WORKER: Name = Name::new("service-worker");
 const SET_COOKIE: Name = Name::new("set-cookie");
 
-/// Everything that a sandbox can allow without giving access to the portal. Above all not `allow-same-origin`.
+/// The most permissive sandbox that gives no access to the portal. It must never include `allow-same-origin`.
 const SANDBOX: &str = "sandbox allow-downloads allow-forms allow-modals allow-orientation-lock allow-pointer-lock allow-popups \
      allow-popups-to-escape-sandbox allow-presentation allow-scripts";
 
@@ -29,7 +29,7 @@ const RESERVED: &str = "bramble";
 /// The portal's session cookie, which is never passed to a function.
 const SESSION: &str = "bramble_session";
 
-/// Prefixes by which a browser binds a cookie to its origin; the name proper follows.
+/// Cookie name prefixes that browsers use to bind a cookie to its origin.
 const COOKIE_PREFIXES: [&str; 2] = ["__host-", "__secure-"];
 
 /// Headers that affect the whole origin.
@@ -37,15 +37,15 @@ const FOR_THE_ORIGIN: [Name; 7] = [
     Name::new("accept-ch"),
     Name::new("alt-svc"),
     Name::new("clear-site-data"),
-    // These two would have the browser report the URLs of the portal's requests to any server.
+    // These two would make the browser report the portal's request URLs to an arbitrary server.
     Name::new("nel"),
     Name::new("report-to"),
     Name::new("service-worker-allowed"),
     Name::new("strict-transport-security"),
 ];
 
-/// Whether a browser requests a script as a service worker, which would sit between the portal and its users.
-/// Functions must not provide one.
+/// Returns whether a browser is requesting a service worker script. Functions must not provide one, because it could
+/// intercept the portal's requests.
 pub(crate) fn wants_service_worker(request: &Headers) -> bool {
     request.contains(SERVICE_WORKER)
 }
@@ -67,8 +67,10 @@ pub fn sandbox_data(answer: &mut HeaderMap) {
     );
 }
 
-/// Whether this Set-Cookie sets a cookie with one of Bramble's names. Browsers send a cookie without a name as its
-/// bare value, so that `=bramble_session=x` would come back as the portal's: anything before the name is ignored.
+/// Returns whether a `Set-Cookie` value uses one of Bramble's reserved names.
+///
+/// Leading `=` and whitespace are ignored. Browsers send a nameless cookie as its bare value, so `=bramble_session=x`
+/// would come back as the portal's cookie.
 fn sets_reserved(cookie: &[u8]) -> bool {
     let start = cookie
         .iter()
@@ -80,13 +82,12 @@ fn sets_reserved(cookie: &[u8]) -> bool {
     strip(name, RESERVED).is_some()
 }
 
-/// `text` without `prefix`, ignoring case.
 fn strip<'a>(text: &'a [u8], prefix: &str) -> Option<&'a [u8]> {
     let (head, rest) = text.split_at_checked(prefix.len())?;
     head.eq_ignore_ascii_case(prefix.as_bytes()).then_some(rest)
 }
 
-/// Whether this one cookie of a Cookie header is the portal's session.
+/// Returns whether a `name=value` pair from a `Cookie` header is the portal's session.
 fn is_session(cookie: &[u8]) -> bool {
     let end = cookie
         .iter()
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_functions_own_policy_stays_beside_the_sandbox() {
+    fn sandbox_is_added_to_the_functions_own_policy() {
         let map = answer(&[
             ("content-type", "text/html"),
             ("content-security-policy", "default-src 'self'"),
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_cannot_set_the_portals_cookies_but_all_others() {
+    fn only_reserved_cookies_are_removed_from_responses() {
         let kept = answer(&[
             ("set-cookie", "bramble_session=evil; Path=/"),
             ("set-cookie", "mine=1"),
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_does_not_speak_for_the_whole_origin() {
+    fn origin_wide_headers_are_removed() {
         let map = answer(&[
             ("clear-site-data", "\"cookies\""),
             ("service-worker-allowed", "/"),
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_portals_session_is_hidden_from_functions_and_nothing_else() {
+    fn only_the_session_cookie_is_hidden_from_functions() {
         let hidden = |cookies: &[&str]| {
             let mut map = Headers::default();
             for cookie in cookies {

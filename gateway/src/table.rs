@@ -35,9 +35,9 @@ pub(crate) struct Entry {
     pub(crate) targets: Vec<Target>,
     /// Whether the replicas limit their concurrent calls.
     pub(crate) is_limited: bool,
-    /// Whether it is served at the port for public functions.
+    /// Whether the function is served on the public port.
     pub(crate) is_public: bool,
-    /// The rules for calling it, if it is protected.
+    /// The access rules, if the function is protected.
     pub(crate) policy: Option<Arc<Policy>>,
     /// The bramble's time limit, which applies first to waiting for a replica and then to its response.
     timeout: Option<Duration>,
@@ -49,18 +49,18 @@ pub(crate) struct Entry {
 const LAST_WORDS: Duration = Duration::from_secs(5);
 
 impl Entry {
-    /// How long a call waits for a replica; `usual` if the bramble has no setting.
+    /// Returns how long a call waits for a replica, or `fallback` if the bramble has no setting.
     pub(crate) fn wait_limit(&self, usual: Duration) -> Duration {
         self.timeout.unwrap_or(usual)
     }
 
-    /// Returns the time limit for the start of a response, or `usual` if the bramble has no setting.
+    /// Returns the time limit for the start of a response, using `fallback` if the bramble has no setting.
     pub(crate) fn invoke_limit(&self, usual: Duration) -> Duration {
         self.timeout.unwrap_or(usual).max(self.own_limit)
     }
 }
 
-/// One ready replica that can be reached.
+/// A replica that is ready and reachable.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(crate) replica: ReplicaId,
@@ -77,7 +77,7 @@ pub(crate) enum ReplicaLocation {
     There(Arc<Remote>),
 }
 
-/// By `name.namespace`, and by `name` alone for the default namespace, so that a lookup allocates nothing.
+/// Entries keyed by `name.namespace`, and also by `name` in the default namespace, so that lookups do not allocate.
 type Entries = HashMap<Arc<str>, Arc<Entry>>;
 
 impl Patch for Entries {
@@ -101,7 +101,7 @@ impl Patch for Routes {
     }
 }
 
-/// The routes at one moment.
+/// A snapshot of the routes.
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     by_name: Arc<Entries>,
@@ -111,7 +111,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// The function with this name, as clients write it.
+    /// Looks up a function by `name` or `name.namespace`.
     pub(crate) fn find(&self, name: &str) -> Option<&Arc<Entry>> {
         self.by_name.get(name).or_else(|| {
             // Unusual forms such as `env.`.
@@ -120,7 +120,7 @@ impl Table {
         })
     }
 
-    /// This node's own replica with this id.
+    /// Returns the local replica with this id.
     pub(crate) fn here(&self, replica: ReplicaId) -> Option<&Target> {
         self.here.get(&replica)
     }
@@ -135,7 +135,7 @@ pub(crate) struct Maker {
     remotes: HashMap<Peer, Arc<Remote>>,
     counts: BTreeMap<FunctionName, (Option<Timestamp>, Arc<FunctionCounts>)>,
     loads: HashMap<ReplicaId, Arc<ReplicaLoad>>,
-    /// The replicas of each function that may still have calls of this gateway.
+    /// The replicas of each function that may still be serving calls from this gateway.
     called: BTreeMap<FunctionName, BTreeSet<ReplicaId>>,
     entries: DoubleBuffer<Entries>,
     /// The functions whose entries are out of date.
@@ -145,7 +145,7 @@ pub(crate) struct Maker {
 }
 
 impl Maker {
-    /// Stores newer routes; returns `false` if they are older than the present ones.
+    /// Replaces the routes. Returns `false` if they are older than the current ones.
     pub(crate) fn set_routes(&mut self, routes: Routes) -> bool {
         let newer = routes.revision >= self.routes.current().revision;
         if newer {
@@ -161,7 +161,7 @@ impl Maker {
         newer
     }
 
-    /// Applies `changes`; returns `false` if they are not based on the present routes.
+    /// Applies `changes`. Returns `false` if they are not based on the current routes.
     pub(crate) fn change_routes(&mut self, changes: RouteChanges) -> bool {
         let fits = changes.since == self.routes.current().revision;
         if fits {
@@ -198,7 +198,7 @@ impl Maker {
         self.stale.extend(affected.map(|(function, _)| function.clone()));
     }
 
-    /// The present table, as seen from `node`.
+    /// Builds the current table, as seen from `node`.
     pub(crate) fn table(&mut self, node: NodeId) -> Arc<Table> {
         let routes = self.routes.current().clone();
         let mut table = Table {
@@ -277,13 +277,13 @@ impl Maker {
         let own = |replica: &ReplicaId| self.loads.get(replica).map_or(0, |load| load.own() as usize);
         let called = self.called.entry(function.clone()).or_default();
         called.retain(|replica| own(replica) > 0);
-        // Their calls take no turn from those that go to the others.
+        // Calls to replicas that have left the route must not count against the remaining replicas' limit.
         let leaving = called
             .iter()
             .filter(|replica| !route.ready.contains_key(*replica));
         let leaving = leaving.map(own).sum();
         if leaving > 0 {
-            // The next table takes back their turns.
+            // Recompute this extra allowance for the next table.
             self.stale.insert(function.clone());
         }
         called.extend(targets.iter().map(|target| target.replica));
@@ -291,7 +291,7 @@ impl Maker {
         if let Some(now) = route.created
             && created.replace(now).is_some_and(|before| before != now)
         {
-            // Another function with the same name.
+            // The function was recreated under the same name.
             *counts = Arc::default();
         }
         let own_limit = route.limit_s.map(|limit| Duration::from_secs(limit.into()));
@@ -307,7 +307,7 @@ impl Maker {
         })
     }
 
-    /// The counts of every function that was called here, and when it was first deployed.
+    /// Returns the name, creation time and counts of every function called through this gateway.
     pub(crate) fn counts(
         &self,
     ) -> impl Iterator<Item = (&FunctionName, Option<Timestamp>, &Arc<FunctionCounts>)> {
@@ -317,14 +317,15 @@ impl Maker {
             .filter(|(.., counts)| !counts.is_unused())
     }
 
-    /// The load of a replica.
     pub(crate) fn load(&self, replica: ReplicaId) -> Option<&Arc<ReplicaLoad>> {
         self.loads.get(&replica)
     }
 }
 
-/// Sets the concurrency limits of the replicas and of `line`, allowing for the calls that `leaving` replicas still
-/// have. Returns whether there is a limit. A line without replicas stays unchanged until it has new ones.
+/// Sets the concurrency limits of the replicas and of their function, and returns whether there is a limit.
+///
+/// `leaving` is the number of calls still running on replicas that have left the route. The function's limit stays
+/// unchanged while it has no replicas.
 fn limit(targets: &[Target], limits: &BTreeMap<ReplicaId, u32>, line: &Line, leaving: usize) -> bool {
     let mut together = Some(0_usize);
     for target in targets {
@@ -400,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_of_this_node_counts_once_its_address_is_known() {
+    fn local_replica_is_routable_once_its_address_is_known() {
         let mut maker = Maker::default();
         maker.set_routes(routes(1, &[(1, HERE), (2, THERE)]));
         assert_eq!(replicas(&maker.table(HERE)), [2]);
@@ -412,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn a_functions_own_time_limit_lengthens_that_of_the_bramble_and_never_shortens_it() {
+    fn function_timeout_can_only_extend_the_global_timeout() {
         let limit = |setting: Option<u32>, own: Option<u32>| {
             let mut routes = routes(1, &[]);
             routes.gateway.upstream_timeout_s = setting;
@@ -443,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_outlive_a_table_and_end_with_their_function() {
+    fn counts_survive_table_rebuilds_until_the_function_is_removed() {
         let created_at = |number, ms| {
             let mut routes = routes(number, &[(2, THERE)]);
             for route in routes.functions.values_mut() {
@@ -478,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_that_follows_changes_equals_one_that_is_built_from_scratch() {
+    fn incremental_table_matches_a_full_rebuild() {
         let names = ["env", "env.other", "cows.openfaas-fn"];
         let describe = |table: Arc<Table>| {
             names.map(|name| {

@@ -10,10 +10,10 @@ use tokio::{
     task::JoinHandle,
 };
 
-/// Two carry what a Pi's network can, and leave two cores to its functions.
+/// Two threads can saturate a Pi's network, and leave two cores for functions.
 const COUNT: usize = 2;
 
-/// The runtimes on which ordinary invocations are served. Clones are the same ones.
+/// The runtimes that serve ordinary invocations. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Threads(Arc<[Arc<Handle>]>);
 
@@ -43,7 +43,8 @@ impl Threads {
         &self.0[0]
     }
 
-    /// Runs what serves one connection on the thread that has the fewest. It has to move its stream there.
+    /// Spawns a connection's task on the thread with the fewest connections. The task must move its stream to that
+    /// runtime.
     pub fn spawn(&self, connection: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
         // Each connection holds a reference to its thread.
         let fewest = self.0.iter().min_by_key(|thread| Arc::strong_count(thread));
@@ -63,7 +64,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_connection_goes_to_the_thread_that_has_the_fewest_and_one_alone_to_the_first() {
+    async fn connections_go_to_the_first_least_loaded_thread() {
         let threads = Threads::start().unwrap();
         let connect = async || {
             let (tell, told) = oneshot::channel();

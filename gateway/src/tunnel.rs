@@ -8,7 +8,7 @@ use tokio::io::copy_bidirectional;
 
 use crate::{answers::Answer, headers::upgrade_of, request::Upgrade};
 
-/// The protocol that the client wants to upgrade to, if its request is valid.
+/// Returns the client's protocol upgrade, if the request asks for a valid one.
 pub(crate) fn wanted(request: &mut Parts, headers: &Headers) -> Option<Upgrade> {
     if request.version != Version::HTTP_11 {
         return None;
@@ -19,8 +19,8 @@ pub(crate) fn wanted(request: &mut Parts, headers: &Headers) -> Option<Upgrade> 
     })
 }
 
-/// Completes an upgrade that a replica confirmed: forwards the bytes between client and replica, with `call` under
-/// way until they are done. Returns `None` if the client did not request an upgrade.
+/// Completes an upgrade that a replica has confirmed, and relays bytes between client and replica. Holds `call` until
+/// the tunnel closes. Returns `None` if the client did not request an upgrade.
 pub(crate) fn open<G: Send + 'static>(
     upgrade: Option<Box<Upgrade>>,
     mut answer: Answer,

@@ -35,7 +35,8 @@ pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 /// The maximum length of the explanation of why a function cannot run.
 const MAX_PROBLEM_BYTES: usize = 64 << 10;
 
-/// Why a function cannot run, if so, and when the leader was asked. Only one of the calls that wait asks at a time.
+/// The cached reason why a function cannot run, if any, and when it was fetched. Only one waiting call queries the
+/// leader at a time.
 #[derive(Debug, Default)]
 pub(crate) struct Problem(Mutex<Option<(Instant, Option<Message>)>>);
 
@@ -53,7 +54,7 @@ impl RouteChanges {
         }
     }
 
-    /// Waits for the next change, or for `pause`; returns `false` once the time is up.
+    /// Waits for the next change, for at most `pause`. Returns `false` once the deadline has passed.
     pub(crate) async fn changed_or_elapsed(&mut self, pause: Duration) -> bool {
         let first = self.until.min(Instant::now() + pause);
         match timeout_at(first, self.changes.changed()).await {
@@ -64,7 +65,8 @@ impl RouteChanges {
 }
 
 impl Inner {
-    /// Counts `call` as waiting, so that the leader starts its function. Returns `false` if another call already does.
+    /// Counts `call` as waiting, so that the leader starts its function. Returns `false` if another call is already
+    /// waiting.
     pub(crate) fn request_replica(&self, call: &mut Call) -> bool {
         let is_first = call.wait();
         if is_first {

@@ -1,5 +1,6 @@
-//! Tests that a gigabyte passes the gateway in little memory. Alone in its file, because it measures the whole
-//! process: client, gateways and replica together.
+//! Tests that the gateway streams a gigabyte using little memory.
+//!
+//! This is a separate test binary because it measures the whole process, including the client, gateways and replica.
 
 #![expect(clippy::unwrap_used, reason = "a failing test should show where it failed")]
 
@@ -15,15 +16,14 @@ use http_body_util::BodyExt as _;
 const PIECE: usize = 64 << 10;
 const GIGABYTE: usize = 1 << 30;
 
-/// Memory of this process, in bytes.
+/// Returns this process's resident memory, in bytes.
 fn resident() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() * 1024
 }
 
-/// Sends `total` bytes to the function, which returns them, and checks every byte and the memory. Returns how much
-/// the memory grew.
+/// Streams `total` bytes through the echo function and verifies them. Returns the peak memory growth, in bytes.
 async fn there_and_back(bramble: &Bramble, node: usize, pieces: &Arc<Vec<Bytes>>, total: usize) -> u64 {
     let before = resident();
     let (feed, body) = Fed::new();
@@ -62,13 +62,13 @@ async fn there_and_back(bramble: &Bramble, node: usize, pieces: &Arc<Vec<Bytes>>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_gigabyte_streams_there_and_back_in_less_than_8_mb() {
+async fn echoing_a_gigabyte_uses_less_than_8_mib() {
     let mut bramble = Bramble::of(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
     let pieces = Arc::new((0..=255).map(|byte| Bytes::from(vec![byte; PIECE])).collect());
     for node in [1, 0] {
-        // Opens the connections that stay open.
+        // Open the persistent connections before measuring.
         assert_eq!(bramble.get(node, "/function/env/name").await.text(), "r1");
         let grown = there_and_back(&bramble, node, &pieces, GIGABYTE).await;
         println!("asked at node {node} it grew by {} KiB", grown >> 10);

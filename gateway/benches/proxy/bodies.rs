@@ -1,4 +1,4 @@
-//! Big bodies over the hop, and small requests beside them.
+//! Measures the throughput of large bodies between nodes, and the latency of concurrent small requests.
 
 use std::{
     path::Path,
@@ -15,10 +15,9 @@ use crate::{
     wrk::measure,
 };
 
-/// Bytes of a big body.
 pub(crate) const BIG: usize = 100_000_000;
 
-/// Sends `file` up, or without one gets a big body down; returns MB a second.
+/// Uploads `file`, or downloads a large body if it is `None`. Returns the throughput in MB/s.
 fn transfer(way: &Way, file: Option<&Path>) -> Result<f64> {
     let mut curl = Command::new("curl");
     curl.args(["--silent", "--fail", "--noproxy", "*", "--output", "/dev/null"]);
@@ -32,7 +31,7 @@ fn transfer(way: &Way, file: Option<&Path>) -> Result<f64> {
     Ok(BIG as f64 / 1e6 / String::from_utf8(output.stdout)?.parse::<f64>()?)
 }
 
-/// The 99th percentile of small requests, in ms, while one big body after the other goes the same way.
+/// Returns the p99 latency of small requests, in ms, while large bodies are transferred continuously.
 fn beside(way: &Way, file: Option<&Path>) -> Result<f64> {
     let is_done = AtomicBool::new(false);
     thread::scope(|scope| {
@@ -58,7 +57,7 @@ pub(crate) fn run(all: &Ways) -> Result<()> {
         "{:<12}{:<13}{:>8}{:>10}{:>20}{:>11}",
         "", "way", "MB/s", "of nginx", "small ones, p99 ms", "memory kB"
     );
-    // The first downloads find no serial connection; the small requests beside them open one.
+    // The first downloads run without a serial connection. The concurrent small requests then open one.
     for (direction, file) in [("down", None), ("up", Some(file.path())), ("down, busy", None)] {
         let mut runs = ways.map(|_| Vec::new());
         for _ in 0..setting("BENCH_ROUNDS", 9) {

@@ -1,4 +1,4 @@
-//! Many open connections, of which some are busy.
+//! Measures latency and memory with many idle connections and some busy ones.
 
 use std::{
     io::{Read as _, Write as _},

@@ -1,7 +1,8 @@
-//! Instructions for a request on emulated ARM, where times mean nothing. `scripts/bench-arm` builds what is counted.
+//! Counts instructions per request on emulated ARM, where timings are meaningless. `scripts/bench-arm` builds the
+//! binaries.
 //!
-//! QEMU logs each block of instructions once when it translates it, and again whenever it runs it. One process at a
-//! time is counted in this way, with all its threads and libraries, and without the kernel.
+//! QEMU logs each block of instructions when it is translated, and again each time it runs. One process is counted at a
+//! time, including its threads and libraries but not the kernel.
 
 use std::{
     collections::HashMap,
@@ -21,12 +22,11 @@ use crate::{
     ways::{HELLO, two_nodes},
 };
 
-/// Requests that are counted.
+/// The number of measured requests.
 const REQUESTS: u64 = 100;
-/// Requests before them.
 const WARM_UP: u64 = 200;
 
-/// A kind of Pi.
+/// An emulated Pi model.
 struct Pi {
     arch: &'static str,
     emulator: &'static str,
@@ -45,7 +45,7 @@ const PI_2: Pi = Pi {
 };
 
 impl Pi {
-    /// Runs one of its programs in `programs`.
+    /// Builds the QEMU command that runs this architecture's `program` from the `programs` directory.
     fn command(&self, programs: &Path, program: &str, log: Option<&Path>) -> Command {
         let root = programs.join(self.arch);
         let mut command = Command::new(self.emulator);
@@ -116,7 +116,7 @@ fn rows(pi: &Pi, programs: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Starts one in http mode, before a function that runs already.
+/// Starts a watchdog in HTTP mode, in front of a function that is already running.
 fn watchdog(mut command: Command, upstream: SocketAddr, folder: &Path) -> Result<(Process, SocketAddr)> {
     let address = process::free_address()?;
     command
@@ -136,7 +136,7 @@ fn watchdog(mut command: Command, upstream: SocketAddr, folder: &Path) -> Result
     Ok((watchdog, address))
 }
 
-/// Warms up, then counts what is added to the `log` during requests on the same connection.
+/// Warms up a connection, and then counts the instructions that are logged during further requests on it.
 fn count(address: SocketAddr, path: &str, log: &Path) -> Result<Count> {
     let mut connection = TcpStream::connect(address)?;
     (0..WARM_UP).try_for_each(|_| ask(&mut connection, path))?;
@@ -160,11 +160,11 @@ fn ask(connection: &mut TcpStream, path: &str) -> Result<()> {
     Ok(())
 }
 
-/// Instructions, by the name of the function that has them.
+/// Instruction counts by function name.
 struct Count(HashMap<String, u64>);
 
 impl Count {
-    /// Of the blocks that ran within these bytes of the log.
+    /// Counts the instructions of the blocks that ran within this byte range of the log.
     fn read(log: &Path, bytes: Range<u64>) -> Result<Self> {
         let mut functions = HashMap::new();
         let mut lengths = HashMap::new();
@@ -177,14 +177,15 @@ impl Count {
             } else if line == "OP:" {
                 translated = None;
             } else if let Some(instruction) = line.strip_prefix(" ---- ") {
-                // Its address comes first, and that of the first one stands for the block.
+                // The line starts with the instruction's address. A block is identified by its first instruction.
                 match address(instruction.split(' ').next(), &line) {
                     Ok(address) => {
                         let (block, length) = translated.get_or_insert((address, 0));
                         *length += 1;
                         lengths.insert(*block, *length);
                     }
-                    // When the watchdog forks its function, both write to the log for a moment, and tear each other's lines.
+                    // When the watchdog forks its function, both processes briefly write to the log and their lines
+                    // interleave.
                     Err(_) if place < bytes.start => {}
                     Err(error) => return Err(error),
                 }
@@ -201,20 +202,21 @@ impl Count {
         Ok(Self(functions))
     }
 
-    /// For one request.
+    /// Returns the average number of instructions per request.
     fn each(&self) -> u64 {
         self.0.values().sum::<u64>() / REQUESTS
     }
 
-    /// Whether functions with this in their names took part in the requests, not just now and then beside them.
+    /// Returns whether functions whose names contain `pattern` ran as part of the requests, ignoring occasional
+    /// background work.
     fn ran(&self, part: &str) -> bool {
         let named = self.0.iter().filter(|(name, _)| name.contains(part));
         named.map(|(_, instructions)| instructions).sum::<u64>() / REQUESTS > 100
     }
 
-    /// Between the nodes.
+    /// Returns the protocol that was used between the nodes.
     fn protocol(&self) -> &'static str {
-        // `h2::proto`, as the linker has it.
+        // This is the mangled name of `h2::proto`.
         if self.ran("2h25proto") {
             "HTTP/2"
         } else {

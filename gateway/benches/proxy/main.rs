@@ -49,7 +49,7 @@ fn main() -> Result<()> {
             roles::run(roles::gateway(identity.into(), replica.into(), others.parse()?))
         }
         ["instructions", programs, "--bench"] => instructions::run(programs.as_ref()),
-        // Built along with the tests, and not meant to run with them.
+        // `cargo test` also builds this binary, but should not run the benchmark.
         _ if !args.contains(&"--bench") => Ok(()),
         _ => PARTS
             .iter()

@@ -10,16 +10,16 @@ use anyhow::{Context as _, Result, bail};
 
 use crate::process::{self, Process};
 
-/// Which side of it has TLS.
+/// Which of the proxy's connections use TLS.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Tls<'a> {
     None,
-    /// With the key and certificate in this folder.
+    /// Serves TLS with the key and certificate in this directory.
     FromClients(&'a Path),
     ToUpstream,
 }
 
-/// Starts one in the new folder `directory`.
+/// Creates `directory` and starts nginx in it.
 pub(crate) fn start(directory: &Path, upstream: SocketAddr, tls: Tls<'_>) -> Result<(Process, SocketAddr)> {
     start_with(Command::new("nginx"), directory, upstream, tls)
 }
@@ -42,7 +42,7 @@ pub(crate) fn start_with(
             (format!("{address} ssl; {files}"), "http")
         }
     };
-    // Bodies stream, as they do through a gateway, and in pieces of the same size.
+    // Stream bodies with the same chunk size as the gateway.
     let config = format!(
         "worker_processes 2; daemon off; pid {dir}/pid; error_log {dir}/error.log; worker_rlimit_nofile 4096;
          events {{ worker_connections 4096; }}

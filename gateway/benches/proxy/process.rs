@@ -1,4 +1,4 @@
-//! The benchmark's other processes, and what they use.
+//! Starts the benchmark's child processes and measures their CPU and memory use.
 
 use std::{
     io::{BufRead as _, BufReader},
@@ -9,10 +9,10 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
-/// Has the settings of a node's allocator, which matter to big bodies.
+/// The node's systemd unit, whose allocator settings affect large bodies.
 const NODE_UNIT: &str = include_str!("../../../appliance/files/usr/lib/systemd/system/bramble.service");
 
-/// A process of the bench; killed when dropped.
+/// A child process that is killed when dropped.
 pub(crate) struct Process(pub(crate) Child);
 
 impl Drop for Process {
@@ -38,7 +38,7 @@ impl Process {
         Self::announced(command.envs(variables).args(role))
     }
 
-    /// Starts a program that prints its listening addresses; returns them.
+    /// Starts a program and returns the listening addresses that it prints.
     pub(crate) fn announced(command: &mut Command) -> Result<(Self, Vec<SocketAddr>)> {
         let mut child = command.stdout(Stdio::piped()).spawn()?;
         let out = child.stdout.take().context("its output is piped")?;
@@ -66,7 +66,7 @@ pub(crate) fn free_address() -> Result<SocketAddr> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
 }
 
-/// User and system time of a process and its children, in ticks of 10 ms.
+/// Returns the user and system time of a process and its children, in 10 ms ticks.
 pub(crate) fn ticks(pid: u32) -> u64 {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     let after_name = stat.rsplit_once(") ").map_or("", |(_, rest)| rest);
@@ -79,7 +79,7 @@ pub(crate) fn ticks(pid: u32) -> u64 {
     own + children(pid).into_iter().map(ticks).sum::<u64>()
 }
 
-/// The memory that a process and its children have written to, in kB.
+/// Returns the anonymous resident memory of a process and its children, in kB.
 pub(crate) fn memory(pid: u32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));

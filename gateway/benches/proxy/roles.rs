@@ -28,7 +28,7 @@ use crate::{bodies::BIG, ways::TOKEN};
 #[path = "../../tests/common/listener.rs"]
 mod listener;
 
-/// Nodes of a large bramble.
+/// The number of nodes in the large configuration.
 const NODES: u32 = 96;
 
 /// Runs a role on as many threads as a node has.
@@ -40,7 +40,7 @@ pub(crate) fn run(role: impl Future<Output = Result<()>> + Send + 'static) -> Re
     runtime.block_on(runtime.spawn(role))?
 }
 
-/// A listener with as much room for connections that come at once as nodes and watchdogs have.
+/// Creates a listener with the same backlog as nodes and watchdogs use.
 fn listen() -> Result<TcpListener> {
     let socket = TcpSocket::new_v4()?;
     socket.bind("127.0.0.1:0".parse()?)?;
@@ -112,7 +112,8 @@ fn routes(at: NodeId, others: u32) -> Result<Routes> {
     Ok(routes)
 }
 
-/// A node. The `replica` is that of another one at `id@address`; or, as `address,id`, its own, which the node `id` may call, too.
+/// Runs a gateway. `replica` is either `id@address` for a replica on another node, or `address,id` for a local replica
+/// that node `id` may also call.
 pub(crate) async fn gateway(identity: String, replica: String, others: u32) -> Result<()> {
     let identity = Arc::new(Identity::load(Path::new(&identity))?);
     let config = GatewayConfig {

@@ -1,4 +1,4 @@
-//! Small requests, as many as get through.
+//! Measures the maximum throughput of small requests.
 
 use anyhow::Result;
 
@@ -34,7 +34,7 @@ pub(crate) fn run(all: &Ways) -> Result<()> {
         }
         for (way, own) in ways.iter().zip(&runs) {
             let middle = |of: fn(&Figures) -> f64| median(own.iter().map(of).collect());
-            // Round by round: the machine may be slower in one than in the next.
+            // Compare within each round, because the machine's speed varies between rounds.
             let ratios = own.iter().zip(&runs[0]);
             let ratio = median(
                 ratios

@@ -1,4 +1,4 @@
-//! The ways to the function that are compared.
+//! The proxy setups that the benchmark compares.
 
 use std::{net::SocketAddr, path::Path};
 
@@ -12,20 +12,20 @@ use crate::{
     process::{self, Process},
 };
 
-/// The function's own `/` at a gateway.
+/// The function's root path on a gateway.
 pub(crate) const HELLO: &str = "/function/hello/";
 
 /// The same function under a protected name, and the token that may call it.
 pub(crate) const PROTECTED: &str = "/function/guard/";
 pub(crate) const TOKEN: &str = "bramble_0123456789012345678901234567890123456789012";
 
-/// One way.
+/// One proxy setup to measure.
 pub(crate) struct Way {
     pub(crate) name: &'static str,
     pub(crate) address: SocketAddr,
-    /// The function's own `/` on this way.
+    /// The function's root path in this setup.
     pub(crate) path: &'static str,
-    /// The processes whose CPU time and memory count.
+    /// The processes whose CPU time and memory are measured.
     pids: Vec<u32>,
 }
 
@@ -47,13 +47,13 @@ impl Way {
         self.pids.iter().copied().map(process::ticks).sum()
     }
 
-    /// In kB.
+    /// Returns the memory use of the proxy processes, in kB.
     pub(crate) fn memory(&self) -> u64 {
         self.pids.iter().copied().map(process::memory).sum()
     }
 }
 
-/// All of them, with their processes.
+/// All setups, and the processes that serve them.
 pub(crate) struct Ways {
     pub(crate) direct: Way,
     pub(crate) nginx: Way,
@@ -99,7 +99,7 @@ impl Ways {
     }
 }
 
-/// Saves two nodes of one bramble in the folders `near` and `far` of `directory`; returns their ids.
+/// Saves two node identities in the `near` and `far` subdirectories, and returns their ids.
 pub(crate) fn two_nodes(directory: &Path) -> Result<(NodeId, NodeId)> {
     let authority = Authority::create()?;
     let node = |name| {

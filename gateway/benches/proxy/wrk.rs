@@ -1,4 +1,4 @@
-//! Many small requests, by `wrk`.
+//! Generates load with `wrk` and parses its results.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use crate::{
     ways::{PROTECTED, TOKEN, Way},
 };
 
-/// One measurement.
+/// The results of one `wrk` run.
 #[derive(Clone, Copy)]
 pub(crate) struct Figures {
     pub(crate) per_second: f64,

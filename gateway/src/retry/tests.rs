@@ -1,14 +1,14 @@
 use super::{Failure::*, Verdict::GiveUp, *};
 use Step::*;
 
-/// One step in the life of a call, with the decision that is expected.
+/// One step of a test scenario, with the expected decision.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     /// The route now lists replicas 1 to this number.
     Replicas(usize),
-    /// The call has, or does not have, its turn from now on.
+    /// Sets whether the call has its turn from now on.
     HasTurn(bool),
-    /// The call waits for this, and then loads the routes.
+    /// The call waits for this event, then reloads the routes.
     Waits(Wait),
     /// The call is sent to this replica and fails.
     Fails(u64, Failure, Verdict),
@@ -27,7 +27,7 @@ const RETRY: Verdict = Verdict::Retry;
 const SUBSCRIBES: Step = Waits(Wait::Subscribe { was_refused: false });
 const SUBSCRIBES_REFUSED: Step = Waits(Wait::Subscribe { was_refused: true });
 
-/// Plays the steps of one call. The lowest replica that is not skipped is always chosen.
+/// Runs the steps of one call, always choosing the lowest replica that is not skipped.
 fn play(name: &str, (is_short, is_repeatable): Request, steps: &[Step]) {
     let mut retry = Retry::default();
     let (mut replicas, mut has_turn) = (0, true);

@@ -1,4 +1,4 @@
-//! Reads and writes the `traceparent` header of W3C Trace Context. Pure.
+//! Parses and formats the W3C Trace Context `traceparent` header.
 
 use std::fmt;
 

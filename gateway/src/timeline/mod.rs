@@ -46,7 +46,7 @@ impl OpenTraces {
         self.0.lock()
     }
 
-    /// Starts a step within the call `parent`, if that is in progress here and has room.
+    /// Starts a step within the call `parent`, if that call is running on this node and is below its step limit.
     fn begin_nested(&self, parent: TraceParent, step: Step) -> Option<Slot> {
         let recorder = self.lock().get(&parent.id)?.clone();
         let index = recorder.record(|recording, now| recording.begin_nested(step, now))?;
@@ -68,7 +68,7 @@ impl Recorder {
     }
 }
 
-/// The place of a nested step in its caller's recording.
+/// The position of a nested step in its caller's recording.
 #[derive(Debug)]
 struct Slot {
     recorder: Arc<Recorder>,
@@ -97,7 +97,7 @@ impl Trace {
     #[cold]
     pub(crate) fn of_call(gateway: &Inner, request: &mut Headers) -> Option<Box<Self>> {
         let parent = TraceParent::sampled(request.all(TRACEPARENT))?;
-        // Functions that read headers from variables would see only the first of several.
+        // Join repeated headers, because functions that read environment variables would see only the first.
         let state = joined(request, TRACESTATE);
         if !state.is_empty() {
             request.insert(TRACESTATE, state);
@@ -135,7 +135,7 @@ impl Trace {
         })
     }
 
-    /// Records which function is called. Names that match no function stay out, because they could be anything.
+    /// Records which function is called. Unknown names are never recorded, because they are arbitrary client input.
     pub(crate) fn found(&self, function: &FunctionName) {
         let name = safe_name(function.to_string().as_bytes());
         if let Some(caller) = &self.caller {

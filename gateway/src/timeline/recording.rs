@@ -1,20 +1,21 @@
-//! Collects what happens to one call on one node, and turns it into a timeline. Pure: all times are passed in, as
-//! offsets from the call's arrival on this node.
+//! Records the steps of one call on one node, and turns them into a timeline.
+//!
+//! This module never reads the clock. Times are passed in as offsets from the call's arrival on this node.
 
 use std::time::Duration;
 
 use super::span::{MAX_SPANS, Span, Step, Timeline};
 
-/// The maximum number of phases. A call that is retried more often shows the early ones as one.
+/// The maximum number of phases. Beyond it, the earliest phases are merged.
 const MAX_PHASES: usize = 6;
 
 /// The maximum number of helper requests other than calls, so that a loop over the store leaves room for calls.
 const MAX_HELPERS: usize = 8;
 
-/// A shorter wait is not worth showing.
+/// Shorter waits are omitted from the timeline.
 const MIN_WAIT: Duration = Duration::from_millis(1);
 
-/// What is known about a call so far.
+/// The data recorded for a call so far.
 #[derive(Debug, Default)]
 pub(super) struct Recording {
     pub(super) function: Option<String>,
@@ -22,9 +23,9 @@ pub(super) struct Recording {
     /// The node that responded to a hop, and the timeline that it reported.
     pub(super) remote_node: Option<String>,
     pub(super) remote: Option<Timeline>,
-    /// The call's own steps with their starts. Each lasts until the next one.
+    /// The call's own steps and their start times. Each lasts until the next one starts.
     phases: Vec<(Step, Duration)>,
-    /// What the function did in turn, with the start of each.
+    /// The requests that the function made, and their start times.
     nested: Vec<(Duration, Timeline)>,
     helpers: usize,
     omitted: usize,
@@ -102,7 +103,7 @@ impl Recording {
                 _ => {}
             }
             match self.remote.as_ref().filter(|_| step == Step::Remote) {
-                // The clocks differ, so the hop is whatever the other node's total does not explain.
+                // The nodes' clocks differ, so the hop time is the round trip minus the other node's total.
                 Some(remote) => {
                     span.step = Step::Hop;
                     span.duration = span.duration.saturating_sub(remote.spans[0].duration);
@@ -113,7 +114,7 @@ impl Recording {
                 None => timeline.spans.push(span),
             }
         }
-        // If the call has reached its function, the failure is the function's.
+        // If the call reached the function, attribute any failure to the function's span.
         let is_run = |span: &&mut Span| matches!(span.step, Step::Function | Step::Remote);
         if let Some(run) = timeline.spans.iter_mut().rfind(is_run) {
             run.status = self.status.filter(|status| *status >= 400);
@@ -125,7 +126,7 @@ impl Recording {
     }
 }
 
-/// Appends spans whose times count from `origin`, and cuts them off at `end`.
+/// Appends spans whose times are relative to `origin`, and truncates them at `end`.
 fn append(timeline: &mut Timeline, spans: &[Span], omitted: usize, origin: Duration, end: Duration) {
     timeline.omitted += omitted;
     timeline.spans.extend(spans.iter().cloned().map(|mut span| {
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn times_from_other_nodes_and_nested_calls_move_onto_one_axis() {
+    fn remote_and_nested_spans_are_relative_to_the_outer_call() {
         let callee = recording(&[(Step::Wake, 0), (Step::Function, 5)]);
         let mut serving = recording(&[(Step::Queue, 0), (Step::Function, 0)]);
         let index = serving.begin_nested(Step::Call, ms(10)).unwrap();
@@ -197,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_reports_nothing_is_one_span() {
+    fn hop_without_a_remote_timeline_is_a_single_span() {
         let timeline = recording(&[(Step::Remote, 1)]).timeline(None, ms(9));
         assert_eq!(outline(&timeline)[1..], [(Step::Remote, 0, 1, 8)]);
     }

@@ -1,4 +1,4 @@
-//! The steps of a call, and their form in the `Server-Timing` header (docs/functions/timeline.md). Pure.
+//! The steps of a call, and their encoding in the `Server-Timing` header (docs/functions/timeline.md).
 
 use std::{fmt, time::Duration};
 
@@ -20,7 +20,7 @@ const MAX_DEPTH: u8 = 11;
 /// The maximum length of a node's name, or of a function's name with its namespace.
 const MAX_NAME: usize = 127;
 
-/// What happened during a step of a call.
+/// The kind of a step in a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// The whole call, on the node that received it.
@@ -35,7 +35,7 @@ pub enum Step {
     Retry,
     /// The call travelled to another node and back.
     Hop,
-    /// The call was with a node that reported no steps, because it is of an older release or did not respond.
+    /// The call was forwarded to a node that reported no steps, because it runs an older release or did not respond.
     Remote,
     /// The function worked on the call.
     Function,
@@ -72,7 +72,7 @@ pub(super) struct Span {
     /// The time since the start of the timeline.
     pub(super) start: Duration,
     pub(super) duration: Duration,
-    /// A span is part of the last one before it with a smaller depth.
+    /// The nesting level. A span's parent is the nearest preceding span with a smaller depth.
     pub(super) depth: u8,
     pub(super) function: Option<String>,
     pub(super) node: Option<String>,
@@ -159,7 +159,7 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    /// Parses the timeline that another node reported, and skips what this release does not know.
+    /// Parses the timeline that another node reported, skipping unknown metrics.
     pub(super) fn parse(header: &[u8]) -> Option<Self> {
         let header = str::from_utf8(header)
             .ok()
@@ -176,8 +176,8 @@ impl Timeline {
         })
     }
 
-    /// Turns a call's timeline into the part of its caller's timeline that describes it: one span with the node that
-    /// ran it, followed by its waits and by what it did in turn.
+    /// Converts a call's timeline for embedding in its caller's. The result is one span that names the node that ran
+    /// the call, followed by the call's waits and nested requests.
     pub(super) fn into_nested(mut self) -> Self {
         let is_run = |span: &Span| matches!(span.step, Step::Function | Step::Remote);
         let node = self
@@ -199,7 +199,7 @@ impl Timeline {
     /// Omits spans until at most `count` remain, and none is too deep.
     pub(super) fn shorten(&mut self, count: usize) {
         while self.spans.len() > count || self.spans.iter().any(|span| span.depth > MAX_DEPTH) {
-            // The deepest go first, so that no span loses its parent. Among them, failures go last.
+            // Remove the deepest spans first, so that no span loses its parent. At equal depth, remove failures last.
             let rank = |span: &Span| (span.depth, span.status.is_none_or(|status| status < 400));
             let spans = self.spans.iter().enumerate();
             let Some((index, _)) = spans.max_by_key(|(_, span)| rank(span)) else {
@@ -253,7 +253,7 @@ mod tests {
         bramble-omitted;desc=\"omitted steps: 2\";count=2";
 
     #[test]
-    fn a_header_survives_parsing_and_unknown_metrics_are_skipped() {
+    fn header_round_trips_and_unknown_metrics_are_skipped() {
         let later = format!("{HEADER}, bramble-later;dur=1;start=0, bramble-wake;dur=-1;start=NaN");
         assert_eq!(Timeline::parse(later.as_bytes()).unwrap().into_header(), HEADER);
         assert_eq!(Timeline::parse(b"db;dur=1"), None);
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_timeline_is_bounded_and_keeps_its_outline_and_failures() {
+    fn truncated_timeline_keeps_top_level_spans_and_failures() {
         let mut timeline = Timeline::parse(HEADER.as_bytes()).unwrap();
         let failed = timeline.spans.pop().unwrap();
         timeline.spans.extend((0..100).map(|index| Span {
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_keeps_its_metrics_but_cannot_imitate_ours() {
+    fn function_metrics_with_the_bramble_prefix_are_removed() {
         let own = br#"db;desc="a \", bramble-b",bramble-call;desc="x,y" , , cache"#;
         assert_eq!(own_metrics(own), br#"db;desc="a \", bramble-b", cache"#);
     }

@@ -29,7 +29,7 @@ impl Admission for Open {
     }
 }
 
-/// Serves ordinary invocations on `threads`, and all other requests by hyper on the runtime for `others`.
+/// Serves ordinary invocations on `threads`, and all other requests with hyper on `hyper_runtime`.
 pub(crate) async fn serve(listener: TcpListener, gateway: Gateway, threads: Threads, others: Handle) {
     while let Ok((socket, client)) = listener.accept().await {
         _ = socket.set_nodelay(true);

@@ -1,5 +1,4 @@
-//! A bramble of gateways on loopback, a function with configurable responses, and a client that shows everything it
-//! receives.
+//! Test fixtures: gateways on loopback, a function with configurable responses, and an HTTP client.
 
 #![allow(dead_code, reason = "each test file uses a part of it")]
 
@@ -47,7 +46,7 @@ pub(crate) struct Node {
     pub(crate) network: Network,
     /// Whether other nodes count as members.
     pub(crate) admits: Arc<AtomicBool>,
-    /// The number of their requests that arrived on non-serial connections.
+    /// The number of requests from other nodes that arrived on non-serial connections.
     pub(crate) by_hyper: Arc<AtomicU32>,
     pub(crate) stop: CancellationToken,
 }
@@ -78,7 +77,7 @@ impl Bramble {
         bramble
     }
 
-    /// Nodes that have not received any routes yet.
+    /// Starts nodes that have not received any routes yet.
     pub(crate) async fn before_any_leader(count: usize, config: GatewayConfig) -> Self {
         let authority = Authority::create().unwrap();
         let mut bramble = Self {
@@ -189,7 +188,7 @@ impl Bramble {
         self.tell_all();
     }
 
-    /// Replica `id` on node `node` is stopped until it is placed again.
+    /// Marks replica `id` on `node` as stopped until it is placed again.
     pub(crate) fn stop(&mut self, id: u64, node: usize) {
         self.local[node].insert(ReplicaId(id), None);
         self.tell_all();
@@ -243,7 +242,7 @@ impl Bramble {
         }
     }
 
-    /// The counts of node `node` for `function`.
+    /// Returns the counters for `function` on `node`.
     pub(crate) fn counters(&self, node: usize, function: &str) -> Option<FunctionCounters> {
         let all = self.nodes[node].gateway.counters();
         all.into_iter()
@@ -319,11 +318,11 @@ pub(crate) struct Replica {
     pub(crate) address: SocketAddr,
     pub(crate) calls: Arc<AtomicU32>,
     pub(crate) connections: Arc<AtomicU32>,
-    /// Open connections.
+    /// The number of open connections.
     pub(crate) open: Arc<AtomicU32>,
-    /// Calls under way.
+    /// The number of calls in flight.
     pub(crate) busy: Arc<AtomicU32>,
-    /// Bytes sent in responses that were cut off before their end.
+    /// The number of bytes sent in responses to `/endless`.
     pub(crate) sent: Arc<AtomicU64>,
     released: Arc<Notify>,
     stop: CancellationToken,
@@ -404,13 +403,14 @@ impl Replica {
         self.calls.load(Ordering::SeqCst)
     }
 
-    /// Waits until this many calls are under way.
+    /// Waits until this many calls are in flight.
     pub(crate) async fn until_busy(&self, calls: u32) {
         let what = format!("{calls} calls at the replica");
         wait::until_async(&what, async || self.busy.load(Ordering::SeqCst) == calls).await;
     }
 
-    /// Waits until the responses to `/endless` have filled every buffer on their way. Panics if that takes `most` bytes.
+    /// Waits until the responses to `/endless` have filled every buffer along the path. Panics if that takes
+    /// `max_bytes` or more.
     pub(crate) async fn until_stalled(&self, most: u64) {
         wait::until_async("the replica to stop sending", async || {
             let before = self.sent.load(Ordering::SeqCst);
@@ -495,7 +495,7 @@ async fn function(
 ) -> Response<UnsyncBoxBody<Bytes, BoxError>> {
     let path = request.uri().path().to_owned();
     let mut answer = Response::new(full(""));
-    // `h=NAME:VALUE` in the query: headers of the response, with `~` for a space.
+    // Each `h=NAME:VALUE` in the query adds a response header, with `~` standing for a space.
     for pair in request.uri().query().unwrap_or_default().split('&') {
         if let Some((header, value)) = pair.strip_prefix("h=").and_then(|pair| pair.split_once(':')) {
             let header: http::HeaderName = header.parse().unwrap();
@@ -565,7 +565,7 @@ async fn function(
                 .headers_mut()
                 .insert("upgrade", "websocket".parse().unwrap());
         }
-        // Holds all responses until this many requests have come.
+        // Holds all responses until this many requests have arrived.
         path if path.starts_with("/together/") => {
             let all = path["/together/".len()..].parse().unwrap();
             while calls.load(Ordering::SeqCst) < all {
@@ -577,14 +577,14 @@ async fn function(
             *answer.body_mut() = full("as you wish");
         }
         "/name" => *answer.body_mut() = full(name),
-        // The replica of this name has as many calls as its watchdog permits.
+        // The named replica responds as if it had reached its watchdog's concurrency limit.
         path if path.strip_prefix("/busy/") == Some(name) => {
             *answer.status_mut() = StatusCode::TOO_MANY_REQUESTS;
             let limiter = "faas-middleware".parse().unwrap();
             answer.headers_mut().insert("x-openfaas-internal", limiter);
         }
         path if path.starts_with("/busy/") => *answer.body_mut() = full(name),
-        // Any other path: returns the request as text.
+        // Any other path echoes the request as text.
         _ => {
             let mut text = format!("{} {}\n", request.method(), request.uri());
             for (header, value) in request.headers() {

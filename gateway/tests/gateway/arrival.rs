@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use crate::common::{Bramble, Replica, ask};
 
 #[tokio::test]
-async fn a_call_waits_for_a_slow_route_whether_or_not_the_leader_answers() {
+async fn call_waits_for_a_late_route_with_or_without_a_leader() {
     for does_answer in [true, false] {
         let mut bramble = Bramble::of(2).await;
         bramble.elect();
@@ -22,7 +22,7 @@ async fn a_call_waits_for_a_slow_route_whether_or_not_the_leader_answers() {
         let request = Request::get("/function/env/name").body(Bytes::new()).unwrap();
         let call = tokio::spawn(ask(bramble.nodes[0].public, request));
         let replica = Replica::start("new").await;
-        // The route is slow.
+        // Delay the route's arrival.
         sleep(Duration::from_millis(700)).await;
         bramble.place("env", 1, 0, replica.address);
         assert_eq!(call.await.unwrap().text(), "new");
@@ -58,7 +58,7 @@ async fn a_new_leader_is_found_among_the_controllers() {
 }
 
 #[tokio::test]
-async fn calls_that_arrive_together_share_their_requests_to_the_leader() {
+async fn concurrent_calls_share_leader_requests() {
     let mut bramble = Bramble::of(2).await;
     bramble.elect();
     let calls = (0..100).map(|_| bramble.nodes[0].gateway.confirm_public("/function/env"));

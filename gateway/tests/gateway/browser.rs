@@ -1,4 +1,4 @@
-//! Tests that a function's response cannot act for the portal, which has the same origin, in a browser.
+//! Tests that browsers cannot give a function's response the privileges of the portal, which has the same origin.
 
 use bytes::Bytes;
 use http::{Request, StatusCode};
@@ -19,7 +19,7 @@ fn is_sandboxed(policies: &[&str]) -> bool {
 }
 
 #[tokio::test]
-async fn a_page_of_a_function_is_sandboxed_even_if_it_says_that_it_need_not_be() {
+async fn function_pages_are_sandboxed_regardless_of_their_own_policy() {
     let (bramble, _replica) = world().await;
     for node in [0, 1] {
         for query in [
@@ -41,7 +41,7 @@ async fn a_page_of_a_function_is_sandboxed_even_if_it_says_that_it_need_not_be()
 }
 
 #[tokio::test]
-async fn the_requests_own_content_type_cannot_smuggle_a_page_out() {
+async fn echoed_content_type_does_not_bypass_the_sandbox() {
     let (bramble, _replica) = world().await;
     let request = Request::post("/function/evil/echo")
         .header("content-type", "text/html")
@@ -66,7 +66,7 @@ async fn every_response_is_sandboxed_whatever_its_status_or_type() {
         "evil/redirect",
         "nobody",
     ];
-    // The second pair of headers takes a request off the path for ordinary ones.
+    // The upgrade headers make hyper serve the request instead of the fast path.
     for (connection, upgrade) in [("keep-alive", "x-nothing"), ("upgrade", "upgrade")] {
         let tunnel = (upgrade == "upgrade").then_some("evil/socket");
         for (node, path) in paths
@@ -87,7 +87,7 @@ async fn every_response_is_sandboxed_whatever_its_status_or_type() {
 }
 
 #[tokio::test]
-async fn a_304_gets_no_content_type_that_would_replace_the_cached_one() {
+async fn status_304_gets_no_default_content_type() {
     let (bramble, _replica) = world().await;
     for node in [0, 1] {
         let answer = bramble.get(node, "/function/evil/status/304").await;
@@ -96,7 +96,7 @@ async fn a_304_gets_no_content_type_that_would_replace_the_cached_one() {
 }
 
 #[tokio::test]
-async fn a_function_sets_its_own_cookies_and_never_the_portals() {
+async fn function_can_set_its_own_cookies_but_not_the_session_cookie() {
     let (bramble, _replica) = world().await;
     for node in [0, 1] {
         let query =
@@ -110,7 +110,7 @@ async fn a_function_sets_its_own_cookies_and_never_the_portals() {
 }
 
 #[tokio::test]
-async fn a_function_cannot_clear_or_widen_what_the_browser_keeps_for_the_portal() {
+async fn function_cannot_send_origin_wide_headers() {
     let (bramble, _replica) = world().await;
     let answer = bramble
         .get(0, "/function/evil?h=clear-site-data:x&h=service-worker-allowed:/")

@@ -1,4 +1,4 @@
-//! Tests connections from a gateway to a replica on its own node: opened once, reused, and closed when idle.
+//! Tests that connections to a local replica are reused, and closed when idle.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -10,7 +10,7 @@ use tokio::{net::TcpStream, task::JoinSet};
 
 use crate::common::{Bramble, Replica};
 
-/// Starts this many clients at the same time, with this many calls each, each on one connection.
+/// Runs `clients` concurrent clients, each making `calls` calls on its own connection.
 async fn rush(bramble: &Bramble, clients: usize, calls: usize, method: Method, path: &'static str) {
     let mut rush = JoinSet::new();
     for _ in 0..clients {
@@ -40,7 +40,7 @@ async fn rush(bramble: &Bramble, clients: usize, calls: usize, method: Method, p
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn however_many_calls_there_are_at_once_a_connection_is_made_once() {
+async fn concurrent_calls_reuse_their_connections() {
     for (method, clients) in [(Method::GET, 64), (Method::POST, 64), (Method::POST, 200)] {
         let mut bramble = Bramble::of(1).await;
         let replica = Replica::start("slow").await;
@@ -50,7 +50,7 @@ async fn however_many_calls_there_are_at_once_a_connection_is_made_once() {
         rush(&bramble, clients, 10, method, "/function/env/slow").await;
 
         let made = replica.connections.load(Ordering::SeqCst) as usize;
-        // A client's next call may come a moment before the connection of its last one is free.
+        // A client's next call may arrive just before the previous call's connection is free.
         assert!(
             made <= clients + clients / 4,
             "{made} connections for {clients} calls at once"
@@ -59,7 +59,7 @@ async fn however_many_calls_there_are_at_once_a_connection_is_made_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_a_rush_few_connections_stay_and_in_the_end_none() {
+async fn all_connections_eventually_close_after_a_burst() {
     let mut bramble = Bramble::of(1).await;
     let replica = Replica::start("slow").await;
     bramble.place("env", 1, 0, replica.address);
@@ -74,14 +74,14 @@ async fn after_a_rush_few_connections_stay_and_in_the_end_none() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn connections_that_grew_old_do_not_keep_new_ones_from_being_kept() {
+async fn stale_connections_do_not_prevent_pooling_new_ones() {
     let mut bramble = Bramble::of(1).await;
     let replica = Replica::start("slow").await;
     bramble.place("env", 1, 0, replica.address);
     rush(&bramble, 100, 1, Method::GET, "/function/env/slow").await;
     let before = replica.connections.load(Ordering::SeqCst);
 
-    // Now they are not used for a call that must not be repeated.
+    // Wait until the pooled connections are too old for non-idempotent calls.
     tokio::time::sleep(Duration::from_millis(1200)).await;
     rush(&bramble, 8, 20, Method::POST, "/function/env/name").await;
 

@@ -14,7 +14,7 @@ fn get(path: &str) -> Request<Bytes> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_call_is_counted_once_whatever_runs_at_the_same_time() {
+async fn concurrent_calls_are_each_counted_once() {
     let mut bramble = Bramble::of(2).await;
     let replicas = [Replica::start("a").await, Replica::start("b").await];
     bramble.place("env", 1, 0, replicas[0].address);
@@ -56,7 +56,7 @@ async fn every_call_is_counted_once_whatever_runs_at_the_same_time() {
 }
 
 #[tokio::test]
-async fn a_call_under_way_is_seen_by_both_gateways() {
+async fn both_gateways_track_a_call_in_flight() {
     let mut bramble = Bramble::of(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
@@ -69,7 +69,7 @@ async fn a_call_under_way_is_seen_by_both_gateways() {
     let counters = bramble.counters(0, "env").unwrap();
     assert_eq!((counters.started, counters.in_flight), (1, 1));
     assert_eq!(counters.replicas, [(ReplicaId(1), 1)].into());
-    // Counted only by the gateway that the client called; the other one knows that its replica is busy.
+    // Only the client's gateway counts the call. The other gateway tracks only its replica's load.
     assert!(bramble.counters(1, "env").is_none());
     assert_eq!(bramble.nodes[1].gateway.local_in_flight(ReplicaId(1)), 1);
 
@@ -87,7 +87,7 @@ async fn a_call_under_way_is_seen_by_both_gateways() {
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_before_the_answer_cancels_the_call_and_it_counts() {
+async fn disconnect_before_the_response_cancels_the_call_and_counts_as_499() {
     let mut bramble = Bramble::of(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
@@ -111,7 +111,7 @@ async fn a_client_that_leaves_before_the_answer_cancels_the_call_and_it_counts()
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_in_the_middle_of_an_answer_stops_the_function() {
+async fn disconnect_during_the_response_cancels_the_call() {
     let mut bramble = Bramble::of(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
@@ -131,7 +131,7 @@ async fn a_client_that_leaves_in_the_middle_of_an_answer_stops_the_function() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_read_holds_the_function_back() {
+async fn stalled_client_applies_backpressure_to_the_function() {
     let mut bramble = Bramble::of(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);

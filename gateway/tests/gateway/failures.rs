@@ -1,4 +1,4 @@
-//! Tests replicas that are missing, refuse, break off or are slow.
+//! Tests replicas that are missing or slow, or that refuse or drop connections.
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
@@ -46,7 +46,7 @@ fn post(path: &str, body: &'static str) -> Request<Bytes> {
 }
 
 #[tokio::test]
-async fn a_replica_that_takes_no_connection_is_replaced_by_another_with_the_whole_body() {
+async fn refused_call_is_retried_on_another_replica_with_its_body() {
     for (dead, alive) in [(1, 1), (1, 0), (0, 1), (0, 0)] {
         let mut bramble = Bramble::of(2).await;
         let replica = Replica::start("alive").await;
@@ -80,7 +80,7 @@ async fn a_call_to_a_stopped_replica_waits_for_its_next_address() {
 }
 
 #[tokio::test]
-async fn a_call_waits_for_a_stopped_replica_as_long_as_the_brambles_setting_says() {
+async fn wait_for_a_stopped_replica_uses_the_configured_timeout() {
     let mut bramble = Bramble::with(1, quick()).await;
     let replica = Replica::start("awake").await;
     bramble.place("env", 1, 0, nowhere().await);
@@ -89,7 +89,7 @@ async fn a_call_waits_for_a_stopped_replica_as_long_as_the_brambles_setting_says
     let (public, gateway) = (bramble.nodes[0].public, bramble.nodes[0].gateway.clone());
     let call = tokio::spawn(common::ask(public, post("/function/env/echo", "all of it")));
     gateway.needs_start().await;
-    // Longer than without that setting.
+    // Exceed the timeout that would apply without the setting.
     tokio::time::sleep(Duration::from_millis(400)).await;
     assert_eq!(gateway.local_in_flight(ReplicaId(1)), 1, "it still waits there");
     bramble.place("env", 1, 0, replica.address);
@@ -97,7 +97,7 @@ async fn a_call_waits_for_a_stopped_replica_as_long_as_the_brambles_setting_says
 }
 
 #[tokio::test]
-async fn a_node_that_is_gone_is_replaced_by_another() {
+async fn calls_fail_over_from_a_stopped_node() {
     let mut bramble = Bramble::of(3).await;
     let (gone, alive) = (Replica::start("gone").await, Replica::start("alive").await);
     bramble.place("env", 1, 1, gone.address);
@@ -111,10 +111,10 @@ async fn a_node_that_is_gone_is_replaced_by_another() {
 }
 
 #[tokio::test]
-async fn a_replica_that_its_node_does_not_know_is_refused_there_and_tried_elsewhere() {
+async fn hop_to_an_unknown_replica_is_retried_on_another_node() {
     let mut bramble = Bramble::of(3).await;
     let replica = Replica::start("alive").await;
-    // Node 1 has stopped it, and node 0 does not know that yet.
+    // Node 1 has stopped replica 1, but node 0 still has a route to it.
     bramble.route("env", 1, 1);
     bramble.place("env", 2, 2, replica.address);
     for _ in 0..10 {
@@ -126,7 +126,7 @@ async fn a_replica_that_its_node_does_not_know_is_refused_there_and_tried_elsewh
 }
 
 #[tokio::test]
-async fn a_hop_for_a_replica_that_is_gone_goes_to_its_neighbour_and_never_on() {
+async fn hop_to_a_missing_replica_falls_back_only_to_local_replicas() {
     let mut bramble = Bramble::of(3).await;
     let (neighbour, elsewhere) = (
         Replica::start("neighbour").await,
@@ -149,7 +149,7 @@ async fn a_hop_for_a_replica_that_is_gone_goes_to_its_neighbour_and_never_on() {
     assert_eq!(elsewhere.calls(), 0);
 }
 
-/// A single hop, sent by the test: through a plain HTTP/1.1 listener in front of `invoke_hop`.
+/// Sends a hop directly to `node`, through a plain HTTP/1.1 listener in front of `invoke_hop`.
 pub(crate) async fn hop_to(bramble: &Bramble, node: usize, request: Request<Bytes>) -> (StatusCode, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -170,7 +170,7 @@ pub(crate) async fn hop_to(bramble: &Bramble, node: usize, request: Request<Byte
 }
 
 #[tokio::test]
-async fn a_replica_that_breaks_off_gives_502_with_a_message_and_is_not_called_twice() {
+async fn broken_post_returns_502_and_is_not_retried() {
     let mut bramble = Bramble::of(2).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     bramble.place("env", 1, 1, listener.local_addr().unwrap());
@@ -204,7 +204,7 @@ async fn a_connection_that_the_replica_has_closed_causes_no_error() {
     let mut bramble = Bramble::of(1).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     bramble.place("env", 1, 0, listener.local_addr().unwrap());
-    // Promises keep-alive and closes the connection after one response, sooner or later.
+    // The replica implies keep-alive, but closes each connection 0 to 3 ms after its first response.
     tokio::spawn(async move {
         for wait_ms in (0..4).cycle() {
             let (mut socket, _) = listener.accept().await.unwrap();
@@ -233,7 +233,7 @@ async fn a_connection_that_the_replica_has_closed_causes_no_error() {
 }
 
 #[tokio::test]
-async fn connections_to_a_replica_are_used_again() {
+async fn replica_connections_are_reused() {
     let mut bramble = Bramble::of(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
@@ -262,7 +262,7 @@ async fn connections_to_a_replica_are_used_again() {
 }
 
 #[tokio::test]
-async fn a_function_that_times_out_is_504_with_a_message() {
+async fn function_timeout_returns_504_with_a_message() {
     let mut bramble = Bramble::with(2, quick()).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
@@ -280,7 +280,7 @@ async fn a_function_that_times_out_is_504_with_a_message() {
 }
 
 #[tokio::test]
-async fn an_upload_that_takes_longer_than_the_limit_is_fine_while_it_moves() {
+async fn slow_upload_does_not_time_out_while_it_makes_progress() {
     let config = GatewayConfig {
         invoke_limit: Duration::from_secs(3),
         ..GatewayConfig::default()
@@ -323,7 +323,7 @@ async fn held(bramble: &Bramble, request: Request<Bytes>) -> JoinHandle<Answer> 
 }
 
 #[tokio::test]
-async fn a_call_waits_for_a_replica_wakes_the_agent_and_resumes_when_there_is_one() {
+async fn waiting_calls_wake_the_agent_and_resume_when_a_replica_is_ready() {
     let mut bramble = Bramble::of(2).await;
     let replica = Replica::start("r1").await;
     bramble.deploy("env");
@@ -353,7 +353,7 @@ async fn a_call_waits_for_a_replica_wakes_the_agent_and_resumes_when_there_is_on
 }
 
 #[tokio::test]
-async fn a_replica_of_this_node_is_waited_for_until_the_agent_says_where_it_is() {
+async fn call_waits_for_the_address_of_a_local_replica() {
     let mut bramble = Bramble::of(1).await;
     let replica = Replica::start("r1").await;
     bramble.route("env", 1, 0);
@@ -363,7 +363,7 @@ async fn a_replica_of_this_node_is_waited_for_until_the_agent_says_where_it_is()
 }
 
 #[tokio::test]
-async fn a_call_that_waits_too_long_is_503_with_a_message() {
+async fn replica_wait_timeout_returns_503_with_a_message() {
     let mut bramble = Bramble::with(1, quick()).await;
     bramble.deploy("env");
     let answer = bramble.get(0, "/function/env").await;
@@ -379,7 +379,7 @@ async fn a_call_that_waits_too_long_is_503_with_a_message() {
 }
 
 #[tokio::test]
-async fn a_call_that_waits_for_a_function_that_is_removed_is_404() {
+async fn waiting_call_returns_404_if_the_function_is_removed() {
     let mut bramble = Bramble::of(1).await;
     bramble.deploy("env");
     let call = held(&bramble, post("/function/env", "")).await;
@@ -388,7 +388,7 @@ async fn a_call_that_waits_for_a_function_that_is_removed_is_404() {
 }
 
 #[tokio::test]
-async fn a_call_that_the_only_replica_refused_goes_to_the_one_that_takes_its_place() {
+async fn refused_call_waits_for_a_replacement_replica() {
     let mut bramble = Bramble::of(2).await;
     let replica = Replica::start("new").await;
     bramble.place("env", 1, 1, nowhere().await);
@@ -399,7 +399,7 @@ async fn a_call_that_the_only_replica_refused_goes_to_the_one_that_takes_its_pla
 }
 
 #[tokio::test]
-async fn a_call_that_the_only_replica_refused_goes_there_after_an_unnoticed_restart() {
+async fn refused_call_reaches_a_restarted_replica_without_new_routes() {
     let mut bramble = Bramble::of(2).await;
     let address = nowhere().await;
     bramble.place("env", 1, 1, address);
@@ -409,7 +409,7 @@ async fn a_call_that_the_only_replica_refused_goes_there_after_an_unnoticed_rest
 }
 
 #[tokio::test]
-async fn a_client_that_goes_away_while_it_waits_is_counted_and_waits_no_more() {
+async fn disconnect_while_waiting_cancels_the_call_and_counts_as_499() {
     let mut bramble = Bramble::of(1).await;
     bramble.deploy("env");
     let call = held(&bramble, post("/function/env", "")).await;
@@ -420,7 +420,7 @@ async fn a_client_that_goes_away_while_it_waits_is_counted_and_waits_no_more() {
 }
 
 #[tokio::test]
-async fn calls_spread_over_the_replicas_by_how_busy_these_are() {
+async fn calls_are_balanced_across_replicas() {
     let mut bramble = Bramble::of(3).await;
     let replicas = [
         Replica::start("a").await,
@@ -463,7 +463,7 @@ async fn calls_spread_over_the_replicas_by_how_busy_these_are() {
 }
 
 #[tokio::test]
-async fn a_response_without_reading_the_body_reaches_a_client_that_sends_first() {
+async fn early_response_reaches_a_client_that_uploads_before_reading() {
     let mut bramble = Bramble::of(2).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     bramble.place("env", 1, 1, listener.local_addr().unwrap());
@@ -496,7 +496,7 @@ async fn a_response_without_reading_the_body_reaches_a_client_that_sends_first()
 }
 
 #[tokio::test]
-async fn a_function_whose_route_is_on_its_way_is_waited_for_a_moment() {
+async fn call_waits_briefly_for_a_pending_route() {
     for a_leader_says_so in [false, true] {
         let mut bramble = Bramble::of(2).await;
         if a_leader_says_so {
@@ -567,7 +567,7 @@ async fn answers_without_reading() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn a_client_that_is_still_sending_gets_the_answer_of_a_function_that_does_not_read() {
+async fn early_response_reaches_a_client_that_is_still_uploading() {
     for home in [0, 1] {
         let mut bramble = Bramble::of(2).await;
         bramble.place("env", 1, home, answers_without_reading().await);

@@ -1,4 +1,4 @@
-//! Tests replicas that break HTTP's framing, and requests that are at the edge of its syntax.
+//! Tests replicas that violate HTTP framing, and requests with unusual syntax.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -79,7 +79,8 @@ impl Sloppy {
     }
 }
 
-/// Three nodes with a replica on the second. The first reaches it over a serial connection, the third over HTTP/2.
+/// Starts three nodes with a replica on the second. The first node reaches it over a serial connection, and the third
+/// over HTTP/2.
 async fn bramble() -> (Bramble, Sloppy) {
     let (mut bramble, replica) = (Bramble::of(3).await, Sloppy::start().await);
     bramble.place("env", 1, 1, replica.address);
@@ -87,7 +88,7 @@ async fn bramble() -> (Bramble, Sloppy) {
     (bramble, replica)
 }
 
-/// Replaces the replica with one about which the gateway knows nothing yet.
+/// Replaces the replica with a new one that has no history of misbehaving.
 async fn replace(bramble: &mut Bramble) -> Sloppy {
     let replica = Sloppy::start().await;
     bramble.place("env", 1, 1, replica.address);
@@ -144,7 +145,7 @@ async fn no_response_reaches_the_wrong_caller_when_a_function_sends_too_much() {
 }
 
 #[tokio::test]
-async fn a_function_that_has_sent_too_much_once_gets_a_new_connection_for_each_call() {
+async fn connections_are_not_reused_after_a_replica_sends_surplus_data() {
     let mut bramble = Bramble::of(2).await;
     let _replica = replace(&mut bramble).await;
     call(&bramble, 1, "/length?now", "").await;
@@ -153,14 +154,14 @@ async fn a_function_that_has_sent_too_much_once_gets_a_new_connection_for_each_c
 }
 
 #[tokio::test]
-async fn a_body_that_the_function_does_not_read_cannot_capture_the_next_request() {
+async fn unread_body_cannot_capture_the_next_request() {
     let mut bramble = Bramble::of(2).await;
     let _replica = replace(&mut bramble).await;
     call(&bramble, 1, "/first", "POST /smuggled HTTP/1.1\r\nx-captured: ").await;
     assert_next_callers_get_their_own(&bramble, 1, "unread").await;
 }
 
-/// Sends `requests`, in which `|` ends a line, and returns all that arrives until the connection is closed.
+/// Sends `requests`, with `|` standing for CRLF, and reads until the connection closes.
 async fn send_raw(address: SocketAddr, requests: &str) -> String {
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream
@@ -173,7 +174,7 @@ async fn send_raw(address: SocketAddr, requests: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_transfer_coding_other_than_chunked_is_502() {
+async fn unsupported_transfer_coding_returns_502() {
     let (bramble, _replica) = bramble().await;
     for node in &bramble.nodes {
         for headers in [

@@ -1,4 +1,4 @@
-//! Tests invocations as docs/reference/openfaas.md describes them, over real sockets, to a replica here and over the hop.
+//! Tests invocations of local and remote replicas against docs/reference/openfaas.md, over real sockets.
 
 use bytes::Bytes;
 use gateway::GatewayConfig;
@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::common::{Answer, Bramble, Fed, Replica, ask, send};
 
-/// Two nodes and a function with one replica on the second: a call to node 0 takes the hop, one to node 1 does not.
+/// Starts two nodes with one replica on node 1, so only calls to node 0 take a hop.
 async fn world() -> (Bramble, Replica) {
     let mut bramble = Bramble::of(2).await;
     let replica = Replica::start("r1").await;
@@ -30,7 +30,7 @@ fn request(method: Method, path: &str, body: &'static str) -> Request<Bytes> {
 }
 
 #[tokio::test]
-async fn the_function_sees_the_path_after_its_name_as_it_was_written() {
+async fn path_after_the_function_name_is_forwarded_unchanged() {
     let (bramble, _replica) = world().await;
     for node in BOTH {
         for (asked, seen) in [
@@ -53,7 +53,7 @@ async fn the_function_sees_the_path_after_its_name_as_it_was_written() {
 }
 
 #[tokio::test]
-async fn every_verb_of_openfaas_reaches_the_function_and_no_other() {
+async fn only_openfaas_methods_are_forwarded() {
     let (bramble, replica) = world().await;
     for node in BOTH {
         for verb in ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"] {
@@ -88,7 +88,7 @@ async fn head_has_the_headers_of_get_and_no_body() {
 }
 
 #[tokio::test]
-async fn the_function_gets_the_headers_of_the_contract() {
+async fn function_receives_the_documented_headers() {
     let (bramble, replica) = world().await;
     for node in BOTH {
         let request = Request::post("/function/env/x")
@@ -165,14 +165,14 @@ async fn a_call_to_a_node_that_has_just_started_waits_for_its_first_routes() {
     let replica = Replica::start("r1").await;
     let call = ask(bramble.nodes[0].public, request(Method::GET, "/function/env", ""));
     let call = tokio::spawn(call);
-    // Longer than a route takes that is on its way.
+    // Exceed the usual wait for a pending route.
     tokio::time::sleep(std::time::Duration::from_millis(600)).await;
     bramble.place("env", 1, 0, replica.address);
     assert_eq!(call.await.unwrap().status, StatusCode::OK);
 }
 
 #[tokio::test]
-async fn an_unknown_function_is_404_with_a_message_and_a_call_id() {
+async fn unknown_function_returns_404_with_a_message_and_a_call_id() {
     let (bramble, _replica) = world().await;
     for path in [
         "/function/nobody",
@@ -228,7 +228,7 @@ async fn the_functions_response_is_forwarded() {
 }
 
 #[tokio::test]
-async fn the_content_type_is_the_functions_or_the_requests_or_plain_text() {
+async fn content_type_defaults_to_the_request_type_then_plain_text() {
     let (bramble, _replica) = world().await;
     for node in BOTH {
         let kind = async |path: &str, sent: Option<&str>| {
@@ -247,7 +247,7 @@ async fn the_content_type_is_the_functions_or_the_requests_or_plain_text() {
 }
 
 #[tokio::test]
-async fn a_body_without_a_length_arrives_whole_and_one_with_a_length_keeps_it() {
+async fn chunked_and_fixed_length_bodies_arrive_intact() {
     let (bramble, _replica) = world().await;
     for node in BOTH {
         let (feed, body) = Fed::new();
@@ -269,7 +269,7 @@ async fn a_body_without_a_length_arrives_whole_and_one_with_a_length_keeps_it() 
 }
 
 #[tokio::test]
-async fn each_piece_of_an_answer_is_passed_on_when_it_comes() {
+async fn response_chunks_are_forwarded_as_they_arrive() {
     let (bramble, replica) = world().await;
     for node in BOTH {
         let request = Request::get("/function/env/held").body(String::new()).unwrap();
@@ -321,7 +321,7 @@ async fn trailers_do_no_harm() {
 }
 
 #[tokio::test]
-async fn a_web_socket_works_here_and_over_the_hop() {
+async fn websocket_works_locally_and_over_a_hop() {
     let (bramble, _replica) = world().await;
     for node in BOTH {
         let request = Request::get("/function/env/socket")

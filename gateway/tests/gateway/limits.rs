@@ -31,7 +31,7 @@ async fn under_way(bramble: &Bramble, node: usize, calls: u32) {
 }
 
 #[tokio::test]
-async fn a_replica_gets_as_many_calls_at_once_as_it_takes_and_the_others_follow_in_order() {
+async fn calls_above_the_replica_limit_are_queued_in_order() {
     for home in [0, 1] {
         let mut bramble = Bramble::of(2).await;
         let replica = Replica::start("r1").await;
@@ -62,14 +62,14 @@ async fn a_replica_gets_as_many_calls_at_once_as_it_takes_and_the_others_follow_
 }
 
 #[tokio::test]
-async fn nothing_runs_for_a_client_that_leaves_before_its_turn() {
+async fn waiting_call_is_dropped_if_its_client_disconnects() {
     let mut bramble = Bramble::of(2).await;
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
     bramble.limit("env", 1, 1);
     let first = call(&bramble, 0, "/function/env/hang");
     replica.until_busy(1).await;
-    // More than hyper reads at once: all of it, and a part.
+    // Send a complete body and a partial one, both larger than a single read by hyper.
     for sent in [40_000, 20_000] {
         let mut client = TcpStream::connect(bramble.nodes[0].public).await.unwrap();
         let head = "POST /function/env/name HTTP/1.1\r\nhost: x\r\ncontent-length: 40000\r\n\r\n";
@@ -85,7 +85,7 @@ async fn nothing_runs_for_a_client_that_leaves_before_its_turn() {
 }
 
 #[tokio::test]
-async fn a_replica_that_another_gateway_keeps_busy_is_passed_over_and_waited_for_if_it_is_the_only_one() {
+async fn replica_busy_with_another_gateway_is_skipped_if_possible() {
     let mut bramble = Bramble::of(3).await;
     let (busy, free) = (Replica::start("busy").await, Replica::start("free").await);
     bramble.place("env", 1, 1, busy.address);
@@ -113,7 +113,7 @@ async fn a_replica_that_another_gateway_keeps_busy_is_passed_over_and_waited_for
 }
 
 #[tokio::test]
-async fn a_call_for_which_all_replicas_are_busy_too_long_is_429() {
+async fn call_returns_429_if_all_replicas_stay_busy() {
     let config = GatewayConfig {
         wait_limit: Duration::from_secs(2),
         ..GatewayConfig::default()
@@ -122,7 +122,7 @@ async fn a_call_for_which_all_replicas_are_busy_too_long_is_429() {
     let replica = Replica::start("r1").await;
     bramble.place("env", 1, 1, replica.address);
     bramble.limit("env", 1, 1);
-    // That its calls may take an hour does not have others wait for an hour.
+    // A one-hour function timeout must not make other calls wait an hour for their turn.
     bramble.give_time("env", 3600);
     let body = Request::post("/function/env/endless")
         .body(String::new())
@@ -137,7 +137,7 @@ async fn a_call_for_which_all_replicas_are_busy_too_long_is_429() {
 }
 
 #[tokio::test]
-async fn a_replica_whose_watchdog_takes_no_more_is_replaced_by_another_if_there_is_one() {
+async fn throttled_call_is_retried_on_another_replica_if_available() {
     let mut bramble = Bramble::of(2).await;
     let (a, b) = (Replica::start("a").await, Replica::start("b").await);
     bramble.place("env", 1, 0, a.address);
@@ -158,7 +158,7 @@ async fn a_replica_whose_watchdog_takes_no_more_is_replaced_by_another_if_there_
 }
 
 #[tokio::test]
-async fn a_function_with_too_many_calls_is_429_at_once_and_others_do_not_notice() {
+async fn exceeding_max_calls_returns_429_for_that_function_only() {
     let config = GatewayConfig {
         max_calls: 3,
         ..GatewayConfig::default()
@@ -183,7 +183,7 @@ async fn a_function_with_too_many_calls_is_429_at_once_and_others_do_not_notice(
 }
 
 #[tokio::test]
-async fn clients_that_do_not_read_hold_up_no_other_function() {
+async fn stalled_clients_do_not_block_other_functions() {
     let mut bramble = Bramble::of(2).await;
     let (large, small) = (Replica::start("large").await, Replica::start("small").await);
     bramble.place("env", 1, 1, large.address);

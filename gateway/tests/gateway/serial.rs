@@ -1,4 +1,4 @@
-//! Tests hops on serial connections: opened when a node is called often, and no less safe than HTTP/2.
+//! Tests that frequent hops use serial connections, with the same guarantees as HTTP/2.
 
 use std::{collections::BTreeSet, sync::atomic::Ordering::SeqCst, time::Duration};
 
@@ -12,7 +12,7 @@ use tokio::{
 
 use crate::common::{Answer, Bramble, Replica, ask, send, until_closed};
 
-/// Three nodes, of which the second has the only replica.
+/// Starts three nodes, with the only replica on the second.
 async fn bramble() -> (Bramble, Replica) {
     let mut bramble = Bramble::of(3).await;
     let replica = Replica::start("far").await;
@@ -26,7 +26,8 @@ fn post(path: &str, body: impl Into<Bytes>) -> Request<Bytes> {
         .unwrap()
 }
 
-/// How many calls the second node has received over HTTP/2, once any thread of the first may take an idle connection.
+/// Waits until any of the first node's threads may take an idle connection, then returns the second node's HTTP/2
+/// request count.
 async fn by_hyper(bramble: &Bramble) -> u32 {
     sleep(Duration::from_millis(150)).await;
     bramble.nodes[1].by_hyper.load(SeqCst)
@@ -56,7 +57,7 @@ pub(crate) async fn open_serial_connection(bramble: &Bramble) {
     .await;
 }
 
-/// A call that is under way on a serial connection.
+/// Starts a call, and returns once it is in flight on a serial connection.
 async fn under_way(bramble: &Bramble, replica: &Replica, path: &str) -> JoinHandle<Answer> {
     replica.until_busy(0).await;
     let before = by_hyper(bramble).await;
@@ -67,7 +68,7 @@ async fn under_way(bramble: &Bramble, replica: &Replica, path: &str) -> JoinHand
 }
 
 #[tokio::test]
-async fn a_function_and_its_client_see_the_same_whichever_way_the_hop_takes() {
+async fn serial_and_http2_hops_are_equivalent() {
     let requests = || {
         let head = Request::head("/function/env/name").body(Bytes::new()).unwrap();
         let mut all = vec![
@@ -105,7 +106,7 @@ async fn a_function_and_its_client_see_the_same_whichever_way_the_hop_takes() {
 }
 
 #[tokio::test]
-async fn a_request_of_any_length_arrives_and_the_long_ones_take_no_serial_connection() {
+async fn large_requests_fall_back_to_http2() {
     let (bramble, _replica) = busy_bramble().await;
     let mut ways = Vec::new();
     for length in (15_500..17_000).step_by(100) {
@@ -119,7 +120,7 @@ async fn a_request_of_any_length_arrives_and_the_long_ones_take_no_serial_connec
 }
 
 #[tokio::test]
-async fn as_many_headers_as_a_replica_may_send_pass_a_serial_connection_with_those_that_its_node_adds() {
+async fn serial_connection_carries_the_maximum_number_of_headers() {
     let (bramble, _replica) = busy_bramble().await;
     // The replica's server adds `Date` and `Content-Length`.
     let count = 1024 - 2;
@@ -143,14 +144,14 @@ async fn a_path_that_is_too_long_for_the_hop_is_refused_with_a_message() {
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_ends_its_call_on_the_other_node() {
+async fn client_disconnect_cancels_the_remote_call() {
     let (bramble, replica) = busy_bramble().await;
     under_way(&bramble, &replica, "/hang").await.abort();
     replica.until_busy(0).await;
 }
 
 #[tokio::test]
-async fn a_node_that_stops_finishes_its_call() {
+async fn stopping_node_finishes_calls_in_flight() {
     let (bramble, replica) = busy_bramble().await;
     let call = under_way(&bramble, &replica, "/held").await;
     bramble.nodes[1].stop.cancel();
@@ -160,7 +161,7 @@ async fn a_node_that_stops_finishes_its_call() {
 }
 
 #[tokio::test]
-async fn a_post_that_a_serial_connection_does_not_take_goes_by_http_2_and_is_made_once() {
+async fn rejected_serial_post_falls_back_to_http2_and_runs_once() {
     let (bramble, replica) = busy_bramble().await;
     let mut routes = (*bramble.nodes[1].gateway.routes()).clone();
     routes.nodes.remove(&bramble.nodes[0].id);
@@ -172,7 +173,7 @@ async fn a_post_that_a_serial_connection_does_not_take_goes_by_http_2_and_is_mad
 }
 
 #[tokio::test]
-async fn a_pulled_plug_is_noticed_and_the_call_is_not_made_again() {
+async fn network_loss_returns_502_without_a_retry() {
     let (mut bramble, replica) = busy_bramble().await;
     let call = under_way(&bramble, &replica, "/hang").await;
     let other = Replica::start("other").await;
@@ -180,13 +181,13 @@ async fn a_pulled_plug_is_noticed_and_the_call_is_not_made_again() {
     bramble.nodes[0]
         .network
         .cut_off([bramble.nodes[1].address].into());
-    // Its time limit would make it 504.
+    // If the network loss went undetected, the call would time out with 504.
     assert_eq!(call.await.unwrap().status, StatusCode::BAD_GATEWAY);
     assert_eq!(other.calls(), 0);
 }
 
 #[tokio::test]
-async fn a_download_is_cut_when_either_node_shuts_the_other_out() {
+async fn download_is_aborted_when_either_node_blocks_the_other() {
     for is_near in [true, false] {
         let (bramble, _replica) = busy_bramble().await;
         let before = by_hyper(&bramble).await;

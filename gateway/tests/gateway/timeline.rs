@@ -42,7 +42,7 @@ fn steps(answer: &Answer) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn calls_that_do_not_ask_get_no_timeline_and_keep_their_headers() {
+async fn unsampled_calls_get_no_timeline_and_keep_their_headers() {
     let (bramble, _replica) = world(GatewayConfig::default()).await;
     let unsampled = SAMPLED.replace("-01", "-00");
     for node in [LOCAL, HOP] {
@@ -123,7 +123,7 @@ async fn failed_calls_have_a_timeline() {
 }
 
 #[tokio::test]
-async fn waking_a_replica_is_a_step() {
+async fn timeline_includes_waking_a_replica() {
     let (bramble, _replica) = world(GatewayConfig::default()).await;
     let hold = bramble.nodes[LOCAL].gateway.hold(api::ReplicaId(1)).unwrap();
     let wake = async move { hold.called().await };

@@ -1,4 +1,4 @@
-//! Tests replicas that are unloaded: their addresses pass to other functions, and they may be slow to wake.
+//! Tests unloaded replicas, whose addresses may be reassigned and which may be slow to wake.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -21,14 +21,14 @@ fn add_unloaded(bramble: &mut Bramble, function: &str, id: u64, node: usize) {
 }
 
 #[tokio::test]
-async fn a_late_call_never_reaches_the_next_occupant_of_an_address() {
+async fn waiting_call_is_not_sent_to_a_reassigned_address() {
     let mut bramble = Bramble::of(2).await;
     let (old, new) = (Replica::start("old").await, Replica::start("new").await);
     bramble.place("env", 1, 0, old.address);
     bramble.limit("env", 1, 1);
     let gateway = bramble.nodes[0].gateway.clone();
     let first = send(bramble.nodes[1].public, get("/function/env/held").map(Full::new)).await;
-    // This call knows the old address, and waits for its turn there. A streamed body cannot be retried elsewhere.
+    // This call is routed to the old address and waits for its turn. Its streamed body prevents a retry elsewhere.
     let (_feed, body) = Fed::new();
     let request = Request::post("/function/env/name").body(body).unwrap();
     let late = tokio::spawn(send(bramble.nodes[0].public, request));
@@ -83,7 +83,7 @@ async fn job_items_and_console_runs_count_as_calls_and_wake_a_replica() {
 }
 
 #[tokio::test]
-async fn a_wake_that_times_out_blames_the_node_unless_another_replica_can_respond() {
+async fn wake_timeout_reports_overload_unless_another_replica_responds() {
     for node in [0, 1] {
         let config = GatewayConfig {
             wait_limit: Duration::from_millis(100),
@@ -108,7 +108,7 @@ async fn a_wake_that_times_out_blames_the_node_unless_another_replica_can_respon
 }
 
 #[tokio::test]
-async fn a_lasting_backlog_refuses_cold_functions_early_and_still_serves_warm_ones() {
+async fn sustained_backlog_rejects_cold_calls_but_serves_warm_calls() {
     for is_placed in [false, true] {
         let mut bramble = Bramble::of(2).await;
         bramble.set_timeout(3600);
@@ -169,7 +169,7 @@ fn flood(bramble: &mut Bramble, count: u64, is_placed: bool) -> JoinSet<(u16, Du
 }
 
 #[tokio::test]
-async fn a_flood_reaches_the_leader_gradually_and_does_not_delay_other_namespaces() {
+async fn cold_starts_are_throttled_per_namespace() {
     let mut bramble = Bramble::of(1).await;
     bramble.deploy("first.other");
     tokio::time::pause();
@@ -200,7 +200,7 @@ async fn a_flood_reaches_the_leader_gradually_and_does_not_delay_other_namespace
 }
 
 #[tokio::test]
-async fn the_tail_of_a_stalled_flood_is_refused_after_half_of_its_time_limit() {
+async fn excess_stalled_cold_starts_return_429_after_half_the_timeout() {
     for is_placed in [false, true] {
         let mut bramble = Bramble::of(1).await;
         tokio::time::pause();
