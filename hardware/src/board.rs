@@ -18,15 +18,15 @@ use crate::{
 pub struct Board {
     /// The display name, such as `Raspberry Pi 3 Model B Plus`. Other machines are `PC` or `unknown board`.
     pub words: String,
-    /// Short, for node names: `pi-3b-plus`, `pc`.
+    /// The short form used in node names, such as `pi-3b-plus` or `pc`.
     pub short: String,
-    /// The revision code, where there is one.
+    /// The revision code, if available.
     pub revision: Option<Revision>,
-    /// Memory that was fitted, in MiB; more than the operating system sees.
+    /// The installed memory in MiB, which is more than the operating system reports.
     pub memory_mib: Option<u32>,
     /// The serial number.
     pub serial: Option<String>,
-    /// The system on a chip, where this is a Pi.
+    /// The system on a chip, if this is a Pi.
     pub processor: Option<Processor>,
 }
 
@@ -53,7 +53,7 @@ pub fn read(root: &Path) -> Board {
         .or_else(|| model_of_compatible(&compatible));
     let is_pi = revision.is_some() || compatible.contains("raspberrypi,");
     let (words, short) = match (model, &model_text) {
-        // One type code serves the 500 and the 500+: the firmware's text is more exact than the table.
+        // Prefer the firmware's more specific name, because the 500 and the 500+ share a type code.
         (Some(model), Some(text)) if text.starts_with(model.words) => (text.clone(), model.short.to_owned()),
         (Some(Model { words, short, .. }), _) => ((*words).to_owned(), (*short).to_owned()),
         (None, Some(text)) => (text.clone(), short_of(text)),
@@ -76,8 +76,8 @@ pub fn read(root: &Path) -> Board {
 }
 
 impl Board {
-    /// Whether it notices when its voltage is too low: no Zero does, nor does a board from before the B+. Their
-    /// firmware always reports that all is well.
+    /// Returns whether the board can detect undervoltage. Zeros and boards older than the B+ cannot, so their firmware
+    /// never reports it.
     pub fn measures_voltage(&self) -> bool {
         !matches!(
             self.short.as_str(),
@@ -90,17 +90,18 @@ impl Board {
         self.short == "pi-5" && !readings.has_fan_driver
     }
 
-    /// Platforms whose images this board can run under this system, the best first, in Docker's notation.
+    /// Returns the Docker platforms that this board can run under `system`, best first.
     ///
-    /// Those of the cores, less those that the kernel forbids: a 32-bit kernel runs no 64-bit programs, and a kernel
-    /// with pages other than 4 KiB no 32-bit ones.
+    /// The kernel may support fewer platforms than the processor. A 32-bit kernel cannot run 64-bit programs, and
+    /// 32-bit programs need 4 KiB pages.
     pub fn platforms(&self, system: &System) -> Vec<String> {
         let cores: &[&str] = match system.machine.as_str() {
             "x86_64" => &["linux/amd64"],
             "i386" | "i486" | "i586" | "i686" => &["linux/386"],
             "riscv64" => &["linux/riscv64"],
             "aarch64" => match self.processor {
-                // The device tree alone cannot tell the two boards named 2 B apart, but this kernel does.
+                // The device tree may not distinguish the two versions of the 2 B, but only the later one runs a 64-bit
+                // kernel.
                 Some(Processor::Bcm2836) => Processor::Bcm2837.platforms(),
                 Some(processor) => processor.platforms(),
                 None => &["linux/arm64"],
@@ -130,14 +131,14 @@ fn cpuinfo_value<'a>(cpuinfo: &'a str, key: &str) -> Option<&'a str> {
     Some(line.trim()).filter(|value| !value.is_empty())
 }
 
-/// The firmware appends ` Rev 1.4` to the model, and a device tree may have ` rev 1.2`: the board's version, which the revision code
-/// holds as well.
+/// Strips the board version from a model name. The firmware appends ` Rev 1.4`, and a device tree may use ` rev 1.2`.
+/// The revision code holds the same information.
 fn without_version(text: &str) -> String {
     let before = |text: &str, version| text.split(version).next().unwrap_or_default().trim().to_owned();
     before(&before(text, " Rev "), " rev ")
 }
 
-/// Derives a short name from a model text that no table has: `Orange Pi Zero3` gives `orange-pi-zero3`.
+/// Derives a short name for an unknown model. For example, `Orange Pi Zero3` becomes `orange-pi-zero3`.
 fn short_of(text: &str) -> String {
     let text = text.replace("Raspberry Pi", "pi").to_lowercase();
     let words: Vec<&str> = text
@@ -170,7 +171,7 @@ fn no_pi(root: &Path) -> (String, String) {
     }
 }
 
-/// The fitted memory: Pis have it in few sizes, and the system sees a little less.
+/// Estimates the installed memory by rounding the kernel's total up to the next size that Pis come in.
 fn fitted_mib(root: &Path) -> Option<u32> {
     let seen_mib = meminfo_bytes(root, "MemTotal")? / (1024 * 1024);
     [256, 512, 1024, 2048, 3072, 4096, 8192, 16_384]
@@ -182,7 +183,7 @@ fn fitted_mib(root: &Path) -> Option<u32> {
 pub(crate) mod tests {
     use super::*;
 
-    /// A root directory with these files.
+    /// Creates a temporary root directory containing `files`.
     pub(crate) fn tree(files: &[(&str, &str)]) -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();
         for (path, text) in files {
@@ -204,7 +205,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_pi_with_its_own_kernel_is_known_by_cpuinfo() {
+    fn pi_with_a_vendor_kernel_is_identified_by_cpuinfo() {
         let root = tree(&[(
             "proc/cpuinfo",
             "processor\t: 0\n\nRevision\t: a020d3\nSerial\t\t: 00000000abcdef12\nModel\t\t: Raspberry Pi 3 Model B Plus Rev 1.3\n",
@@ -223,7 +224,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_pi_with_a_mainline_kernel_is_known_by_its_device_tree() {
+    fn pi_with_a_mainline_kernel_is_identified_by_its_device_tree() {
         let root = tree(&[
             ("proc/cpuinfo", "processor\t: 0\n"),
             ("proc/device-tree/model", "Raspberry Pi 4 Model B Rev 1.4\0"),
@@ -242,7 +243,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_2_b_is_a_2_b_in_each_of_its_device_trees() {
+    fn both_pi_2b_device_trees_are_recognised() {
         for (compatible, model) in [
             (
                 "raspberrypi,2-model-b\0brcm,bcm2836\0",
@@ -266,7 +267,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_device_trees_revision_is_four_bytes_the_highest_first() {
+    fn device_tree_revision_is_big_endian() {
         let root = tree(&[("proc/device-tree/system/x", "")]);
         fs::write(
             root.path().join("proc/device-tree/system/linux,revision"),
@@ -277,7 +278,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_device_tree_is_believed_before_cpuinfo() {
+    fn device_tree_takes_precedence_over_cpuinfo() {
         let root = tree(&[
             (
                 "proc/cpuinfo",
@@ -298,7 +299,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn memory_that_the_code_leaves_open_is_rounded_up_from_what_is_seen() {
+    fn unknown_memory_size_is_rounded_up_from_meminfo() {
         let fitted = |code: &str, seen_kib: u32| {
             let root = tree(&[
                 ("proc/cpuinfo", &format!("Revision : {code}\n")),
@@ -314,7 +315,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_500_plus_is_told_by_what_the_firmware_writes() {
+    fn pi_500_plus_is_identified_by_its_model_string() {
         let root = tree(&[(
             "proc/cpuinfo",
             "Revision : e04190\nModel : Raspberry Pi 500+ Rev 1.0\n",
@@ -328,7 +329,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_revision_that_is_cut_short_is_passed_over() {
+    fn truncated_revision_is_ignored() {
         let root = tree(&[
             ("proc/cpuinfo", "Revision : a020d3\n"),
             ("proc/device-tree/system/linux,revision", "ab"),
@@ -337,7 +338,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_2_b_of_the_first_kind_runs_no_64_bit_image_and_its_successor_does() {
+    fn only_the_later_pi_2b_runs_64_bit_images() {
         let board = |code: &str| read(tree(&[("proc/cpuinfo", &format!("Revision : {code}\n"))]).path());
         assert_eq!(
             board("a01041").platforms(&system("armv7l", 4096)),
@@ -354,14 +355,14 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn large_pages_leave_out_32_bit_images() {
+    fn large_pages_exclude_32_bit_images() {
         let board = read(tree(&[("proc/cpuinfo", "Revision : c04170\n")]).path());
         assert_eq!(board.platforms(&system("aarch64", 16_384)), ["linux/arm64"]);
         assert_eq!(board.platforms(&system("aarch64", 4096)).len(), 3);
     }
 
     #[test]
-    fn a_board_newer_than_this_program_joins_with_what_it_says() {
+    fn unknown_pi_model_is_named_from_its_device_tree() {
         let root = tree(&[
             ("proc/device-tree/model", "Raspberry Pi 7 Model B Rev 1.0\0"),
             (
@@ -380,7 +381,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_board_of_another_maker_is_no_pi_whatever_its_revision_is() {
+    fn revision_code_of_a_non_pi_board_is_ignored() {
         let root = tree(&[
             ("proc/cpuinfo", "Revision : 0010\nSerial : 00000000abcdef12\n"),
             ("proc/device-tree/model", "Hardkernel ODROID-C2\0"),
@@ -403,7 +404,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_machine_that_is_no_pi_says_so_and_works() {
+    fn other_machines_are_reported_as_pc_or_unknown_board() {
         let named = tree(&[("sys/class/dmi/id/product_name", "ThinkPad X220\n")]);
         let board = read(named.path());
         assert_eq!(

@@ -1,4 +1,4 @@
-//! Reads small files of the kernel; a missing or invalid one is simply absent.
+//! Reads small kernel files, returning `None` for missing or invalid ones.
 
 use std::{
     fs,
@@ -6,7 +6,7 @@ use std::{
     str::FromStr,
 };
 
-/// The content of a file, without the blanks and NULs around it; absent where it is missing or empty.
+/// Reads a file and trims whitespace and NULs. Returns `None` if it is missing or empty.
 pub(crate) fn text(file: &Path) -> Option<String> {
     let bytes = fs::read(file).ok()?;
     let text = String::from_utf8_lossy(&bytes);
@@ -14,23 +14,23 @@ pub(crate) fn text(file: &Path) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
-/// The first word of a file, as a number.
+/// Parses the first word of a file as a number.
 pub(crate) fn number<T: FromStr>(file: &Path) -> Option<T> {
     text(file)?.split_whitespace().next()?.parse().ok()
 }
 
-/// A plausible load: neither negative nor infinite.
+/// Parses a load figure, rejecting negative and implausibly large values.
 pub(crate) fn sensible(word: &str) -> Option<f64> {
     word.parse().ok().filter(|number| (0.0..1e6).contains(number))
 }
 
-/// A word in hexadecimal, with or without `0x`.
+/// Parses a hexadecimal number, with or without `0x`.
 pub(crate) fn hexadecimal(word: &str) -> Option<u32> {
     let word = word.trim();
     u32::from_str_radix(word.strip_prefix("0x").unwrap_or(word), 16).ok()
 }
 
-/// The entries of a directory, by name, so that the same tree always reads the same.
+/// Lists a directory, sorted by name so that results are deterministic.
 pub(crate) fn entries(directory: &Path) -> Vec<(String, PathBuf)> {
     let mut found: Vec<_> = fs::read_dir(directory)
         .into_iter()

@@ -6,24 +6,25 @@ use api::nodes::sensors::Sensors;
 
 use crate::sensors::{Power, Throttled};
 
-/// Records when the power dipped and the cores were slowed. One per machine, fed with every reading of the power: the
-/// kernel reports a dip for two seconds, so that it takes a reading every second to miss none.
+/// Records when a machine's voltage dipped and when its CPU was throttled.
+///
+/// The kernel reports a dip for only two seconds, so the caller must record a reading every second.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    /// Dips of the voltage.
+    /// Undervoltage events.
     pub low_power: Event,
-    /// Times at which the cores were slowed against low voltage or heat.
+    /// CPU throttling caused by low voltage or heat.
     pub slowed: Event,
 }
 
-/// A condition that comes and goes, and is worth reporting afterwards.
+/// A transient condition that is still reported after it has cleared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Event {
-    /// When it was last seen.
+    /// When the condition was last observed.
     last: Option<Duration>,
-    /// Whether it happened before the first reading.
+    /// Whether the condition occurred before the first reading.
     before: bool,
-    /// Whether the firmware remembered it at the last look; absent before the first look.
+    /// The firmware's sticky bit at the last reading, or `None` before the first reading.
     remembered: Option<bool>,
 }
 
@@ -45,7 +46,7 @@ impl History {
         )
     }
 
-    /// Takes in a reading. `now` is a monotonic time of any origin, the same at every call.
+    /// Records a reading. `now` is a monotonic time, and must have the same origin in every call.
     pub fn note(&mut self, power: Power, now: Duration) {
         let firmware = |says: fn(Throttled) -> bool| power.throttled.is_some_and(says);
         self.low_power
@@ -59,19 +60,19 @@ impl Event {
     fn note(&mut self, is_now: bool, is_remembered: bool, now: Duration) {
         match self.remembered.replace(is_remembered) {
             _ if is_now => self.last = Some(now),
-            // It came and went between two readings.
+            // The condition occurred and cleared between two readings.
             Some(false) if is_remembered => self.last = Some(now),
             None if is_remembered => self.before = true,
             _ => {}
         }
     }
 
-    /// How long ago it was last seen.
+    /// Returns how long ago the condition was last observed.
     pub fn ago(&self, now: Duration) -> Option<Duration> {
         self.last.map(|last| now.saturating_sub(last))
     }
 
-    /// Whether it happened between the machine's start and the first reading, and was not seen since.
+    /// Returns whether the condition occurred between boot and the first reading, but not since.
     pub fn only_before(&self) -> bool {
         self.before && self.last.is_none()
     }
@@ -90,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dip_is_remembered_with_its_time() {
+    fn voltage_dip_is_recorded_with_its_time() {
         let mut history = History::default();
         history.note(reading(Some(false), None), MINUTE);
         assert_eq!(history.low_power.ago(MINUTE), None);
@@ -100,18 +101,18 @@ mod tests {
     }
 
     #[test]
-    fn a_dip_between_two_looks_is_known_by_the_firmwares_memory() {
+    fn voltage_dip_between_readings_is_detected_by_the_sticky_bit() {
         let mut history = History::default();
         history.note(reading(None, Some(0)), MINUTE);
         history.note(reading(None, Some(0x10000)), 2 * MINUTE);
-        // The firmware remembers until the next start: the same dip is not reported as a new one.
+        // The bit stays set until the next boot, and must not count as a new dip.
         history.note(reading(None, Some(0x10000)), 9 * MINUTE);
         assert_eq!(history.low_power.ago(9 * MINUTE), Some(7 * MINUTE));
         assert!(!history.low_power.only_before());
     }
 
     #[test]
-    fn a_dip_before_the_first_look_has_no_time() {
+    fn voltage_dip_before_the_first_reading_has_no_timestamp() {
         let mut history = History::default();
         history.note(reading(None, Some(0x50000)), MINUTE);
         history.note(reading(None, Some(0x50000)), 2 * MINUTE);

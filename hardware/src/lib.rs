@@ -1,15 +1,12 @@
 //! Describes a Pi: its [`board`], its [`system`] (kernel, operating system, cores), its health ([`sensors`],
 //! [`History`], [`measure_card`]), its problems ([`warnings()`]), the [`devices`] that programs could use, and its
-//! [`light`]. The [`doctor`] judges the results of a self-test.
+//! [`light`]. The [`doctor`] evaluates the results of a self-test.
 //!
-//! Everything is read below a root directory, which is `/` on a real machine and a small tree of files in tests and
-//! simulations. Reading never fails: unavailable values are absent, and machines other than Pis work too.
+//! All paths are relative to a root directory, which is `/` on a real machine and a small file tree in tests and
+//! simulations. Reading never fails. Unavailable values are omitted, so machines other than Pis work too.
 //!
-//! May touch: files below `/proc`, `/sys`, `/etc` and `/run`, names below `/dev`, the kernel's system calls about
-//! itself, LEDs and GPIO pins.
-//!
-//! Not here: the use of these facts (the agent reports them, the leader decides by them). Problems and lights have the
-//! types of `api`.
+//! This crate reads `/proc`, `/sys`, `/etc` and `/run`, lists `/dev`, queries the kernel, and drives LEDs and GPIO
+//! pins. The agent reports the results using the types in `api`, and the leader acts on them.
 
 #![cfg_attr(not(test), warn(missing_docs))]
 

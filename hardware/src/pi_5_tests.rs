@@ -50,7 +50,7 @@ fn a_healthy_pi_5_is_recognised_and_has_no_warnings() {
 }
 
 #[test]
-fn a_hot_pi_reports_that_it_has_slowed_down_once_the_firmware_does() {
+fn heat_warning_reflects_firmware_throttling() {
     for (throttled, expected) in [
         ("0\n", "will soon have to slow down"),
         ("60006\n", "has slowed down"),

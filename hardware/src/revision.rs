@@ -1,37 +1,37 @@
-//! Decodes the revision code: 32 bits that identify the board.
+//! Decodes the 32-bit revision code that identifies a board.
 //!
-//! Pure. Codes are decoded field by field and never looked up as a whole, so that memory and processor are known even
-//! for boards newer than this program. Finding the code: [`crate::board`].
+//! New-style codes are decoded field by field, so memory and processor can be identified even for boards newer than
+//! this program. [`crate::board`] reads the code from the machine.
 
 /// A decoded revision code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Revision {
-    /// The code as the machine gave it.
+    /// The raw code.
     pub code: u32,
-    /// The kind of board; `None` where it is newer than this program.
+    /// The board model, or `None` if it is unknown.
     pub model: Option<&'static Model>,
     /// Version of the board, `(1, 3)` for 1.3.
     pub version: (u8, u8),
-    /// Memory that was fitted, in MiB; `None` where the code does not contain it.
+    /// The installed memory in MiB, or `None` if the code does not specify it.
     pub memory_mib: Option<u32>,
     /// The system on a chip.
     pub processor: Processor,
-    /// The maker of the board.
+    /// The board's manufacturer.
     pub maker: Maker,
 }
 
-/// A kind of board.
+/// A Raspberry Pi model.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Model {
     /// Type field of new-style revision codes.
     pub type_code: u8,
-    /// Its display name: `Raspberry Pi 3 Model B Plus`.
+    /// The display name, such as `Raspberry Pi 3 Model B Plus`.
     pub words: &'static str,
-    /// Short, for node names: `pi-3b-plus`.
+    /// The short form used in node names, such as `pi-3b-plus`.
     pub short: &'static str,
     /// First entry of the device tree's `compatible` list.
     pub compatible: &'static str,
-    /// The processor of the earliest board of this kind, where the device tree is all that is known.
+    /// The processor in this model's first version, which is assumed if there is no revision code.
     pub processor: Processor,
 }
 
@@ -48,12 +48,12 @@ pub enum Processor {
     Bcm2711,
     /// Four 64-bit cores (Cortex-A76).
     Bcm2712,
-    /// Newer than this program.
+    /// A processor that is newer than this program.
     Unknown,
 }
 
 impl Processor {
-    /// The name printed on it; absent where it is newer than this program.
+    /// Returns the chip's part number, or `None` if it is unknown.
     pub fn name(self) -> Option<&'static str> {
         match self {
             Self::Bcm2835 => Some("BCM2835"),
@@ -65,19 +65,19 @@ impl Processor {
         }
     }
 
-    /// Platforms whose programs the cores can run, the best first.
+    /// Returns the Docker platforms that the processor supports, best first.
     pub fn platforms(self) -> &'static [&'static str] {
         match self {
             Self::Bcm2835 => &["linux/arm/v6"],
             Self::Bcm2836 => &["linux/arm/v7", "linux/arm/v6"],
             Self::Bcm2837 | Self::Bcm2711 | Self::Bcm2712 => &["linux/arm64", "linux/arm/v7", "linux/arm/v6"],
-            // All since 2016 are 64-bit; that the next one still runs 32-bit programs is not known.
+            // Every processor since 2016 is 64-bit, but future ones may drop 32-bit support.
             Self::Unknown => &["linux/arm64"],
         }
     }
 }
 
-/// The maker of a board.
+/// A board manufacturer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Maker {
     /// Sony in Wales.
@@ -92,7 +92,7 @@ pub enum Maker {
     Stadium,
     /// Qisda.
     Qisda,
-    /// Newer than this program.
+    /// A manufacturer that is newer than this program.
     Unknown,
 }
 
@@ -135,12 +135,12 @@ pub static MODELS: &[Model] = models![
     0x1b "cm0" "Compute Module 0" "compute-module-0" Bcm2837
 ];
 
-/// The kind of board with this type code.
+/// Looks up a model by its type code.
 fn model(type_code: u8) -> Option<&'static Model> {
     MODELS.iter().find(|m| m.type_code == type_code)
 }
 
-/// The kind of board that the first of these `compatible` entries names.
+/// Returns the model for the first recognised entry in a device tree's `compatible` list.
 pub(crate) fn model_of_compatible(compatible: &str) -> Option<&'static Model> {
     let known = |name: &str| match name {
         "raspberrypi,model-b-rev2" => Some("raspberrypi,model-b"),
@@ -152,10 +152,10 @@ pub(crate) fn model_of_compatible(compatible: &str) -> Option<&'static Model> {
     MODELS.iter().find(|m| m.compatible == name)
 }
 
-/// One old-style code: code, type, version, MiB (zero where boards with the same code differ), maker.
+/// An old-style code with its type, version, memory in MiB (zero if it varies) and manufacturer.
 type Old = (u32, u8, (u8, u8), u32, Maker);
 
-/// Boards from before type codes.
+/// The codes of early boards, which have no bit fields.
 const OLD: &[Old] = &[
     (0x02, 0x01, (1, 0), 256, Maker::Egoman),
     (0x03, 0x01, (1, 0), 256, Maker::Egoman),
@@ -179,12 +179,12 @@ const OLD: &[Old] = &[
 const NEW_STYLE: u32 = 1 << 23;
 
 impl Revision {
-    /// Reads `text`, hexadecimal without `0x`; `None` where no Pi has this code.
+    /// Parses a hexadecimal code without `0x`. Returns `None` if it is not a Pi revision code.
     pub fn parse(text: &str) -> Option<Self> {
         Self::decode(u32::from_str_radix(text.trim(), 16).ok()?)
     }
 
-    /// Reads a code; `None` where no Pi has it.
+    /// Decodes `code`. Returns `None` if it is not a Pi revision code.
     pub fn decode(code: u32) -> Option<Self> {
         if code & NEW_STYLE == 0 {
             // Leading digits mark a void warranty, and do not belong to the code.
@@ -236,7 +236,7 @@ mod tests {
     type Vector<'a> = (&'a str, &'static str, (u8, u8), Option<u32>, Maker, Processor);
 
     #[test]
-    fn new_codes_mean_what_the_official_table_says() {
+    fn new_style_codes_match_the_official_table() {
         use Maker::{Egoman, Embest, SonyJapan, SonyUk, Stadium};
         use Processor::{Bcm2711, Bcm2712, Bcm2835, Bcm2836, Bcm2837};
         let vectors: &[Vector<'_>] = &[
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn old_codes_mean_what_the_official_table_says() {
+    fn old_style_codes_match_the_official_table() {
         use Maker::{Egoman, Embest, Qisda, SonyUk};
         use Processor::Bcm2835;
         let vectors: &[Vector<'_>] = &[
@@ -325,7 +325,7 @@ mod tests {
         ];
         for vector in vectors {
             assert_vector(vector);
-            // Over-volted boards show further digits in front.
+            // Over-volted boards have extra leading digits.
             assert_vector(&(
                 &format!("100{}", vector.0),
                 vector.1,
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn overclocking_marks_do_not_change_which_board_it_is() {
+    fn overclocking_bits_are_ignored() {
         let plain = Revision::parse("a02082").unwrap();
         for marked in ["2a02082", "80a02082"] {
             let marked = Revision::parse(marked).unwrap();
@@ -373,21 +373,21 @@ mod tests {
     }
 
     #[test]
-    fn a_board_of_the_future_still_tells_its_memory() {
+    fn memory_is_decoded_for_unknown_models() {
         let future = Revision::parse("d06250").unwrap();
         assert_eq!((future.model, future.memory_mib), (None, Some(8192)));
         assert_eq!(future.processor, Processor::Unknown);
     }
 
     #[test]
-    fn what_is_no_code_is_unknown_and_no_error() {
+    fn invalid_codes_return_none() {
         for text in ["", "zz", "0000"] {
             assert_eq!(Revision::parse(text), None, "{text}");
         }
     }
 
     #[test]
-    fn the_two_boards_named_2_b_are_told_apart_by_their_processor() {
+    fn pi_2b_versions_are_distinguished_by_processor() {
         let platforms = |text| Revision::parse(text).unwrap().processor.platforms();
         assert!(!platforms("a01041").contains(&"linux/arm64"));
         assert!(platforms("a02042").contains(&"linux/arm64"));

@@ -1,7 +1,7 @@
-//! Measures how fast a card writes data safely.
+//! Measures the latency of synced writes to a card.
 //!
-//! A controller waits for its card at every decision, and cards differ a hundredfold. Measured once, at the first
-//! start; the caller keeps the result.
+//! A controller syncs its card for every change, and cards differ a hundredfold. The caller measures once, at first
+//! start, and stores the result.
 
 use std::{
     fs::{self, File},
@@ -10,33 +10,33 @@ use std::{
     time::Duration,
 };
 
-/// How long small writes took until they were safe on the card.
+/// The latency of small synced writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CardSpeed {
     /// How many writes were timed.
     pub writes: u32,
-    /// Half of them were safe after this time.
+    /// The median latency.
     pub p50: Duration,
-    /// All but one in a hundred were safe after this time.
+    /// The 99th percentile latency.
     pub p99: Duration,
 }
 
-/// Most writes that are timed.
 const WRITES: u32 = 200;
-/// Fewest writes that are timed, however slow the card is.
+/// The minimum number of writes, however slow the card is.
 const AT_LEAST: u32 = 20;
-/// When to stop, once there were enough.
+/// The time after which measuring stops, provided that [`MIN_WRITES`] have finished.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// The size of a small log entry on a card.
+/// A block the size of a small log entry on disk.
 const BLOCK: [u8; 4096] = [0x42; 4096];
 const FILE: &str = ".card-speed";
 
-/// Times small writes to a file in `directory`, which is removed afterwards: at most 200 of 4 KiB, and about ten
-/// seconds unless the card is very slow. `clock` is a monotonic time. Blocks the thread.
+/// Times up to 200 synced writes of 4 KiB to a temporary file in `directory`. `clock` must be monotonic.
+///
+/// Blocks for up to about ten seconds, or longer if the card is very slow.
 ///
 /// # Errors
 ///
-/// The directory cannot be written to.
+/// If the directory is not writable.
 pub fn measure(directory: &Path, clock: impl FnMut() -> Duration) -> io::Result<CardSpeed> {
     let path = directory.join(FILE);
     let mut file = File::create(&path)?;
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn the_middle_and_the_worst_but_one_in_a_hundred_are_told() {
+    fn median_and_99th_percentile_are_reported() {
         let speed = card(|n| n % 100 + 1);
         assert_eq!(speed.writes, 200);
         assert_eq!(
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_card_is_not_waited_for_longer_than_needed() {
+    fn measurement_stops_early_on_a_slow_card() {
         assert_eq!(card(|_| 200).writes, 51);
         assert_eq!(card(|_| 5000).writes, AT_LEAST);
     }
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_is_not_there_is_an_error() {
+    fn missing_directory_is_an_error() {
         assert!(measure(Path::new("/nonexistent"), || Duration::ZERO).is_err());
     }
 }

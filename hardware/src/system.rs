@@ -8,12 +8,12 @@ use std::{
 
 use crate::files;
 
-/// The properties of the system; read once, since they change only with a restart.
+/// System properties that change only on reboot, and so are read once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct System {
-    /// The kernel's architecture as `uname -m` prints it: `aarch64`, `armv7l`, `x86_64`.
+    /// The kernel's architecture as `uname -m` prints it, such as `aarch64`, `armv7l` or `x86_64`.
     ///
-    /// A 64-bit kernel may carry a 32-bit operating system: ask the engine too before choosing images by it.
+    /// A 64-bit kernel may run a 32-bit userland, so also check the container engine before choosing images.
     pub machine: String,
     /// The operating system's display name: `Debian GNU/Linux 12 (bookworm)`.
     pub os: String,
@@ -21,12 +21,12 @@ pub struct System {
     pub cores: u16,
     /// Size of a memory page, in bytes: 4096, or 16384 on a Pi 5 with its own kernel.
     pub page_bytes: u32,
-    /// Memory that the operating system sees, in bytes; zero where that is unknown.
+    /// The total memory that the kernel reports, in bytes, or zero if unknown.
     pub memory_bytes: u64,
 }
 
 impl System {
-    /// Reads below `root`; values without a file come from the running kernel.
+    /// Reads the properties under `root`, falling back to the running kernel for missing files.
     pub fn read(root: &Path) -> Self {
         Self {
             machine: files::text(&root.join("proc/sys/kernel/arch"))
@@ -44,7 +44,7 @@ impl System {
     }
 }
 
-/// The page size, as the kernel shows it for any process: `KernelPageSize:       16 kB`.
+/// Reads the page size from `smaps`, which has lines such as `KernelPageSize: 16 kB`.
 fn page_bytes(root: &Path) -> Option<u32> {
     // The file is long, and only its first lines are needed.
     let file = BufReader::new(File::open(root.join("proc/self/smaps")).ok()?);
@@ -56,7 +56,7 @@ fn page_bytes(root: &Path) -> Option<u32> {
     kib.checked_mul(1024)
 }
 
-/// `PRETTY_NAME` of os-release.
+/// Returns `PRETTY_NAME` from `os-release`.
 fn os_name(root: &Path) -> Option<String> {
     let text = ["etc/os-release", "usr/lib/os-release"]
         .iter()
@@ -65,7 +65,7 @@ fn os_name(root: &Path) -> Option<String> {
     Some(value.trim().trim_matches(['"', '\'']).to_owned())
 }
 
-/// One amount of `/proc/meminfo`, in bytes.
+/// Returns the value of `key` in `/proc/meminfo`, in bytes.
 pub(crate) fn meminfo_bytes(root: &Path, key: &str) -> Option<u64> {
     let text = fs::read_to_string(root.join("proc/meminfo")).ok()?;
     let line = text
@@ -81,7 +81,7 @@ mod tests {
     use crate::board::tests::tree;
 
     #[test]
-    fn the_operating_system_is_named_as_it_names_itself() {
+    fn os_name_is_read_from_os_release() {
         let root = tree(&[(
             "etc/os-release",
             "NAME=x\nPRETTY_NAME=\"Debian GNU/Linux 13 (trixie)\"\n",
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn architecture_and_page_size_come_from_the_tree() {
+    fn architecture_and_page_size_are_read_from_proc() {
         let root = tree(&[
             ("proc/sys/kernel/arch", "aarch64\n"),
             (
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_system_that_tells_nothing_still_has_a_core_and_pages() {
+    fn missing_system_files_fall_back_to_defaults() {
         let system = System::read(tree(&[]).path());
         assert_eq!((system.os.as_str(), system.memory_bytes), ("Linux", 0));
         assert!(system.cores >= 1 && system.page_bytes >= 4096 && !system.machine.is_empty());

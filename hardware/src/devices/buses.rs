@@ -32,7 +32,7 @@ const SERIAL: [u32; 11] = [
 /// The bus controller that a device is attached to.
 #[derive(Default)]
 struct Controller {
-    /// Whether it is a USB adapter, or a bus that an overlay drives in software.
+    /// Whether the controller is a USB adapter, or a bus that an overlay drives in software.
     is_added: bool,
     /// The addresses of the controller and of the buses above it.
     addresses: Vec<u32>,
@@ -70,7 +70,8 @@ impl Controller {
         self.addresses.iter().any(|address| addresses.contains(address))
     }
 
-    /// `has_usual_number` decides if sysfs does not describe the device.
+    /// Returns whether the controller is an add-on or has one of the `header` addresses. Falls back to
+    /// `has_usual_number` if sysfs does not describe the device.
     fn is_external(&self, header: &[u32], has_usual_number: bool) -> bool {
         self.is_added || self.is_among(header) || self.addresses.is_empty() && has_usual_number
     }

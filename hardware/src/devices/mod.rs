@@ -1,7 +1,7 @@
-//! Finds the devices that programs use through files below `/dev`: the kinds that this machine has, and their files.
+//! Detects which kinds of device this machine has, and lists their files in `/dev`.
 //!
-//! Not here: permissions (none, until an admin grants them), and lights, which the agent drives itself
-//! ([`crate::light`]).
+//! Functions have no access until an admin grants it, which is handled elsewhere. For status lights, see
+//! [`crate::light`].
 
 mod buses;
 
@@ -9,7 +9,7 @@ use std::path::Path;
 
 use crate::{board, files};
 
-/// All kinds, by name.
+/// The names of all device kinds.
 pub const KINDS: [&str; 5] = ["gpio", "i2c", "spi", "camera", "serial"];
 
 /// The kernel's names for video devices that are not cameras: the decoders and image processors that every Pi has.
@@ -26,7 +26,7 @@ const NO_CAMERA: &[&str] = &[
 /// the power of its SD card.
 const HEADER_CHIPS: &[&str] = &["brcm,bcm2835-gpio", "brcm,bcm2711-gpio", "raspberrypi,rp1-gpio"];
 
-/// The kinds that the machine has whose files are below `root`, in the order of [`KINDS`].
+/// Returns the device kinds available under `root`, in the order of [`KINDS`].
 pub fn offered(root: &Path) -> Vec<&'static str> {
     let names = names(root);
     KINDS
@@ -38,14 +38,14 @@ pub fn offered(root: &Path) -> Vec<&'static str> {
         .collect()
 }
 
-/// The files of one kind, as names below `/dev`; none where the machine has no such device, or the kind is unknown.
+/// Returns the device files of `kind`, relative to `/dev`. The list is empty if the kind is unknown or unavailable.
 pub fn names_of(root: &Path, kind: &str) -> Vec<String> {
     let mut names = names(root);
     if kind == "camera" {
         if !names.iter().any(|name| is_camera(root, name)) {
             return Vec::new();
         }
-        // Memory through which pictures are passed on.
+        // Cameras pass frames through DMA heaps.
         let heaps = files::entries(&root.join("dev/dma_heap"));
         names.extend(heaps.into_iter().map(|(name, _)| format!("dma_heap/{name}")));
     }
@@ -112,7 +112,7 @@ fn is_camera(root: &Path, name: &str) -> bool {
     is_numbered(name, "video") && !told().is_some_and(|told| NO_CAMERA.iter().any(|no| told.starts_with(no)))
 }
 
-/// Whether `name` is `before` and a number.
+/// Returns whether `name` is `prefix` followed by a number.
 fn is_numbered(name: &str, before: &str) -> bool {
     name.strip_prefix(before)
         .is_some_and(|rest| !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_digit()))
@@ -124,7 +124,7 @@ mod tests {
     use crate::board::tests::tree;
 
     #[test]
-    fn a_pi_with_its_buses_on_offers_pins_and_buses_and_no_camera() {
+    fn gpio_and_enabled_buses_are_offered_but_codecs_are_not() {
         let root = tree(&[
             ("dev/gpiochip0", ""),
             ("dev/gpiochip1", ""),
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_camera_is_told_from_what_every_pi_decodes_with() {
+    fn camera_is_distinguished_from_built_in_codecs() {
         let root = tree(&[
             ("dev/video0", ""),
             ("dev/video10", ""),
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_without_any_offers_nothing() {
+    fn machine_without_devices_offers_nothing() {
         assert!(offered(tree(&[("dev/null", "")]).path()).is_empty());
         assert!(offered(tree(&[]).path()).is_empty());
     }

@@ -1,9 +1,9 @@
-//! The hardware side of the self-test: [`probes`] gather [`Facts`], and [`report`] turns them into verdicts.
+//! The hardware side of the self-test. [`probes`] gather [`Facts`], and [`report`] turns them into verdicts.
 //!
 //! The report may be published. It is therefore built only from the fields named in `verdicts`, never from whole files
-//! or settings, and error text from other programs is filtered through [`Foreign`].
+//! or settings, and error text from other programs is filtered through [`RedactedText`].
 //!
-//! Not here: running the tests in order, and testing Docker and other nodes (`agent::doctor`).
+//! `agent::doctor` runs the tests in order, and also tests Docker and the other nodes.
 
 pub mod probes;
 #[cfg(test)]
@@ -17,7 +17,7 @@ use api::{Memory, Timestamp, nodes::sensors::Sensors};
 use crate::{Board, CardSpeed, History, Readings, System, files};
 pub use verdicts::report;
 
-/// Everything that a self-test found out.
+/// The measurements from a self-test.
 #[derive(Clone, Debug)]
 pub struct Facts {
     /// The node's name.
@@ -26,7 +26,7 @@ pub struct Facts {
     pub version: String,
     /// The time of the test.
     pub time: Timestamp,
-    /// The model that a virtual Pi imitates. If set, the machine's hardware is not the node's, and is not judged.
+    /// The model that a virtual Pi imitates. If set, the host's hardware is not evaluated.
     pub virtual_board: Option<String>,
     /// The state of the machine.
     pub machine: Machine,
@@ -42,7 +42,7 @@ pub struct Facts {
     pub docker: Option<DockerTest>,
     /// The state of the status lights.
     pub light: LightTest,
-    /// The mistakes in the node's settings.
+    /// The errors in the node's settings.
     pub settings_problems: Vec<Foreign>,
 }
 
@@ -124,7 +124,7 @@ impl Machine {
 /// A hardware watchdog.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Watchdog {
-    /// The driver's name for it.
+    /// The name that the driver reports.
     pub name: String,
     /// Whether it is armed, or `None` if the kernel does not report that.
     pub armed: Option<bool>,
@@ -168,9 +168,9 @@ pub enum CardTest {
 /// The result of contacting another node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerTest {
-    /// Its name.
+    /// The peer's name.
     pub name: String,
-    /// Whether it is the leader.
+    /// Whether the peer is the leader.
     pub is_leader: bool,
     /// The shortest round trip, or `None` if it did not respond.
     pub round_trip: Option<Duration>,
@@ -244,7 +244,7 @@ impl Foreign {
     /// The maximum length, in characters.
     const LONGEST: usize = 300;
 
-    /// Filters `text`.
+    /// Redacts and truncates `text`.
     pub fn new(text: &str) -> Self {
         let is_private = |word: &str| {
             let is_address = word.split(|c: char| !c.is_ascii_digit() && c != '.').any(|part| {

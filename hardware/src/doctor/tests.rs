@@ -276,7 +276,7 @@ fn the_load_test_stops_when_the_voltage_drops() {
 }
 
 #[test]
-fn the_card_test_leaves_no_files_and_spares_a_full_card() {
+fn card_test_leaves_no_files_and_skips_a_full_card() {
     let (mut machine, directory) = (healthy().machine, tree(&[(".self-test/data", "left over")]));
     assert!(matches!(
         probes::card(&machine, directory.path()),

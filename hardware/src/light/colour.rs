@@ -1,17 +1,17 @@
-//! Colours.
+//! RGB colours for status lights.
 
-/// Red, green and blue, from 0 to 255 each.
+/// A colour with 8 bits per channel.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rgb {
-    /// Red.
+    /// The red channel.
     pub red: u8,
-    /// Green.
+    /// The green channel.
     pub green: u8,
-    /// Blue.
+    /// The blue channel.
     pub blue: u8,
 }
 
-/// Colours of functions: those that are easiest to tell apart for all eyes. No pair differs by red and green alone.
+/// The colour-blind-friendly palette for functions. No two colours differ only in red and green.
 const FUNCTIONS: [Rgb; 8] = [
     Rgb::new(0, 40, 255),
     Rgb::new(255, 120, 0),
@@ -24,15 +24,15 @@ const FUNCTIONS: [Rgb; 8] = [
 ];
 
 impl Rgb {
-    /// Dark.
+    /// All channels off.
     pub const OFF: Self = Self::new(0, 0, 0);
 
-    /// A colour.
+    /// Creates a colour from its channels.
     pub const fn new(red: u8, green: u8, blue: u8) -> Self {
         Self { red, green, blue }
     }
 
-    /// The colour of the function with this name: always the same, on every node and in every version.
+    /// Returns the colour for a function name, which is the same on every node and in every version.
     pub fn of_function(name: &str) -> Self {
         // FNV-1a with an extra mixing step. It is short and will never change.
         let hash = name.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
@@ -42,12 +42,12 @@ impl Rgb {
         FUNCTIONS[(hash ^ (hash >> 13)) as usize % FUNCTIONS.len()]
     }
 
-    /// Its perceived brightness, from 0 to 25,500.
+    /// Returns the perceived brightness, from 0 to 25,500.
     pub(super) fn luminance(self) -> u32 {
         u32::from(self.red) * 30 + u32::from(self.green) * 59 + u32::from(self.blue) * 11
     }
 
-    /// The same colour with `percent` of its brightness, at most 100; a part that glows never goes out.
+    /// Scales the colour to `percent` of its brightness, capped at 100. A lit channel stays lit unless `percent` is 0.
     pub fn dimmed(self, percent: u8) -> Self {
         Self::new(
             dimmed(self.red, percent),
@@ -56,7 +56,7 @@ impl Rgb {
         )
     }
 
-    /// `#ff8200`, for the web.
+    /// Formats the colour for CSS, such as `#ff8200`.
     pub fn hex(self) -> String {
         format!("#{:02x}{:02x}{:02x}", self.red, self.green, self.blue)
     }
@@ -68,7 +68,7 @@ impl From<[u8; 3]> for Rgb {
     }
 }
 
-/// A share of a brightness, in percent; at least 1 where there was any and some is wanted.
+/// Returns `percent` of `value`. The result is at least 1 unless either argument is 0.
 pub(super) fn dimmed(value: u8, percent: u8) -> u8 {
     let share = u16::from(value) * u16::from(percent.min(100)) / 100;
     let least = u16::from(value > 0 && percent > 0);
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_functions_differ_by_red_and_green_alone() {
+    fn palette_colours_differ_by_more_than_red_and_green() {
         for (n, one) in FUNCTIONS.iter().enumerate() {
             for other in &FUNCTIONS[n + 1..] {
                 // Users who cannot distinguish red from green can rely on brightness or blue.
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn dimming_never_puts_a_colour_out() {
+    fn dimming_keeps_channels_lit_above_zero_percent() {
         assert_eq!(Rgb::new(200, 1, 0).dimmed(10), Rgb::new(20, 1, 0));
         assert_eq!(Rgb::new(200, 1, 0).dimmed(0), Rgb::OFF);
         assert_eq!(Rgb::new(200, 1, 0).dimmed(255), Rgb::new(200, 1, 0));

@@ -1,8 +1,7 @@
-//! Limits any light to three flashes per second, whatever signals follow each other: more can harm people with
-//! epilepsy.
+//! Limits lights to three flashes per second, even across signal changes, because more can harm people with epilepsy.
 //!
 //! A flash is a clear rise in brightness after a clear fall. Each LED is tracked separately, and so is the strip as a
-//! whole. Pure: time is passed in.
+//! whole. The caller supplies the time.
 
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use api::nodes::light::PIXELS;
 
 use super::Frame;
 
-/// The parts of a frame that can flash: one LED, one with colours, the whole strip, each of its pixels.
+/// The number of parts that can flash: the plain LED, the RGB LED, the whole strip and each of its pixels.
 const PARTS: usize = 3 + PIXELS;
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -20,16 +19,16 @@ pub(super) struct FlashLimiter([Part; PARTS]);
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Part {
-    /// Whether its last clear change was to brighter; else to darker.
+    /// Whether the last clear change in brightness was a rise.
     rises: bool,
-    /// The greatest brightness since it rises, or the smallest since it falls.
+    /// The peak brightness of the current rise, or the minimum of the current fall.
     extreme: u32,
-    /// The times of its last three flashes, the earliest first.
+    /// The times of the last three flashes, oldest first.
     flashed: [Option<Duration>; 3],
 }
 
 impl FlashLimiter {
-    /// For how long `frame` must not be shown yet, at `now`; `None` where it may.
+    /// Returns how long `frame` must be delayed, or `None` if it may be shown at `now`.
     pub(super) fn holds_back(&self, frame: &Frame, now: Duration) -> Option<Duration> {
         let parts = self.0.iter().zip(brightness(frame));
         parts
@@ -70,12 +69,12 @@ impl Part {
     }
 }
 
-/// By a quarter: eyes perceive ratios.
+/// Returns whether `value` exceeds `baseline` by more than 25%. Perceived brightness depends on ratios.
 fn is_clearly_more(one: u32, other: u32) -> bool {
     one * 4 > other * 5
 }
 
-/// The brightness of each part.
+/// Returns the brightness of each part of `frame`.
 fn brightness(frame: &Frame) -> [u32; PARTS] {
     let mut parts = [0; PARTS];
     let (leds, pixels) = parts.split_at_mut(PARTS - PIXELS);
@@ -100,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fourth_flash_of_a_second_waits_for_the_first_to_be_a_second_ago() {
+    fn fourth_flash_within_a_second_is_delayed() {
         let mut calm = FlashLimiter::default();
         for start in [0, 100, 200] {
             assert_eq!(calm.holds_back(&level(255), ms(start)), None);
@@ -113,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn becoming_clearly_brighter_is_a_flash_though_it_was_not_dark() {
+    fn rise_from_dim_to_bright_counts_as_a_flash() {
         let mut calm = FlashLimiter::default();
         for (time, value) in [(0, 100), (50, 40), (100, 100), (150, 40), (200, 100), (250, 40)] {
             calm.note(&level(value), ms(time));
@@ -123,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pixel_is_held_back_by_its_own_flashes_and_the_strip_by_those_of_all() {
+    fn flashes_on_different_pixels_add_up_but_movement_does_not() {
         let mut calm = FlashLimiter::default();
         let lit = |pixel: usize| {
             let mut strip = [Rgb::OFF; PIXELS];

@@ -1,4 +1,4 @@
-//! One moment of a light: a pure function of the signal and the time since it began.
+//! Computes a light's frames from its signal and the time since the signal started.
 
 use std::time::Duration;
 
@@ -13,19 +13,19 @@ use super::{
     pattern::{Pattern, ms},
 };
 
-/// One moment of a light, for every kind of lamp.
+/// The output at one instant, for every kind of lamp.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Frame {
-    /// One LED: 0 is dark, 255 full brightness. One that can only be on or off is on above 0.
+    /// The brightness of a plain LED, from 0 to 255. An LED that cannot be dimmed is on above 0.
     pub level: u8,
-    /// One LED with colours.
+    /// The colour of an RGB LED.
     pub colour: Rgb,
-    /// A strip of them.
+    /// The pixel colours of an LED strip.
     pub strip: [Rgb; PIXELS],
 }
 
 impl Frame {
-    /// All dark.
+    /// A frame with every LED off.
     pub const DARK: Self = Self {
         level: 0,
         colour: Rgb::OFF,
@@ -33,16 +33,16 @@ impl Frame {
     };
 }
 
-/// Least brightness of *Identify*, in percent: a person asked for it.
+/// The minimum brightness of *Identify*, in percent. It must be visible, because a user requested it.
 const IDENTIFY: u8 = 30;
 /// How long each step of a moving strip lasts.
 const STEP_MS: u64 = 250;
-/// Steps to the end of the strip and back.
+/// The number of steps to the end of the strip and back.
 const RUN: usize = 2 * (PIXELS - 1);
-/// A starting replica, on its pixel.
+/// The blink pattern for the pixel of a starting replica.
 const ARRIVING: Pattern = Pattern(&[500, 500]);
 
-/// The frame for `status`, at the time `since` after it began.
+/// Returns the frame for `status`, `elapsed` after its signal started.
 pub fn frame(status: &Light, since: Duration) -> Frame {
     let brightness = brightness(status);
     if brightness == 0 {
@@ -60,7 +60,7 @@ pub fn frame(status: &Light, since: Duration) -> Frame {
     }
 }
 
-/// For how long the frame at the time `since` stays the same; at least 1 ms, at most a second.
+/// Returns how long the frame at `elapsed` stays unchanged, from 1 ms to 1 s.
 pub fn changes_in(status: &Light, since: Duration) -> Duration {
     const LONGEST_MS: u64 = 1000;
     if brightness(status) == 0 {
@@ -83,14 +83,15 @@ fn brightness(status: &Light) -> u8 {
     }
 }
 
-/// The brightness of the signal in percent: rest is darker than work, and work grows with the invocations.
+/// Returns the signal's brightness in percent. An idle node is dim, and gets brighter with the call rate.
 fn strength(status: &Light) -> u8 {
     const REST: u8 = 40;
     match status.says.look().strength {
         Strength::Full => 100,
         Strength::Rest => REST,
         Strength::Work => {
-            // Eyes perceive ratios: each tenfold number of calls looks brighter by the same step, up to a thousand.
+            // Perceived brightness is logarithmic, so each tenfold increase adds the same step, up to 1,000 calls per
+            // second.
             let tens = (1.0 + status.calls_per_second.max(0.0)).log10().min(3.0);
             #[expect(
                 clippy::cast_possible_truncation,
@@ -103,7 +104,7 @@ fn strength(status: &Light) -> u8 {
     }
 }
 
-/// The strip, where the signal has the colour `own` right now, and `steady` while it is lit.
+/// Returns the strip's pixels. `current` is the signal's colour right now, and `steady` is its colour when lit.
 fn strip(status: &Light, time: u64, own: Rgb, steady: Rgb, brightness: u8) -> [Rgb; PIXELS] {
     let mut strip = [Rgb::OFF; PIXELS];
     let step = |steps: usize| usize::try_from(time / STEP_MS % steps as u64).unwrap_or(0);
@@ -133,7 +134,7 @@ fn colour_of(function: &FunctionName) -> Rgb {
     }
 }
 
-/// The brightness of a replica's pixel, in percent.
+/// Returns the brightness of a replica's pixel, in percent.
 fn glow(replica: &ReplicaLight, blinks: bool, time: u64, brightness: u8) -> u8 {
     let share = match replica.glow {
         Glow::Ready => 100,
@@ -150,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_is_brighter_than_rest_and_the_brighter_the_more() {
+    fn brightness_increases_with_the_call_rate() {
         let strength = |calls_per_second| {
             strength(&Light {
                 calls_per_second,
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_function_of_the_same_name_in_another_namespace_is_another_one() {
+    fn function_colour_depends_on_the_namespace() {
         let colour = |name: &str| colour_of(&name.parse().unwrap());
         assert_eq!(colour("hello"), Rgb::of_function("hello"));
         assert_ne!(colour("hello"), colour("hello.lab"));

@@ -10,8 +10,7 @@
 //! a second, resembles the Pi firmware's boot error codes (groups of short flashes after two seconds off), or stays
 //! unchanged for more than two seconds, so a frozen light means a dead node.
 //!
-//! Not here: the table of signals (`api::nodes::light`), choosing one (the leader does, and the agent where only it knows the
-//! state).
+//! The leader chooses the signal, except for local states, for which the agent does.
 
 mod colour;
 mod flash_limiter;

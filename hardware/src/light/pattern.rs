@@ -1,25 +1,25 @@
-//! Rhythms of one light: lit and dark in turn, repeated.
+//! Repeating blink patterns.
 
 use std::time::Duration;
 
 use api::nodes::light::LightSignal;
 
-/// Times in ms, lit first, then dark, and so on; an even number of them.
+/// Alternating on and off durations in milliseconds, starting with on. The length must be even.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Pattern(pub(super) &'static [u16]);
 
 impl Pattern {
-    /// The rhythm of a signal.
+    /// Returns the pattern for `signal`.
     pub(super) const fn of(says: LightSignal) -> Self {
         Self(says.look().rhythm_ms)
     }
 
-    /// The time after which it repeats.
+    /// Returns the length of one cycle.
     pub(super) fn period_ms(self) -> u64 {
         self.0.iter().map(|run| u64::from(*run)).sum()
     }
 
-    /// Whether it is lit at this time, and for how many ms it stays so.
+    /// Returns whether the light is on at `time_ms`, and the milliseconds until it changes.
     pub(super) fn at(self, time_ms: u64) -> (bool, u64) {
         let mut left = time_ms % self.period_ms();
         for (n, run) in self.0.iter().enumerate() {
@@ -33,7 +33,7 @@ impl Pattern {
     }
 }
 
-/// A time in whole ms.
+/// Converts `time` to whole milliseconds.
 pub(super) fn ms(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pattern_is_lit_and_dark_in_turn_and_begins_anew() {
+    fn pattern_alternates_and_repeats() {
         let pattern = Pattern(&[100, 200, 300, 400]);
         let seen = [0, 99, 100, 299, 300, 599, 600, 999, 1000, 1100].map(|time| pattern.at(time));
         assert_eq!(

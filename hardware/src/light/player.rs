@@ -1,4 +1,4 @@
-//! Plays a light on a lamp, for as long as it is confirmed.
+//! Animates a node's status on a lamp.
 //!
 //! The player has a dedicated thread, because drivers block. The caller must keep setting the status. If it stops, for
 //! example because the program hangs, the light turns off.
@@ -22,11 +22,11 @@ use super::{
     pattern::Pattern,
 };
 
-/// A status that has not been confirmed for this long is no longer shown.
+/// A status that has not been refreshed for this long is no longer shown.
 const STALE: Duration = Duration::from_millis(1500);
 /// Time after which a failed light is tried again.
 const RETRY: Duration = Duration::from_secs(60);
-/// The wait while there is no status.
+/// How long the thread sleeps while there is no status.
 const IDLE: Duration = Duration::from_secs(3600);
 
 /// A light that plays the last status it was given. Dropping it turns the light off and releases it.
@@ -45,23 +45,24 @@ struct Shared {
 #[derive(Debug, Default)]
 struct Inbox {
     said: Option<(Light, Instant)>,
-    /// Whether there is an unread status: the lamp may be busy when it arrives.
+    /// Whether a new status is pending. It may arrive while the thread is writing to the lamp.
     unread: bool,
     stop: bool,
     /// The error, while the lamp does not work.
     problem: Option<String>,
 }
 
-/// Opens the lamp, again after it failed; `None` where none is configured.
+/// Opens the lamp, or reopens it after a failure. Returns `None` if no light is configured.
 type Open = Box<dyn FnMut() -> Result<Option<Box<dyn Lamp>>, LightError> + Send>;
 
 impl Player {
-    /// Plays on the light that `config` names, on the machine whose files are below `root`. A light that does not work
-    /// is reported once, tried again every minute, and reported again only after it worked.
+    /// Starts a player for the configured light under `root`.
+    ///
+    /// A failed light is retried every minute. `on_error` is called once, and not again until the light has recovered.
     ///
     /// # Errors
     ///
-    /// No thread can be started.
+    /// If the thread cannot be spawned.
     pub fn start(
         config: LightConfig,
         root: PathBuf,
@@ -70,11 +71,11 @@ impl Player {
         Self::playing(Box::new(move || lamp::open(&config, &root)), complain)
     }
 
-    /// Plays on this lamp.
+    /// Starts a player for `lamp`.
     ///
     /// # Errors
     ///
-    /// No thread can be started.
+    /// If the thread cannot be spawned.
     pub fn on(lamp: Box<dyn Lamp>, complain: impl Fn(LightError) + Send + 'static) -> io::Result<Self> {
         let mut lamp = Some(lamp);
         Self::playing(Box::new(move || Ok(lamp.take())), complain)
@@ -95,7 +96,7 @@ impl Player {
         })
     }
 
-    /// Sets the status to show. Confirm it at least once a second, or the light goes dark.
+    /// Sets the status to show. Call this at least once a second, or the light turns off.
     pub fn set(&self, status: Light) {
         let mut inbox = self.shared.lock();
         inbox.said = Some((status, Instant::now()));
@@ -154,8 +155,8 @@ impl Shared {
     }
 }
 
-/// Times the frames: the rhythm starts with the signal, goes dark when the signal is no longer confirmed, and however
-/// fast signals follow each other, the light flashes no more than three times in a second.
+/// Schedules frames. It restarts the pattern when the signal changes, turns the light off when the status is stale, and
+/// limits flashes to three per second.
 #[derive(Debug, Default)]
 struct Show {
     /// The current signal and its start time.
@@ -165,7 +166,7 @@ struct Show {
 }
 
 impl Show {
-    /// The frame at `now`, and for how long it is valid. `said` is the status and when it was confirmed.
+    /// Returns the frame at `now` and how long it is valid. `latest` is the status and the time when it was last set.
     fn at(&mut self, said: Option<(&Light, Duration)>, now: Duration) -> (Frame, Duration) {
         let Some((status, confirmed)) = said else {
             return (Frame::DARK, IDLE);
@@ -197,7 +198,7 @@ struct OpenLamp {
     open: Open,
     lamp: Option<Box<dyn Lamp>>,
     shown: Option<Frame>,
-    /// When to try again; `None` while it works.
+    /// When to reopen the lamp, or `None` while it works.
     retry_at: Option<Duration>,
     complained: bool,
 }
@@ -213,7 +214,7 @@ impl OpenLamp {
         }
     }
 
-    /// Shows a frame if it differs from the last one. Returns an error that is worth reporting.
+    /// Shows `frame` if it differs from the last one. Returns only the first of consecutive errors.
     fn show(&mut self, frame: &Frame, now: Duration) -> Option<LightError> {
         if self.retry_at.is_some_and(|at| now >= at) {
             self.retry_at = None;
@@ -259,8 +260,7 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// Plays these signals, each set at its time in ms and confirmed all the time, for ten seconds; returns a frame per
-    /// 10 ms.
+    /// Plays each signal from its start time in milliseconds, and samples a frame every 10 ms for ten seconds.
     fn played(said: &[(u64, LightSignal)]) -> Vec<Frame> {
         let said: Vec<_> = said.iter().map(|(at, says)| (*at, Light::of(*says))).collect();
         shown(&said)
@@ -277,7 +277,8 @@ mod tests {
             .collect()
     }
 
-    /// The most flashes in a second of any part that can flash: from a low to a peak that is brighter by a quarter.
+    /// Returns the highest number of flashes in one second on any LED or the whole strip. A flash is a rise of more
+    /// than 25%.
     fn flashes_in_worst_second(frames: &[Frame]) -> usize {
         let sum = |frame: &Frame| frame.strip.iter().map(|pixel| pixel.luminance()).sum();
         let led = |frame: &Frame| u32::from(frame.level);
@@ -313,14 +314,14 @@ mod tests {
     }
 
     #[test]
-    fn a_rhythm_begins_with_what_is_said_and_goes_on_while_it_is() {
+    fn pattern_starts_when_the_signal_is_set_and_repeats() {
         let frames = played(&[(330, LightSignal::Identify)]);
         let lit = |time: usize| frames[time / 10].level > 0;
         assert!(!lit(320) && lit(330) && lit(570) && !lit(580) && lit(830));
     }
 
     #[test]
-    fn more_calls_do_not_begin_the_rhythm_anew() {
+    fn call_rate_change_does_not_restart_the_pattern() {
         let working = |calls_per_second| Light {
             calls_per_second,
             ..Light::of(LightSignal::Working)
@@ -331,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn however_fast_a_node_changes_its_mind_its_light_flashes_three_times_a_second_at_most() {
+    fn rapid_signal_changes_flash_at_most_three_times_per_second() {
         for every in [20, 50, 90, 130, 170, 250, 330, 410] {
             for one in LightSignal::ALL.iter().copied() {
                 for other in LightSignal::ALL.iter().copied() {
@@ -348,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn however_fast_replicas_come_and_go_nothing_on_a_strip_flashes_more_than_that() {
+    fn rapid_replica_changes_flash_at_most_three_times_per_second() {
         let with = |says: LightSignal, replicas: usize| Light {
             replicas: vec![
                 ReplicaLight {
@@ -376,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn a_light_that_nobody_confirms_is_dark_within_two_seconds() {
+    fn stale_status_turns_the_light_off_within_two_seconds() {
         let status = Light::of(LightSignal::Joined);
         let mut show = Show::default();
         let mut at = |time| show.at(Some((&status, ms(100))), ms(time)).0;
@@ -386,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn the_wait_ends_with_the_frame_or_with_the_trust_in_it() {
+    fn wait_ends_at_the_next_frame_or_when_the_status_expires() {
         let status = Light::of(LightSignal::Booting);
         let mut show = Show::default();
         assert_eq!(show.at(None, ms(0)).1, IDLE);
@@ -394,7 +395,7 @@ mod tests {
         assert_eq!(show.at(Some((&status, ms(0))), ms(1400)).1, ms(100));
     }
 
-    /// A lamp that sometimes fails.
+    /// A lamp that fails once its receiver is dropped.
     struct Flaky(mpsc::Sender<Frame>);
     impl Lamp for Flaky {
         fn show(&mut self, frame: &Frame) -> Result<(), LightError> {
@@ -403,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn a_light_that_fails_is_complained_of_once_and_tried_again() {
+    fn failed_light_is_reported_once_and_retried() {
         let (frames, seen) = mpsc::channel();
         let mut is_broken = [true, true, false, true, false].into_iter();
         let mut keeper = OpenLamp::new(Box::new(move || match is_broken.next() {
@@ -435,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn a_player_shows_what_it_is_told_and_is_dark_when_it_is_gone() {
+    fn player_shows_a_status_and_then_turns_off() {
         let memory = Memory::default();
         let player = Player::on(Box::new(memory.clone()), |error| panic!("{error}")).unwrap();
         player.set(Light::of(LightSignal::Identify));
@@ -444,7 +445,7 @@ mod tests {
             seen.extend(memory.taken());
             seen.iter().any(|frame: &Frame| frame.level > 0)
         });
-        // The status is not confirmed: the light goes dark on its own.
+        // The status is not refreshed, so the light turns off.
         wait::until("the light to stay dark", || {
             let frames = memory.taken();
             seen.extend(&frames);
@@ -454,8 +455,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_while_the_lamp_is_busy_is_shown_next() {
-        /// Shows a frame only when the test takes it.
+    fn status_set_while_the_lamp_is_busy_is_shown_next() {
+        /// A lamp that blocks until the test receives the frame.
         struct Slow(mpsc::SyncSender<Frame>);
         impl Lamp for Slow {
             fn show(&mut self, frame: &Frame) -> Result<(), LightError> {
@@ -464,7 +465,7 @@ mod tests {
         }
         let (frames, shown) = mpsc::sync_channel(0);
         let player = Player::on(Box::new(Slow(frames)), |_| ()).unwrap();
-        // The lamp is at its first frame, which is dark, until it is taken.
+        // Let the lamp block on its first frame, which is dark.
         thread::sleep(ms(50));
         player.set(Light::of(LightSignal::Joined));
         let next = || shown.recv_timeout(wait::LIMIT).unwrap();
@@ -474,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn a_light_that_is_not_there_leaves_a_player_that_listens_and_ends() {
+    fn player_with_a_missing_led_reports_it_once_and_stops_cleanly() {
         let (complaints, heard) = mpsc::channel();
         let root = crate::board::tests::tree(&[]);
         let player = Player::start(LightConfig::Onboard, root.path().to_owned(), move |error| {

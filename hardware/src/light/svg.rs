@@ -1,7 +1,7 @@
-//! Draws small animations of the signals, for documents and web pages: one LED, one with colours, and a strip.
+//! Draws SVG animations of the signals on a plain LED, an RGB LED and a strip, for the manual and web pages.
 //!
-//! They show the very frames that lamps show. The movement is CSS, so that people who set their browser to reduced
-//! motion see a still picture.
+//! The frames are the same as on real lamps. They are animated with CSS, so that browsers set to reduced motion show a
+//! still image.
 
 use std::{fmt::Write, time::Duration};
 
@@ -12,15 +12,14 @@ use api::{
 
 use super::{Frame, Rgb, changes_in, frame};
 
-/// Width of a drawing, in its own units.
+/// The width of a drawing, in SVG units.
 pub const WIDTH: u32 = 360;
-/// Height of a drawing, in its own units.
+/// The height of a drawing, in SVG units.
 pub const HEIGHT: u32 = 48;
 
-/// Longest period of an animation.
 const LONGEST: Duration = Duration::from_secs(60);
 
-/// An SVG document that repeats what lamps show for this signal: [`example`].
+/// Returns a looping SVG animation of the [`example`] status for `signal`.
 pub fn animation(says: LightSignal) -> String {
     let status = example(says);
     let (moments, length) = moments(&status);
@@ -63,8 +62,8 @@ pub fn animation(says: LightSignal) -> String {
     )
 }
 
-/// The status in this signal's animation: beside the signal, ten calls a second, three replicas of two functions, and one
-/// that starts where that is the signal; at full brightness.
+/// Returns a sample status for `signal`, with full brightness, ten calls per second and three replicas of two
+/// functions. The `Starting` signal adds a starting replica.
 pub fn example(says: LightSignal) -> Light {
     let replica = |name: &str, glow| ReplicaLight {
         function: FunctionName::new(name, "").expect("the names below are valid"),
@@ -86,7 +85,7 @@ pub fn example(says: LightSignal) -> Light {
     }
 }
 
-/// All frames of one period, and its length.
+/// Returns the timed frames of one period, and the period's length.
 fn moments(status: &Light) -> (Vec<(Duration, Frame)>, Duration) {
     let mut moments = vec![(Duration::ZERO, frame(status, Duration::ZERO))];
     let mut time = Duration::ZERO;
@@ -100,7 +99,7 @@ fn moments(status: &Light) -> (Vec<(Duration, Frame)>, Duration) {
     (moments, time)
 }
 
-/// Whether every moving part is at `time` where it was at first.
+/// Returns whether the animation repeats from `time`.
 fn comes_around(status: &Light, time: Duration) -> bool {
     const STEP: Duration = Duration::from_millis(50);
     (0..160).all(|n| frame(status, STEP * n) == frame(status, time + STEP * n))
@@ -108,13 +107,13 @@ fn comes_around(status: &Light, time: Duration) -> bool {
 
 type Look = Box<dyn Fn(&Frame) -> String>;
 
-/// The parts of the drawing: a name, a shape, and the colour at a moment.
+/// Returns each SVG element's class name, shape and fill function.
 fn spots() -> Vec<(String, String, Look)> {
     let mut spots: Vec<(String, String, Look)> = vec![
         (
             "led".to_owned(),
             r#"circle cx="26" cy="24" r="9""#.to_owned(),
-            // One LED may have any colour: here it is warm white.
+            // A plain LED can be any colour, so draw it in warm white.
             Box::new(|frame| glowing(Rgb::new(255, 214, 128).dimmed(percent(frame.level)))),
         ),
         (
@@ -138,7 +137,7 @@ fn percent(level: u8) -> u8 {
     u8::try_from(u16::from(level) * 100 / 255).unwrap_or(100)
 }
 
-/// A light's colour on a screen, where small numbers look darker than they glow.
+/// Returns the CSS colour for a light, gamma-corrected because low values look darker on a screen.
 fn glowing(colour: Rgb) -> String {
     #[expect(
         clippy::cast_possible_truncation,

@@ -14,14 +14,14 @@ use crate::files;
 pub enum Clock {
     /// Apparently set by a time server, an admin or a battery-backed clock.
     Set,
-    /// Continued from when the machine was last on: the order of events is right, the time is not.
+    /// Restored from the last shutdown. Events are in the right order, but the time is wrong.
     Restored,
     /// Obviously wrong.
     #[default]
     NotSet,
 }
 
-/// Midnight of 1 January 2026, UTC: this program did not exist before.
+/// The start of 2026 in UTC. Earlier times predate this program, so they must be wrong.
 const EARLIEST: Duration = Duration::from_secs(1_767_225_600);
 
 impl Clock {
@@ -69,7 +69,7 @@ mod tests {
     use crate::board::tests::tree;
 
     #[test]
-    fn a_clock_is_believed_once_a_time_server_answered() {
+    fn clock_is_trusted_after_time_sync_or_with_a_valid_rtc() {
         let today = SystemTime::UNIX_EPOCH + EARLIEST * 2;
         let waiting = tree(&[("run/systemd/timesync/x", "")]);
         let answered = tree(&[("run/systemd/timesync/synchronized", "")]);
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn the_year_1970_is_not_believed_whoever_says_it() {
+    fn year_1970_is_rejected_even_after_time_sync() {
         let answered = tree(&[("run/systemd/timesync/synchronized", "")]);
         assert_eq!(
             Clock::read(answered.path(), SystemTime::UNIX_EPOCH),

@@ -16,15 +16,15 @@ const LABEL: &str = "bramble-apps";
 pub struct UsbDisk {
     /// The kernel's name, such as `sda`.
     pub name: String,
-    /// A number that the kernel gives to no other medium until it restarts.
+    /// The kernel's disk sequence number, which is unique until the next boot.
     pub sequence: u64,
-    /// Its maker and model.
+    /// The vendor and model.
     pub model: String,
-    /// Its size.
+    /// The size in bytes.
     pub bytes: u64,
     /// The UUID of its file system, if it was formatted for volumes.
     pub uuid: Option<String>,
-    /// Where it or its partitions are mounted.
+    /// The mount points of the disk and its partitions.
     pub mount_points: Vec<PathBuf>,
 }
 

@@ -7,16 +7,16 @@ use crate::files;
 /// The speed of the first core, in MHz.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Frequency {
-    /// At this moment.
+    /// The current frequency.
     pub now_mhz: u32,
-    /// At most.
+    /// The maximum frequency.
     pub max_mhz: u32,
 }
 
-/// Sensors of processors among the `hwmon` chips, for machines without a thermal zone.
+/// The `hwmon` chips that measure CPU temperature, for machines without a thermal zone.
 const CHIPS: &[&str] = &["cpu_thermal", "coretemp", "k10temp"];
 
-/// The temperature of the processor's thermal zone: the one of that type, else the first, else that of a sensor chip.
+/// Returns the CPU temperature. Tries the CPU's thermal zone, then any other zone, then a `hwmon` chip.
 pub(super) fn temperature_c(root: &Path) -> Option<f64> {
     let zones: Vec<_> = files::entries(&root.join("sys/class/thermal"))
         .into_iter()
@@ -41,7 +41,7 @@ pub(super) fn temperature_c(root: &Path) -> Option<f64> {
     zone.or_else(chip)
 }
 
-/// A missing sensor reads as exactly zero or as an absurd number.
+/// Reads a temperature, ignoring the zero or implausible values that missing sensors report.
 fn celsius(file: &Path) -> Option<f64> {
     let thousandths: f64 = files::number(file)?;
     let is_sensible = thousandths != 0.0 && (-60_000.0..150_000.0).contains(&thousandths);
@@ -70,7 +70,7 @@ mod tests {
     use crate::board::tests::tree;
 
     #[test]
-    fn the_processors_own_thermal_zone_is_found_among_others() {
+    fn cpu_thermal_zone_is_preferred() {
         let root = tree(&[
             ("sys/class/thermal/thermal_zone0/type", "gpu-thermal\n"),
             ("sys/class/thermal/thermal_zone0/temp", "20000\n"),
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sensor_chip_stands_in_for_a_missing_zone() {
+    fn hwmon_is_used_without_a_thermal_zone() {
         let root = tree(&[
             ("sys/class/hwmon/hwmon0/name", "rpi_volt\n"),
             ("sys/class/hwmon/hwmon3/name", "cpu_thermal\n"),
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_zone_with_nothing_behind_it_tells_nothing() {
+    fn invalid_temperatures_are_ignored() {
         for nonsense in ["0\n", "-274000\n", "999999\n", "what\n"] {
             let root = tree(&[("sys/class/thermal/thermal_zone0/temp", nonsense)]);
             assert_eq!(temperature_c(root.path()), None, "{nonsense}");

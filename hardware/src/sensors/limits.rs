@@ -24,7 +24,7 @@ mod tests {
     use crate::board::tests::tree;
 
     #[test]
-    fn limits_are_kept_where_either_generation_of_cgroups_says_so() {
+    fn memory_controller_is_detected_in_cgroup_v1_and_v2() {
         let v1 = |enabled: u8| {
             format!(
                 "#subsys_name\thierarchy\tnum_cgroups\tenabled\ncpu\t3\t40\t1\nmemory\t0\t80\t{enabled}\n"

@@ -1,4 +1,4 @@
-//! Measures the machine's load: read from the running system, or from a tree of its files.
+//! Reads uptime, load and memory from the host or from a fake root directory.
 
 use std::path::Path;
 
@@ -6,18 +6,18 @@ use sysinfo::{MemoryRefreshKind, System};
 
 use crate::{files, system::meminfo_bytes};
 
-/// Uptime, load and memory; zero where they are unavailable.
+/// Uptime, load and memory. Unavailable values are zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Load {
     pub(super) uptime_s: u64,
-    /// Runnable processes on average over one minute and over five.
+    /// The one-minute and five-minute load averages.
     pub(super) averages: (f64, f64),
     pub(super) memory_total_bytes: u64,
     pub(super) memory_available_bytes: u64,
 }
 
 impl Load {
-    /// Reads the running machine where `root` is its own, else the files below it.
+    /// Queries the host if `root` is `/`, and otherwise parses the files under `root`.
     pub(super) fn of(root: &Path) -> Self {
         if root == Path::new("/") {
             Self::of_the_running_machine()
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_running_machine_and_its_files_say_the_same() {
+    fn host_query_matches_the_proc_files() {
         let (asked, read) = (Load::of(Path::new("/")), Load::in_the_files_below(Path::new("/")));
         assert_eq!(asked.memory_total_bytes, read.memory_total_bytes);
         assert!(asked.uptime_s.abs_diff(read.uptime_s) <= 2);

@@ -1,7 +1,7 @@
 //! Reads the machine's current state: power, temperature, load, memory, card, network and clock.
 //!
-//! [`Readings::read`] reads once and remembers nothing; [`crate::History`] keeps past events, and [`crate::warnings()`]
-//! reports the problems. One file here for each kind of reading.
+//! [`Readings::read`] takes a snapshot, [`crate::History`] tracks past events, and [`crate::warnings()`] reports
+//! problems.
 
 use std::{fs::File, io, net::Ipv4Addr, path::Path, time::SystemTime};
 
@@ -36,39 +36,39 @@ pub use self::{
 pub struct Readings {
     /// Time since the machine started, in seconds.
     pub uptime_s: u64,
-    /// Runnable processes on average over the last minute.
+    /// The one-minute load average.
     pub load: f64,
     /// The five-minute load average.
     pub load_5_min: f64,
-    /// Memory that the operating system sees, in bytes.
+    /// The total memory that the kernel reports, in bytes.
     pub memory_total_bytes: u64,
     /// Memory that could still be used without swapping, in bytes.
     pub memory_available_bytes: u64,
-    /// How much programs wait for memory; absent where the kernel does not count it.
+    /// The memory pressure, if the kernel tracks it.
     pub memory_pressure: Option<Pressure>,
-    /// Whether the memory limits of functions are enforced; absent where that is unknown.
+    /// Whether memory limits are enforced, or `None` if unknown.
     pub memory_limits: Option<bool>,
     /// Size of the examined file system, in bytes.
     pub disk_total_bytes: u64,
-    /// Free space of that file system, in bytes.
+    /// Free space on the examined file system, in bytes.
     pub disk_free_bytes: u64,
-    /// Whether that file system cannot be written to.
+    /// Whether the examined file system is read-only.
     pub disk_read_only: bool,
-    /// Whether the root file system is read-only for everybody; on purpose on some systems.
+    /// Whether the root file system is read-only for all processes. This is intentional on some systems.
     pub root_read_only: bool,
-    /// Whether it is read-only although the system wants to write to it: the kernel switched it after errors.
+    /// Whether the root file system should be writable, but the kernel made it read-only after errors.
     pub root_gave_up: bool,
-    /// The card or disk below that file system.
+    /// The card or disk that holds the examined file system.
     pub storage: Option<Storage>,
     /// Temperature of the processor, in degrees Celsius.
     pub temperature_c: Option<f64>,
-    /// The speed of the first core. Does not show that the firmware slows it against heat: see [`Power::throttled`].
+    /// The first core's frequency. It does not reflect firmware throttling, for which see [`Power::throttled`].
     pub frequency: Option<Frequency>,
     /// Whether the kernel can drive a fan, even if none is connected.
     pub has_fan_driver: bool,
     /// The power supply.
     pub power: Power,
-    /// Network sockets and radios of the board, by name; no bridges and other virtual ones.
+    /// The physical network interfaces, sorted by name.
     pub links: Vec<Link>,
     /// The number of connected devices, if the card makes this machine an access point.
     pub wifi_clients: Option<usize>,
@@ -78,12 +78,12 @@ pub struct Readings {
     pub clock: Clock,
 }
 
-/// How much of the time programs waited for memory, in percent.
+/// The percentage of time that tasks were stalled waiting for memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Pressure {
-    /// Some program waited, on average over the last minute.
+    /// The share of the last minute in which at least one task was stalled.
     pub some_60_s: f64,
-    /// All programs waited at once, on average over the last minute.
+    /// The share of the last minute in which all tasks were stalled.
     pub full_60_s: f64,
 }
 
@@ -93,8 +93,10 @@ pub fn read(root: &Path, disk: &Path) -> Readings {
 }
 
 impl Readings {
-    /// Reads the machine whose files are below `root`; `disk` is any path in the file system to examine, and `wall` the
-    /// time of the machine's clock. A few dozen small reads of kernel files; reads no data from a disk.
+    /// Reads the machine's state under `root`. `disk` is any path on the file system to examine, and `wall` is the
+    /// wall-clock time.
+    ///
+    /// This reads a few dozen small kernel files, but no data from the disk.
     pub fn read(root: &Path, disk: &Path, wall: SystemTime) -> Self {
         let mounts = mounts::read(root);
         let disk_mount = mounts::holding(&mounts, disk);
@@ -165,7 +167,7 @@ mod tests {
     use crate::board::tests::tree;
 
     #[test]
-    fn load_memory_and_pressure_come_from_the_tree() {
+    fn load_memory_and_pressure_are_read_from_proc() {
         let root = tree(&[
             ("proc/uptime", "12345.67 40000.00\n"),
             ("proc/loadavg", "0.52 1.25 0.59 2/345 6789\n"),
@@ -194,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_beyond_all_sense_are_left_out_or_as_large_as_can_be() {
+    fn implausible_values_are_ignored_or_saturated() {
         let root = tree(&[
             ("proc/loadavg", "nan inf 0.59 2/345 6789\n"),
             ("proc/meminfo", "MemTotal: 18446744073709551615 kB\n"),
@@ -221,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_root_that_only_this_service_may_not_write_is_not_read_only() {
+    fn read_only_mount_of_a_writable_root_is_not_reported() {
         let root_read_only = |system: &str| {
             let line = format!("1 0 179:2 / / ro,relatime - ext4 /dev/root {system}\n");
             let root = tree(&[("proc/self/mountinfo", &line)]);
@@ -232,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_system_with_errors_has_given_up_only_if_it_refuses_a_sync() {
+    fn file_system_with_errors_has_failed_only_if_sync_is_refused() {
         for (error, expected) in [(Errno::IO, true), (Errno::ROFS, true), (Errno::MFILE, false)] {
             assert_eq!(has_given_up(1, || Err(error.into())), expected, "{error}");
         }
@@ -241,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn the_running_machine_tells_how_it_is() {
+    fn host_readings_are_plausible() {
         let readings = read(Path::new("/"), Path::new("/"));
         assert!(readings.uptime_s > 0 && readings.load >= 0.0);
         assert!(readings.memory_available_bytes > 0);
@@ -251,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_machine_does_not_have_is_absent() {
+    fn missing_sensors_give_default_readings() {
         let readings = Readings::read(
             tree(&[]).path(),
             Path::new("/nonexistent"),

@@ -9,21 +9,21 @@ use std::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Mount {
     pub(super) point: PathBuf,
-    /// Number of its block device, `179:2`.
+    /// The block device's major and minor numbers, such as `179:2`.
     pub(super) device: String,
     /// Whether this mount is read-only.
     pub(super) read_only: bool,
-    /// Whether the file system itself is read-only, for everybody. A service may see a writable one read-only.
+    /// Whether the file system itself is read-only. A service may have a read-only mount of a writable file system.
     pub(super) system_read_only: bool,
 }
 
-/// All mounts, in the order of mounting.
+/// Returns all mounts, oldest first.
 pub(super) fn read(root: &Path) -> Vec<Mount> {
     let text = fs::read_to_string(root.join("proc/self/mountinfo")).unwrap_or_default();
     text.lines().filter_map(mount).collect()
 }
 
-/// The file system that holds `path`: the deepest mount, and of several at one place the last, which hides the others.
+/// Returns the deepest mount that contains `path`. If several share a mount point, the last one hides the others.
 pub(super) fn holding<'a>(mounts: &'a [Mount], path: &Path) -> Option<&'a Mount> {
     mounts
         .iter()
@@ -31,7 +31,7 @@ pub(super) fn holding<'a>(mounts: &'a [Mount], path: &Path) -> Option<&'a Mount>
         .max_by_key(|mount| mount.point.components().count())
 }
 
-/// Whether the system's own table wants a writable root file system.
+/// Returns whether `/etc/fstab` configures a writable root file system.
 pub(super) fn wants_writable_root(root: &Path) -> bool {
     let table = fs::read_to_string(root.join("etc/fstab")).unwrap_or_default();
     let options = table.lines().find_map(|line| {
@@ -44,7 +44,7 @@ pub(super) fn wants_writable_root(root: &Path) -> bool {
     options.is_some_and(|options| options.split(',').all(|option| option != "ro"))
 }
 
-/// `36 35 179:2 / / rw,noatime shared:1 - ext4 /dev/mmcblk0p2 rw`
+/// Parses a `mountinfo` line, such as `36 35 179:2 / / rw,noatime shared:1 - ext4 /dev/mmcblk0p2 rw`.
 fn mount(line: &str) -> Option<Mount> {
     let (mount, system) = line.split_once(" - ")?;
     let mut words = mount.split(' ').skip(2);
@@ -79,7 +79,7 @@ mod tests {
     use crate::board::tests::tree;
 
     #[test]
-    fn the_deepest_and_latest_file_system_holds_a_path() {
+    fn path_resolves_to_the_deepest_and_latest_mount() {
         let root = tree(&[(
             "proc/self/mountinfo",
             "1 0 0:1 / / rw - rootfs rootfs rw\n\
@@ -99,8 +99,8 @@ mod tests {
     }
 
     #[test]
-    fn a_service_that_may_not_write_says_nothing_of_the_file_system() {
-        // As `ProtectSystem=strict` has it: first a writable card, then read-only ones.
+    fn read_only_mount_does_not_imply_a_read_only_file_system() {
+        // The mount is always read-only, as with `ProtectSystem=strict`, but the first file system is writable.
         for (system, read_only) in [
             ("rw,errors=remount-ro", false),
             ("ro", true),

@@ -1,33 +1,33 @@
-//! The board's network sockets and radios.
+//! Reads the state of the physical network interfaces.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
 use crate::files;
 
-/// A network socket or radio.
+/// An Ethernet or Wi-Fi interface.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// The kernel's name: `eth0`, `wlan0`.
+    /// The interface name, such as `eth0` or `wlan0`.
     pub name: String,
-    /// Wired or not, and its quality.
+    /// The interface type, with its speed or signal strength.
     pub kind: LinkKind,
-    /// Whether it is connected.
+    /// Whether the interface is connected.
     pub up: bool,
-    /// Whether the route to the internet, or at least to the router, goes through it.
+    /// Whether the default route uses this interface.
     pub default_route: bool,
 }
 
-/// Wired or not, and its quality.
+/// The type of a network interface, with its speed or signal strength.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkKind {
-    /// A socket for a cable.
+    /// An Ethernet port.
     Wired {
-        /// Speed that both ends agreed on, in Mbit/s; absent while nothing is plugged in.
+        /// The negotiated speed in Mbit/s, or `None` if no cable is connected.
         speed_mbit: Option<u32>,
     },
-    /// A radio.
+    /// A Wi-Fi adapter.
     Wifi {
-        /// Strength of the signal in dBm: -50 is strong, -80 hardly enough.
+        /// The signal strength in dBm, where -50 is strong and -80 is barely usable.
         signal_dbm: Option<i32>,
     },
 }
@@ -46,7 +46,7 @@ pub(super) fn links(root: &Path) -> Vec<Link> {
                 }
             } else {
                 LinkKind::Wired {
-                    // -1 while nothing is plugged in.
+                    // The kernel reports -1 if no cable is connected.
                     speed_mbit: files::number::<u32>(&link.join("speed")).filter(|speed| *speed > 0),
                 }
             },
@@ -60,7 +60,7 @@ pub(super) fn links(root: &Path) -> Vec<Link> {
         .collect()
 }
 
-/// ` wlan0: 0000   54.  -56.  -256        0 …`: link quality, then level in dBm.
+/// Parses the signal levels in `/proc/net/wireless`. In `wlan0: 0000 54. -56. -256 0 …`, the level is -56 dBm.
 fn signals(text: &str) -> BTreeMap<String, i32> {
     let signal = |line: &str| -> Option<(String, i32)> {
         let (name, rest) = line.split_once(':')?;
@@ -71,7 +71,7 @@ fn signals(text: &str) -> BTreeMap<String, i32> {
     text.lines().filter_map(signal).collect()
 }
 
-/// The link with the lowest metric among the default routes.
+/// Returns the interface of the default route with the lowest metric.
 fn default_route(text: &str) -> Option<String> {
     text.lines()
         .skip(1)
@@ -97,7 +97,7 @@ mod tests {
     use crate::board::tests::tree;
 
     #[test]
-    fn cable_and_radio_are_told_apart_and_made_up_links_left_out() {
+    fn wired_and_wifi_links_are_listed_but_virtual_ones_are_not() {
         let root = tree(&[
             ("sys/class/net/lo/operstate", "unknown\n"),
             ("sys/class/net/docker0/operstate", "up\n"),
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_socket_has_no_speed() {
+    fn unplugged_port_has_no_speed() {
         let root = tree(&[
             ("sys/class/net/eth0/device/uevent", ""),
             ("sys/class/net/eth0/operstate", "down\n"),

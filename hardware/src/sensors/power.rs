@@ -1,66 +1,67 @@
-//! Reads the power supply, and the firmware's reaction when it is too weak or the processor too hot.
+//! Detects undervoltage and firmware throttling.
 //!
-//! There are two sources: the kernel's sensor chip `rpi_volt` (both kernel families; under-voltage only), and the
-//! firmware's own report (Raspberry Pi's kernels; everything). Chips are found by name, since their numbers change. The
-//! firmware's file is deprecated: its first read after a start puts a warning into the kernel's log, and no more.
+//! The `rpi_volt` sensor exists on both mainline and Raspberry Pi kernels, but reports only undervoltage. It is found
+//! by name, because its number varies. The firmware's `get_throttled` file also reports throttling, but exists only on
+//! Raspberry Pi kernels. That file is deprecated, so the first read after boot logs a harmless kernel warning.
 
 use std::path::Path;
 
 use crate::files;
 
-/// The power supply right now.
+/// The current state of the power supply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Power {
-    /// Whether the voltage was too low within about the last two seconds, by the kernel's sensor.
+    /// Whether the kernel's sensor detected undervoltage in roughly the last two seconds.
     pub alarm: Option<bool>,
     /// The firmware's report.
     pub throttled: Option<Throttled>,
 }
 
-/// The firmware's report on power and heat: the present state, and that at any time since the start.
+/// The firmware's undervoltage and throttling flags, both current and since boot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Throttled(u32);
 
 impl Throttled {
-    /// From the firmware's bits.
+    /// Wraps the firmware's raw flags.
     pub const fn from_bits(bits: u32) -> Self {
         Self(bits)
     }
 
-    /// Reads `throttled=0x50005`, `0x50005` or `50005`.
+    /// Parses `throttled=0x50005`, `0x50005` or `50005`.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         files::hexadecimal(text.strip_prefix("throttled=").unwrap_or(text)).map(Self)
     }
 
-    /// The voltage is too low.
+    /// Returns whether the voltage is too low.
     pub const fn under_voltage(self) -> bool {
         self.0 & 0x1 != 0
     }
 
-    /// The cores run slower, against low voltage or heat.
+    /// Returns whether the CPU is throttled because of low voltage or heat.
     pub const fn slowed(self) -> bool {
         self.0 & 0x6 != 0
     }
 
-    /// The soft limit of temperature is exceeded: a little slower, but harmless (3 B+ and 3 A+).
+    /// Returns whether the soft temperature limit of a 3 B+ or 3 A+ is active, which causes a slight, harmless
+    /// slowdown.
     pub const fn soft_limit(self) -> bool {
         self.0 & 0x8 != 0
     }
 
-    /// The voltage was too low at some time since the start, or since the kernel last asked.
+    /// Returns whether undervoltage has occurred since boot, or since the kernel last polled the firmware.
     pub const fn was_under_voltage(self) -> bool {
         self.0 & 0x1_0000 != 0
     }
 
-    /// The cores ran slower at some time since the start, or since the kernel last asked.
+    /// Returns whether throttling has occurred since boot, or since the kernel last polled the firmware.
     pub const fn was_slowed(self) -> bool {
         self.0 & 0x6_0000 != 0
     }
 }
 
 impl Power {
-    /// Reads it from the files below `root`: a few small ones, quick enough to be read every second.
+    /// Reads the power state under `root`. This is cheap enough to call every second.
     pub fn read(root: &Path) -> Self {
         let alarm = files::entries(&root.join("sys/class/hwmon"))
             .into_iter()
@@ -68,7 +69,7 @@ impl Power {
             .filter_map(|(_, chip)| files::number::<u8>(&chip.join("in0_lcrit_alarm")))
             .map(|alarm| alarm != 0)
             .reduce(|one, other| one || other);
-        // The firmware's device sits below another parent on each family of boards; its driver lists it anywhere.
+        // Find the firmware device through its driver, because its parent differs between board families.
         let by_driver = files::entries(&root.join("sys/bus/platform/drivers/raspberrypi-firmware"));
         let throttled = by_driver
             .into_iter()
@@ -89,7 +90,7 @@ mod tests {
     use super::*;
     use crate::board::tests::tree;
 
-    /// The decoded report: low now, slowed now, soft limit now, was low, was slowed.
+    /// Returns the flags for undervoltage, throttling, the soft limit, past undervoltage and past throttling.
     fn meaning(text: &str) -> [bool; 5] {
         let bits = Throttled::parse(text).unwrap();
         [
@@ -102,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_firmwares_bits_mean_what_its_makers_say() {
+    fn throttled_bits_are_decoded_as_documented() {
         assert_eq!(meaning("throttled=0x0"), [false; 5]);
         assert_eq!(meaning("0x50000"), [false, false, false, true, true]);
         assert_eq!(meaning("throttled=0x50005\n"), [true, true, false, true, true]);
@@ -112,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn the_voltage_sensor_is_found_by_its_name_whatever_its_number() {
+    fn voltage_sensor_is_found_by_name() {
         for number in [0, 2, 7] {
             let chip = format!("sys/class/hwmon/hwmon{number}");
             let root = tree(&[
@@ -126,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn the_firmware_is_asked_wherever_it_sits() {
+    fn firmware_flags_are_found_at_either_sysfs_path() {
         for device in [
             "sys/bus/platform/drivers/raspberrypi-firmware/soc@107c000000:firmware",
             "sys/devices/platform/soc/soc:firmware",

@@ -1,12 +1,15 @@
-//! Finds USB sticks that nothing uses.
+//! Finds unused USB sticks.
 
 use std::path::Path;
 
 use super::{disks::volumes_uuid, mounts};
 use crate::files;
 
-/// Where each stick has its files, by the kernel's name: the largest partition, such as `sda1`, or the stick itself if it has none. A
-/// stick that is in use is left out, with all its partitions, and so are disks: the system may be on one.
+/// Returns the device name of each unused stick's largest partition, such as `sda1`, or of the stick itself if it has
+/// no partitions.
+///
+/// A stick is skipped if any of its partitions is in use. Non-removable disks are skipped too, because they may hold
+/// the system.
 pub fn sticks(root: &Path) -> Vec<String> {
     let mounts = mounts::read(root);
     let is_used = |device: &Path| {
@@ -16,7 +19,7 @@ pub fn sticks(root: &Path) -> Vec<String> {
     };
     let size = |device: &Path| files::number::<u64>(&device.join("size")).unwrap_or(0);
     let is_stick = |name: &str, device: &Path| {
-        // The reader of a card is there without the card, and has no size then.
+        // An empty card reader is listed with a size of zero.
         name.starts_with("sd") && files::number(&device.join("removable")) == Some(1_u8) && size(device) > 0
     };
     let mut found = Vec::new();
@@ -47,13 +50,13 @@ mod tests {
     ];
 
     #[test]
-    fn the_largest_partition_of_a_stick_is_where_its_files_are() {
+    fn largest_partition_of_a_stick_is_chosen() {
         assert_eq!(sticks(tree(&STICK).path()), ["sda2"]);
         assert_eq!(sticks(tree(&STICK[..2]).path()), ["sda"], "without partitions");
     }
 
     #[test]
-    fn what_is_in_use_or_no_stick_is_left_alone() {
+    fn mounted_sticks_and_other_devices_are_skipped() {
         let without = |place: usize, other: (&'static str, &'static str)| {
             let mut files = STICK;
             files[place] = other;
@@ -77,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stick_for_volumes_is_left_alone_before_it_is_mounted() {
+    fn stick_formatted_for_volumes_is_skipped_even_if_unmounted() {
         let facts = "E:ID_FS_TYPE=ext4\nE:ID_FS_LABEL=bramble-apps\nE:ID_FS_UUID=1f-2e\n";
         let mut files = STICK[..2].to_vec();
         files.extend([("sys/block/sda/dev", "8:0\n"), ("run/udev/data/b8:0", facts)]);

@@ -1,6 +1,6 @@
-//! Describes the card or disk below a file system: its kind, how much was written to it, and the wear that it reports.
+//! Reads the type, write counters and wear of the card or disk that holds a file system.
 //!
-//! SD cards report no wear. Early signs are errors of the file system, and the amount written.
+//! SD cards do not report wear, so file system errors and the amount written serve as early indicators.
 
 use std::path::Path;
 
@@ -10,31 +10,31 @@ use crate::files;
 /// A card or disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Storage {
-    /// The kernel's name for it: `mmcblk0`.
+    /// The device name, such as `mmcblk0`.
     pub device: String,
-    /// Its kind.
+    /// The type of storage.
     pub kind: StorageKind,
-    /// Its maker's name for it: `SD64G`.
+    /// The product name, such as `SD64G`.
     pub name: Option<String>,
-    /// Number of its maker, for SD cards and eMMC.
+    /// The manufacturer id, for SD cards and eMMC.
     pub maker_id: Option<u32>,
-    /// When it was made: `09/2023`.
+    /// The date of manufacture, such as `09/2023`.
     pub made: Option<String>,
-    /// Its serial number.
+    /// The serial number.
     pub serial: Option<String>,
-    /// The whole of its identity register, in hexadecimal: no two cards have the same.
+    /// The card's unique identification register (CID), in hexadecimal.
     pub cid: Option<String>,
-    /// Its size, in bytes; zero where it does not report one.
+    /// The size in bytes, or zero if unknown.
     pub size_bytes: u64,
-    /// Bytes written to it since the machine started.
+    /// The bytes written since boot.
     pub written_since_boot_bytes: Option<u64>,
-    /// Bytes written to its file systems since they were made, where those count (ext4).
+    /// The bytes written to the device's ext4 file systems since they were created.
     pub written_ever_bytes: Option<u64>,
-    /// Errors of its file systems since they were last repaired.
+    /// The number of file system errors since the last repair.
     pub errors: u64,
-    /// Upper limit of the used part of its life, in percent; eMMC only.
+    /// An upper bound on the percentage of the rated life that has been used (eMMC only).
     pub life_used_percent: Option<u8>,
-    /// Whether it is about to run out of spare blocks; eMMC only.
+    /// Whether the spare blocks are nearly exhausted (eMMC only).
     pub spare_low: bool,
 }
 
@@ -50,7 +50,7 @@ pub enum StorageKind {
     Disk,
 }
 
-/// Makers of cards by their number. The numbers are not public; these are the ones that users report.
+/// Card manufacturers by id. There is no official list, so these come from user reports.
 const MAKERS: &[(u32, &str)] = &[
     (0x02, "Kioxia"),
     (0x03, "SanDisk"),
@@ -64,7 +64,7 @@ const MAKERS: &[(u32, &str)] = &[
 ];
 
 impl Storage {
-    /// The maker's name, where the number is one that is known.
+    /// Returns the manufacturer's name, if its id is known.
     pub fn maker(&self) -> Option<&'static str> {
         let id = self.maker_id?;
         MAKERS
@@ -74,7 +74,8 @@ impl Storage {
     }
 }
 
-/// The device below this file system; else, because overlays and containers hide it, the card in the slot.
+/// Returns the device that holds `mount`. Falls back to the SD card, because overlays and containers hide the real
+/// device.
 pub(super) fn below(root: &Path, mount: Option<&Mount>) -> Option<Storage> {
     let blocks = root.join("sys/block");
     let named = mount.and_then(|mount| {
@@ -83,7 +84,7 @@ pub(super) fn below(root: &Path, mount: Option<&Mount>) -> Option<Storage> {
             .lines()
             .find_map(|line| line.strip_prefix("DEVNAME="))?
             .to_owned();
-        // A partition is a directory inside its disk's.
+        // In sysfs, a partition is a subdirectory of its disk.
         files::entries(&blocks)
             .into_iter()
             .find(|(disk, path)| *disk == name || path.join(&name).is_dir())
@@ -131,7 +132,8 @@ pub(super) fn below(root: &Path, mount: Option<&Mount>) -> Option<Storage> {
     })
 }
 
-/// Two kinds of cells, each in tenths: `0x01 0x03` means that up to 30 % are used. Zero means unknown.
+/// Parses eMMC's `life_time`, which gives the wear of two cell types in tenths. `0x01 0x03` means up to 30% used, and
+/// zero means unknown.
 fn life_used(text: &str) -> Option<u8> {
     let worst = text.split_whitespace().filter_map(files::hexadecimal).max()?;
     (worst > 0).then(|| u8::try_from(worst.saturating_mul(10).min(100)).unwrap_or(100))
@@ -176,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_card_tells_who_made_it_and_what_was_written_to_it() {
+    fn sd_card_identity_and_write_counters_are_read() {
         let card = found(CARD).unwrap();
         assert_eq!(
             (card.device.as_str(), card.kind),
@@ -201,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn flash_on_the_board_tells_its_wear() {
+    fn emmc_wear_is_read() {
         let emmc = found(&[
             ("sys/block/mmcblk0/device/type", "MMC\n"),
             ("sys/block/mmcblk0/device/life_time", "0x02 0x05\n"),
@@ -214,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_by_usb_is_no_card() {
+    fn usb_root_disk_is_reported_instead_of_the_card() {
         let disk = found(&[
             ("proc/self/mountinfo", "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n"),
             ("sys/dev/block/8:1/uevent", "DEVNAME=sda1\n"),
@@ -228,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_without_a_card_has_none() {
+    fn missing_storage_returns_none() {
         assert_eq!(found(&[]), None);
     }
 }

@@ -1,7 +1,7 @@
-//! Detects hardware problems, and describes each one with its fix.
+//! Detects hardware problems from [`Readings`], and describes each one with its fix.
 //!
-//! Pure: turns [`Readings`], the other known facts and the time into a list. Each warning has a code that never
-//! changes, for programs to rely on; the sentences may be reworded at any time.
+//! This module does no I/O. Each warning has a stable code that programs can rely on, but its text may change at any
+//! time.
 
 use std::{fmt, time::Duration};
 
@@ -20,14 +20,14 @@ mod rules;
 
 pub(crate) use rules::size;
 
-/// A problem of a machine.
+/// A hardware problem and its fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// Identifies it, for programs.
+    /// The stable, machine-readable code.
     pub code: Code,
     /// The problem, in one sentence.
     pub sentence: Message,
-    /// The fix.
+    /// How to fix the problem.
     pub cure: Message,
 }
 
@@ -41,17 +41,17 @@ macro_rules! codes {
             /// All codes.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// The code as a word that never changes.
+            /// Returns the code's stable string form.
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$name => $code),* }
             }
 
-            /// Its severity.
+            /// Returns the severity of this kind of warning.
             pub const fn severity(self) -> Severity {
                 match self { $(Self::$name => Severity::$severity),* }
             }
 
-            /// The light signal for it; `None` for problems that need not be seen from afar.
+            /// Returns the signal for the status light, or `None` if the light does not show this warning.
             pub const fn light(self) -> Option<LightSignal> {
                 match self { $(Self::$name => $light),* }
             }
@@ -64,17 +64,17 @@ codes! {
     PowerLow "power-low" Serious Some(LightSignal::WarningPower);
     /// The voltage was too low.
     PowerDipped "power-dipped" Warning Some(LightSignal::WarningPower);
-    /// So hot that the firmware slows everything.
+    /// The processor is hot enough for the firmware to throttle it.
     TooHot "too-hot" Serious Some(LightSignal::WarningHeat);
-    /// Hot.
+    /// The processor is close to its thermal limit.
     Hot "hot" Warning Some(LightSignal::WarningHeat);
-    /// Slower than it could be.
+    /// The processor is running below full speed.
     Slowed "slowed" Notice None;
-    /// No file can be written.
+    /// The data file system is read-only.
     ReadOnly CARD_READ_ONLY Serious Some(LightSignal::WarningCard);
-    /// No file of the system can be written, though it should.
+    /// The root file system has unexpectedly become read-only.
     RootReadOnly "root-read-only" Serious Some(LightSignal::WarningCard);
-    /// The file system met errors.
+    /// The file system has recorded errors.
     CardErrors "card-errors" Serious Some(LightSignal::WarningCard);
     /// No space is left.
     DiskFull "disk-full" Serious Some(LightSignal::WarningCard);
@@ -84,19 +84,19 @@ codes! {
     CardWorn "card-worn" Warning Some(LightSignal::WarningCard);
     /// The card is slow.
     CardSlow "card-slow" Notice None;
-    /// More is written to the card than it can bear for long.
+    /// The write rate will wear out the card quickly.
     CardBusy "card-busy" Notice None;
     /// Hardly any memory is left.
     MemoryLow "memory-low" Warning None;
-    /// Programs wait for memory.
+    /// Programs are often stalled waiting for memory.
     MemoryPressure "memory-pressure" Warning None;
-    /// There is more to do than the cores can.
+    /// The load average is too high for the number of cores.
     Overloaded "overloaded" Notice None;
-    /// Memory limits are not kept.
+    /// Memory limits are not enforced.
     MemoryLimitsOff "memory-limits-off" Warning None;
-    /// The cable carries little.
+    /// The Ethernet link is running at 10 Mbit/s or less.
     NetworkSlow "network-slow" Warning None;
-    /// The signal is weak.
+    /// The Wi-Fi signal is weak.
     WifiWeak "wifi-weak" Notice None;
     /// This machine is an access point, which supports only a few devices.
     AccessPointLimit "access-point-limit" Notice None;
@@ -106,7 +106,7 @@ codes! {
     AddressInUse "address-in-use" Warning None;
     /// The time of day is not known.
     ClockNotSet "clock-not-set" Notice None;
-    /// Memory pages that some programs cannot do with.
+    /// Memory pages are larger than 4 KiB, which some programs do not support.
     LargePages "large-pages" Notice None;
 }
 
@@ -123,22 +123,22 @@ impl fmt::Display for Warning {
     }
 }
 
-/// The known facts about a machine besides its readings.
+/// The inputs to the warning rules, other than the current readings.
 #[derive(Clone, Copy, Debug)]
 pub struct Known<'a> {
     /// The board.
     pub board: &'a Board,
-    /// The system that runs on it.
+    /// The operating system.
     pub system: &'a System,
-    /// The past problems.
+    /// Past undervoltage and throttling events.
     pub history: &'a History,
-    /// The speed of its card, once it was measured.
+    /// The card's speed, if it has been measured.
     pub card_speed: Option<&'a CardSpeed>,
-    /// The time, of the same origin as the history's.
+    /// The current time, on the same clock as `history`.
     pub now: Duration,
 }
 
-/// The machine's problems, the worst first.
+/// Returns the machine's warnings, most severe first.
 pub fn warnings(readings: &Readings, known: &Known<'_>) -> Vec<Warning> {
     let mut found: Vec<Warning> = rules::ALL
         .iter()

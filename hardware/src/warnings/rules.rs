@@ -160,7 +160,7 @@ fn slowed(readings: &Readings, known: &Known<'_>) -> Option<Found> {
 }
 
 fn root(readings: &Readings, _: &Known<'_>) -> Option<Found> {
-    // Where both are one file system, the other warning is more useful.
+    // If the data is on the root file system, the `ReadOnly` warning is more useful.
     (readings.root_gave_up && !readings.disk_read_only).then(|| {
         let sentence = message!(
             "hardware.root-read-only",
@@ -267,8 +267,8 @@ fn card_worn(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     ))
 }
 
-/// The limits by which controllers are chosen, so that people learn why a Pi is passed over
-/// (`tests/tests/e2e/brambles/lights.rs` checks that both agree).
+/// These thresholds match those for choosing controllers, so that the warning explains why a Pi was not chosen.
+/// `tests/tests/e2e/brambles/lights.rs` checks that they agree.
 const SLOW: Duration = Duration::from_millis(50);
 const STALLING: Duration = Duration::from_millis(200);
 
@@ -396,7 +396,7 @@ fn cable(readings: &Readings, _: &Known<'_>) -> Option<Found> {
 
 fn signal(readings: &Readings, _: &Known<'_>) -> Option<Found> {
     let is_wired = |kind| matches!(kind, LinkKind::Wired { .. });
-    // With a cable connected as well, the radio does not matter.
+    // Weak Wi-Fi does not matter if a cable is connected.
     if readings.links.iter().any(|link| link.up && is_wired(link.kind)) {
         return None;
     }
@@ -419,7 +419,7 @@ fn signal(readings: &Readings, _: &Known<'_>) -> Option<Found> {
 }
 
 fn clock(readings: &Readings, _: &Known<'_>) -> Option<Found> {
-    // Time servers are given two minutes to answer.
+    // Allow time servers two minutes to respond.
     let is_unknown = readings.clock == Clock::NotSet || readings.clock == Clock::Restored;
     (is_unknown && readings.uptime_s > 120).then(|| {
         (
@@ -466,7 +466,7 @@ fn time_ago(ago: Duration) -> Message {
     }
 }
 
-/// `3.5 GiB` or `120 MiB`, for people.
+/// Formats a size for display, such as `3.5 GiB` or `120 MiB`.
 pub(crate) fn size(bytes: u64) -> String {
     if bytes >= GIB {
         format!("{}.{} GiB", bytes / GIB, bytes % GIB * 10 / GIB)

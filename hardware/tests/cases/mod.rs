@@ -1,29 +1,29 @@
-//! Problems of a board and their warnings: for the tests of this crate and for those of a whole bramble.
+//! Simulated hardware faults and their expected warnings, shared with the end-to-end tests.
 
 use hardware::Code;
 
 /// Paths below a root directory, and their contents.
 pub(crate) type Files = &'static [(&'static str, &'static str)];
 
-/// The change that makes a healthy board sick.
+/// A fault to apply to a healthy board.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Sick {
-    /// These files of the kernel's.
+    /// Overwrites these kernel files.
     Files(Files),
-    /// The absence of this file.
+    /// Removes this file.
     Without(&'static str),
-    /// Free space of 30 GB. No file has it: `statvfs` is the one question that goes to the running kernel.
+    /// Sets the free bytes on a 30 GB card. This cannot be faked with a file, because it comes from `statvfs`.
     Free(#[allow(dead_code, reason = "tests of whole brambles cannot fill a card")] u64),
     /// A card that was measured at this speed. The node stores the result in a separate file.
     Card {
         /// Median time of small writes.
         p50_ms: u64,
-        /// Time that one small write in a hundred exceeds.
+        /// The 99th percentile time of small writes.
         p99_ms: u64,
     },
 }
 
-/// A healthy board: a 4 B with Raspberry Pi's kernel.
+/// The files of a healthy Pi 4 B with Raspberry Pi's kernel.
 pub(crate) const WELL: Files = &[
     (
         "proc/cpuinfo",

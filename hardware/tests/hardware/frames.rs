@@ -1,4 +1,4 @@
-//! Tests frames as sequences in time: as a person in front of the boards would see them.
+//! Tests how the light signals look over time.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use api::{
 };
 use hardware::light::{Frame, Rgb, changes_in, frame};
 
-/// Time between samples of a light, in ms. All rhythms are multiples of it.
+/// The sampling interval in milliseconds. Every duration in a pattern is a multiple of it.
 const STEP_MS: usize = 50;
 const SECOND: usize = 1000 / STEP_MS;
 
@@ -60,7 +60,7 @@ fn brightness(colour: Rgb) -> u32 {
     u32::from(colour.red) * 30 + u32::from(colour.green) * 59 + u32::from(colour.blue) * 11
 }
 
-/// The most flashes (darker to brighter) of a light in any one second.
+/// Returns the highest number of flashes (rises in brightness) in any one second.
 fn flashes_in_worst_second(light: &[u32]) -> usize {
     let mut flashes = Vec::new();
     let mut was_falling = true;
@@ -108,12 +108,12 @@ fn nothing_flashes_more_than_three_times_in_any_second() {
 }
 
 #[test]
-fn one_led_tells_everything_apart_by_its_rhythm_alone() {
+fn signals_are_distinguishable_by_blink_pattern_alone() {
     const SECONDS: usize = 63;
     for (n, one) in LightSignal::ALL.iter().copied().enumerate() {
         for other in &LightSignal::ALL[n + 1..] {
             let (one_lit, other_lit) = (lit(one, SECONDS + 10), lit(*other, SECONDS));
-            // From any starting point, they differ at least a twentieth of the time.
+            // The two signals must differ at least 5% of the time, at any offset.
             let least = (0..10 * SECOND)
                 .map(|shift| {
                     one_lit[shift..]
@@ -129,7 +129,7 @@ fn one_led_tells_everything_apart_by_its_rhythm_alone() {
     }
 }
 
-/// Lengths of lit and dark times in ms, in turn, beginning lit.
+/// Returns the alternating on and off durations in milliseconds, starting with on.
 fn runs(says: LightSignal) -> Vec<usize> {
     let seen = lit(says, 60);
     seen.chunk_by(|a, b| a == b)
@@ -138,7 +138,7 @@ fn runs(says: LightSignal) -> Vec<usize> {
 }
 
 #[test]
-fn nothing_looks_like_an_error_code_of_the_firmware() {
+fn no_signal_resembles_a_firmware_error_code() {
     for says in LightSignal::ALL.iter().copied() {
         let runs = runs(says);
         // The firmware flashes a few times, long ones first, and is then dark for two seconds.
@@ -154,7 +154,7 @@ fn nothing_looks_like_an_error_code_of_the_firmware() {
                 group.clear();
             }
         }
-        // And no run of three or more short flashes, however long the pause is.
+        // Also reject three or more consecutive short flashes, regardless of the pause.
         let shorts = runs
             .chunks_exact(2)
             .map(|pair| pair[0] <= 250 && pair[1] <= 300)
@@ -173,7 +173,7 @@ fn nothing_looks_like_an_error_code_of_the_firmware() {
 }
 
 #[test]
-fn a_light_that_stands_still_for_two_seconds_is_dead() {
+fn every_signal_changes_within_two_seconds() {
     for says in LightSignal::ALL.iter().copied() {
         let longest = runs(says).into_iter().max().unwrap();
         assert!(longest < 2000, "{says:?} stands still for {longest} ms");
@@ -181,7 +181,7 @@ fn a_light_that_stands_still_for_two_seconds_is_dead() {
 }
 
 #[test]
-fn a_node_that_stops_is_lit_until_it_has_stopped() {
+fn shutdown_signal_is_mostly_lit() {
     let seen = lit(LightSignal::ShuttingDown, 60);
     let share = seen.iter().filter(|lit| **lit).count() * 100 / seen.len();
     assert!(share >= 70, "lit for {share} % of the time");
@@ -193,7 +193,7 @@ fn a_node_that_stops_is_lit_until_it_has_stopped() {
 }
 
 #[test]
-fn brightness_dims_everything_and_zero_is_dark_but_for_identify() {
+fn brightness_dims_signals_and_zero_hides_all_but_identify() {
     for says in LightSignal::ALL.iter().copied() {
         let with = |brightness| Light {
             brightness,
@@ -223,7 +223,7 @@ fn brightness_dims_everything_and_zero_is_dark_but_for_identify() {
 }
 
 #[test]
-fn work_shines_brighter_the_more_calls_there_are() {
+fn working_signal_brightens_with_the_call_rate() {
     let level = |calls| frame(&working(calls), Duration::ZERO).level;
     assert!(level(0.0) < level(5.0) && level(5.0) < level(50.0) && level(50.0) < level(500.0));
 }
@@ -248,7 +248,7 @@ fn each_replica_has_a_pixel_in_its_functions_colour() {
 }
 
 #[test]
-fn the_last_pixel_stays_the_nodes_own_however_many_replicas_there_are() {
+fn last_pixel_is_reserved_for_the_node_status() {
     let mut status = busy(LightSignal::WarningHeat);
     status.replicas = vec![status.replicas[0].clone(); 100];
     let strip = frame(&status, Duration::ZERO).strip;
@@ -257,7 +257,7 @@ fn the_last_pixel_stays_the_nodes_own_however_many_replicas_there_are() {
 }
 
 #[test]
-fn a_frame_holds_until_it_says_that_it_changes() {
+fn frame_is_constant_for_its_reported_duration() {
     for says in LightSignal::ALL.iter().copied() {
         let status = busy(says);
         let mut time = 0;

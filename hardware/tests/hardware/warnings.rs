@@ -1,4 +1,4 @@
-//! Raises every warning from a tree of files.
+//! Tests every warning using fake kernel files.
 
 use std::{collections::BTreeSet, fs, path::Path, time::Duration, time::SystemTime};
 
@@ -62,7 +62,7 @@ impl Pi {
     fn readings(&self) -> Readings {
         let midsummer = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
         let mut readings = Readings::read(self.root.path(), Path::new("/tmp"), midsummer);
-        // The space is that of the machine that runs the test.
+        // Override the disk space, which would otherwise be the test host's.
         (readings.disk_total_bytes, readings.disk_free_bytes) = (30_000_000_000, self.free);
         readings
     }
@@ -90,12 +90,12 @@ impl Pi {
 }
 
 #[test]
-fn a_board_that_is_well_has_no_warnings() {
+fn healthy_board_has_no_warnings() {
     assert_eq!(Pi::with(&[]).look(), []);
 }
 
 #[test]
-fn each_trouble_raises_its_warning_alone_and_names_the_cure() {
+fn each_fault_raises_only_its_expected_warning() {
     for (sick, code, words) in CASES {
         let found = Pi::that_is(*sick).look();
         let codes: Vec<Code> = found.iter().map(|warning| warning.code).collect();
@@ -106,7 +106,7 @@ fn each_trouble_raises_its_warning_alone_and_names_the_cure() {
 }
 
 #[test]
-fn a_card_with_room_or_of_ordinary_speed_is_nothing_to_tell() {
+fn card_with_enough_space_and_speed_has_no_warnings() {
     let mut pi = Pi::with(&[]);
     pi.free = 2_000_000_000;
     pi.card_speed = Some(speed(50, 200));
@@ -114,7 +114,7 @@ fn a_card_with_room_or_of_ordinary_speed_is_nothing_to_tell() {
 }
 
 #[test]
-fn a_clock_that_no_one_set_is_told_after_two_minutes() {
+fn unset_clock_is_reported_after_two_minutes() {
     let unset: Files = &[("proc/uptime", "100.00 1.00\n")];
     let mut pi = Pi::with(unset);
     fs::remove_file(pi.root.path().join("run/systemd/timesync/synchronized")).unwrap();
@@ -124,7 +124,7 @@ fn a_clock_that_no_one_set_is_told_after_two_minutes() {
 }
 
 #[test]
-fn a_dip_of_power_is_told_for_a_day_with_its_time() {
+fn voltage_dip_is_reported_with_its_age_for_a_day() {
     let mut pi = Pi::with(&[("sys/class/hwmon/hwmon1/in0_lcrit_alarm", "1\n")]);
     pi.look();
     write(
@@ -152,7 +152,7 @@ fn a_dip_of_power_is_told_for_a_day_with_its_time() {
 }
 
 #[test]
-fn a_cable_makes_a_weak_signal_unimportant() {
+fn weak_wifi_is_ignored_when_a_cable_is_connected() {
     let found = Pi::with(&[
         ("sys/class/net/wlan0/device/uevent", ""),
         ("sys/class/net/wlan0/wireless/x", ""),
@@ -176,7 +176,7 @@ fn the_worst_comes_first() {
 }
 
 #[test]
-fn every_code_is_raised_by_some_case_and_is_named_once() {
+fn every_code_has_a_test_case_and_a_unique_name() {
     let raised: BTreeSet<Code> = CASES.iter().map(|(_, code, _)| *code).collect();
     assert_eq!(raised, Code::ALL.iter().copied().collect());
     let names: BTreeSet<&str> = Code::ALL.iter().map(|code| code.as_str()).collect();
@@ -184,7 +184,7 @@ fn every_code_is_raised_by_some_case_and_is_named_once() {
 }
 
 #[test]
-fn a_machine_that_is_no_pi_and_tells_nothing_has_no_warnings() {
+fn machine_without_sensors_has_no_warnings() {
     let root = tempfile::tempdir().unwrap();
     let midsummer = SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000);
     let readings = Readings::read(root.path(), Path::new("/nonexistent"), midsummer);

@@ -68,7 +68,7 @@ impl Findings {
     }
 }
 
-/// Judges the facts.
+/// Evaluates the facts and builds the report.
 pub fn report(facts: &Facts) -> Report {
     let problems = problems(facts);
     let check = |(part, describe): (Part, Describe)| {

@@ -1,4 +1,4 @@
-//! Blinkt!: eight APA102 pixels on two pins, clocked by hand, since they are not those of the SPI bus.
+//! Drives the eight APA102 pixels of a Blinkt! by bit-banging, because its two pins are not on the SPI bus.
 
 use api::nodes::light::PIXELS;
 
@@ -10,9 +10,9 @@ pub const DATA: u8 = api::nodes::light::BLINKT_PINS[0];
 /// GPIO number of the clock line.
 pub const CLOCK: u8 = api::nodes::light::BLINKT_PINS[1];
 
-/// The pixels' own dimmer, of 31, on top of their colours: all of them at full white would blind, and draw 0.4 A.
+/// The pixels' global brightness, out of 31. At full brightness, a white strip is dazzling and draws 0.4 A.
 const DIMMER: u8 = 7;
-/// Clocks after the last pixel that carry its colours to it. One variant of the pixels needs more than four bytes.
+/// The number of trailing clock pulses that shift the data to the last pixel. One pixel variant needs more than 32.
 pub const END_CLOCKS: usize = 36;
 
 /// A Blinkt! on the header. It cannot be detected.
@@ -22,14 +22,14 @@ pub struct Blinkt {
 }
 
 impl Blinkt {
-    /// A Blinkt! on these pins: data, then clock.
+    /// Creates a Blinkt! driver. `pins` holds the data pin, then the clock pin.
     pub fn new(pins: Box<dyn Pins>) -> Self {
         Self { pins, shown: None }
     }
 
     fn clock_out(&mut self, bit: bool) -> Result<(), LightError> {
         self.pins.set(&[bit, false])?;
-        // The pixels take the bit when the clock rises.
+        // The pixels sample the data on the rising clock edge.
         self.pins.set(&[bit, true])
     }
 }
@@ -39,7 +39,7 @@ impl Lamp for Blinkt {
         if self.shown == Some(frame.strip) {
             return Ok(());
         }
-        // After a failure half way the pixels' state is unknown.
+        // If the transfer fails partway, the pixels' state is unknown.
         self.shown = None;
         for byte in encode(&frame.strip, DIMMER) {
             for bit in (0..8).rev() {
@@ -69,8 +69,8 @@ impl std::fmt::Debug for Blinkt {
     }
 }
 
-/// The bytes that set these colours: four of zero, then for each pixel its dimmer (of 31), blue, green and red.
-/// [`END_CLOCKS`] bits of zero follow.
+/// Encodes `pixels` as four zero bytes, followed by each pixel's brightness (0 to 31), blue, green and red. The caller
+/// must then send [`END_CLOCKS`] zero bits.
 pub fn encode(pixels: &[Rgb; PIXELS], dimmer: u8) -> [u8; 4 + 4 * PIXELS] {
     let mut bytes = [0; 4 + 4 * PIXELS];
     for (group, pixel) in bytes[4..].chunks_exact_mut(4).zip(pixels) {
@@ -89,7 +89,7 @@ mod tests {
         strip
     }
 
-    /// The bits that the pixels receive: the data line whenever the clock rises.
+    /// Returns the data line's level at each rising clock edge.
     fn clocked(levels: &[Vec<bool>]) -> Vec<bool> {
         levels
             .windows(2)
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn colours_become_the_bytes_of_the_data_sheet() {
+    fn encoding_matches_the_data_sheet() {
         let bytes = encode(&first_pixel(Rgb::new(255, 0, 16)), 3);
         let mut wanted = vec![0, 0, 0, 0, 0xe3, 0x10, 0x00, 0xff];
         for _ in 1..PIXELS {
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_wire_carries_the_bytes_highest_bit_first_and_36_more_clocks() {
+    fn bytes_are_sent_msb_first_with_36_trailing_clocks() {
         let pins = Recorder::default();
         let mut lamp = Blinkt::new(Box::new(pins.clone()));
         let strip = first_pixel(Rgb::new(255, 0, 16));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_already_is_not_sent_again() {
+    fn unchanged_pixels_are_not_resent() {
         let pins = Recorder::default();
         let mut lamp = Blinkt::new(Box::new(pins.clone()));
         lamp.show(&Frame::DARK).unwrap();
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pixels_are_dark_in_the_end() {
+    fn pixels_turn_off_on_drop() {
         let pins = Recorder::default();
         let mut lamp = Blinkt::new(Box::new(pins.clone()));
         let strip = [Rgb::new(9, 9, 9); PIXELS];

@@ -1,4 +1,4 @@
-//! LEDs on pins of the header: one, or three that mix a colour. Pins can only be on or off.
+//! Drives a plain or RGB LED on GPIO pins, which can only be on or off.
 
 use super::{Lamp, LightError, Pins};
 use crate::light::{Frame, Rgb};
@@ -10,7 +10,7 @@ pub struct Gpio {
 }
 
 impl Gpio {
-    /// An LED on the only one of `pins`; `inverted` where low lights it.
+    /// Creates an LED on a single pin. Set `inverted` if it is active low.
     pub fn new(pins: Box<dyn Pins>, inverted: bool) -> Self {
         Self { pins, inverted }
     }
@@ -28,14 +28,14 @@ impl Drop for Gpio {
     }
 }
 
-/// Red, green and blue on three pins, in this order.
+/// An RGB LED on three pins, in the order red, green, blue.
 pub struct ThreeColours {
     pins: Box<dyn Pins>,
     inverted: bool,
 }
 
 impl ThreeColours {
-    /// An LED of three colours on the three `pins`; `inverted` where low lights them (a common anode).
+    /// Creates an RGB LED on three `pins`. Set `inverted` if it is active low (common anode).
     pub fn new(pins: Box<dyn Pins>, inverted: bool) -> Self {
         Self { pins, inverted }
     }
@@ -54,7 +54,7 @@ impl Drop for ThreeColours {
     }
 }
 
-/// The nearest of the eight colours that three lights can mix: the parts at least half as bright as the brightest.
+/// Approximates `colour` by turning on each channel that is at least half as bright as the brightest.
 fn primaries(colour: Rgb) -> [bool; 3] {
     let parts = [colour.red, colour.green, colour.blue];
     let most = parts.into_iter().max().unwrap_or(0);
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn an_led_on_a_pin_is_on_at_any_level_and_dark_in_the_end() {
+    fn gpio_led_is_on_at_any_nonzero_level_and_off_after_drop() {
         let pins = Recorder::default();
         let mut lamp = Gpio::new(Box::new(pins.clone()), false);
         lamp.show(&level(3)).unwrap();
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn three_pins_make_the_nearest_colour() {
+    fn rgb_led_shows_the_nearest_colour() {
         let pins = Recorder::default();
         let mut lamp = ThreeColours::new(Box::new(pins.clone()), false);
         for colour in [
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_common_anode_is_lit_by_low_pins() {
+    fn common_anode_led_is_active_low() {
         let pins = Recorder::default();
         let mut lamp = ThreeColours::new(Box::new(pins.clone()), true);
         lamp.show(&Frame {
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn three_pins_never_show_plain_red_or_plain_green() {
+    fn no_signal_is_pure_red_or_green_on_an_rgb_led() {
         for says in LightSignal::ALL {
             for percent in [100, 50, 20, 5] {
                 let shown = primaries(Rgb::from(says.look().colour).dimmed(percent));

@@ -1,5 +1,4 @@
-//! An LED that the kernel lists below `/sys/class/leds`: the board's own, or one on a pin that `dtoverlay=gpio-led`
-//! configured.
+//! Drives an LED in `/sys/class/leds`, either onboard or configured with `dtoverlay=gpio-led`.
 
 use std::{
     fs, io,
@@ -9,27 +8,27 @@ use std::{
 use super::{Lamp, LightError, polarity};
 use crate::{files, light::Frame};
 
-/// Names of the board's own LEDs, the best first: older kernels call them `led0` and `led1`, and the 400 has only the
-/// one for power.
+/// The names of onboard LEDs, in order of preference. Older kernels use `led0` and `led1`, and the Pi 400 has only a
+/// power LED.
 const ONBOARD: &[&str] = &["ACT", "led0", "PWR", "led1"];
 /// The group that may use LEDs on Raspberry Pi OS.
 const GROUP: &str = "gpio";
 
-/// An LED of the kernel's.
+/// An LED controlled through sysfs.
 #[derive(Debug)]
 pub struct Led {
     name: String,
     directory: PathBuf,
-    /// Its full brightness; 1 where it can only be on or off.
+    /// The value for full brightness, which is 1 if the LED cannot be dimmed.
     most: u32,
     inverted: bool,
-    /// The file with the LED's earlier trigger, so that the program that runs after a crash can restore it, too.
+    /// The file that stores the original trigger, so that it can be restored even after a crash.
     memo: PathBuf,
     before: String,
 }
 
 impl Led {
-    /// The board's own LED.
+    /// Opens the onboard LED.
     pub(super) fn onboard(root: &Path, inverted: bool) -> Result<Self, LightError> {
         let leds = root.join("sys/class/leds");
         match ONBOARD
@@ -41,7 +40,7 @@ impl Led {
         }
     }
 
-    /// The LED with this name. If `inverted` is set, 0 lights it, whatever the device tree says.
+    /// Opens the LED called `name`. If `inverted` is set, writing 0 turns it on, regardless of the device tree.
     pub(super) fn named(root: &Path, name: &str, inverted: bool) -> Result<Self, LightError> {
         let leds = root.join("sys/class/leds");
         let directory = leds.join(name);
@@ -54,7 +53,7 @@ impl Led {
             .split_whitespace()
             .find_map(|word| word.strip_prefix('[')?.strip_suffix(']'))
             .unwrap_or("none");
-        // The trigger left by a program that could not clean up is not the original one.
+        // Prefer the backup, because a crashed process leaves its own trigger behind.
         let before = files::text(&memo).unwrap_or_else(|| now.to_owned());
         let led = Self {
             name: name.to_owned(),
@@ -64,7 +63,7 @@ impl Led {
             memo,
             before,
         };
-        // Useful, but no reason to do without the light.
+        // Ignore errors, because the light works without the backup.
         let _ = fs::create_dir_all(root.join("run/bramble")).and_then(|()| fs::write(&led.memo, &led.before));
         if led.directory.join("trigger").exists() {
             led.write("trigger", "none")?;
@@ -74,7 +73,7 @@ impl Led {
     }
 
     fn write(&self, file: &str, text: &str) -> Result<(), LightError> {
-        // The file is the kernel's: it exists already, or the LED is gone.
+        // Never create the file. If it is missing, the LED has been removed.
         fs::OpenOptions::new()
             .write(true)
             .open(self.directory.join(file))
@@ -99,7 +98,7 @@ impl Lamp for Led {
     }
 }
 
-/// Turns it off, then returns it to the kernel.
+/// Turns the LED off and restores its original trigger.
 impl Drop for Led {
     fn drop(&mut self) {
         let given_back = self.write_level(0).and_then(|()| {
@@ -144,7 +143,7 @@ mod tests {
         root
     }
 
-    /// The last text written. The fake files are not the kernel's: longer texts are overwritten from the left.
+    /// Reads a fake sysfs attribute. Writes do not truncate it, so the end of a longer, earlier value remains.
     fn said(root: &tempfile::TempDir, led: &str, file: &str) -> String {
         fs::read_to_string(root.path().join("sys/class/leds").join(led).join(file)).unwrap()
     }
@@ -154,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_boards_own_led_is_found_by_its_new_name_its_old_name_or_the_power_leds() {
+    fn onboard_led_prefers_act_then_led0_then_pwr() {
         for (names, chosen) in [
             (&["ACT", "PWR", "led0", "mmc0::"][..], "ACT"),
             (&["default-on", "led0", "led1"], "led0"),
@@ -166,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_board_without_one_is_told_which_there_are() {
+    fn missing_led_error_lists_the_available_leds() {
         let root = leds(&["mmc0::", "r8169-0::lan"], "1");
         let error = Led::onboard(root.path(), false).unwrap_err().to_string();
         assert!(error.contains("available: mmc0::, r8169-0::lan"), "{error}");
@@ -175,14 +174,14 @@ mod tests {
     }
 
     #[test]
-    fn no_trigger_of_the_kernel_blinks_while_the_program_has_the_led() {
+    fn opening_an_led_disables_its_kernel_trigger() {
         let root = leds(&["ACT"], "1");
         let _led = Led::onboard(root.path(), false).unwrap();
         assert!(said(&root, "ACT", "trigger").starts_with("none"));
     }
 
     #[test]
-    fn levels_are_shares_of_the_leds_own_brightness() {
+    fn levels_are_scaled_to_max_brightness() {
         let root = leds(&["ACT"], "100");
         let mut led = Led::onboard(root.path(), false).unwrap();
         for (level, written) in [(255, "100"), (128, "510"), (1, "110"), (0, "010")] {
@@ -192,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn an_led_that_knows_only_on_and_off_is_on_at_any_level() {
+    fn non_dimmable_led_is_on_at_any_nonzero_level() {
         let root = leds(&["ACT"], "1");
         let mut led = Led::onboard(root.path(), false).unwrap();
         for (level, written) in [(255, "1"), (3, "1"), (0, "0")] {
@@ -220,7 +219,7 @@ mod tests {
             ("5-model-b", 9, LOW, true, "0"),
             ("5-model-b", 9, HIGH, false, "1"),
             ("5-model-b", 9, HIGH, true, "0"),
-            // An overlay has moved it to the header.
+            // An overlay has moved the LED to a header pin.
             ("5-model-b", 17, LOW, false, "1"),
             ("model-zero-2-w", 29, LOW, false, "1"),
             ("model-zero-2-w", 29, HIGH, false, "0"),
@@ -246,11 +245,11 @@ mod tests {
     }
 
     #[test]
-    fn the_kernel_gets_its_led_back_even_from_the_program_after_a_crash() {
+    fn original_trigger_is_restored_after_a_crash() {
         let root = leds(&["ACT"], "1");
         let mut led = Led::onboard(root.path(), false).unwrap();
         show(&mut led, 255);
-        // Killed: nothing is cleaned up, and the trigger stays as we set it.
+        // Simulate a crash, which leaves the trigger set to `none`.
         std::mem::forget(led);
         fs::write(
             root.path().join("sys/class/leds/ACT/trigger"),
@@ -264,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn an_led_that_knows_no_triggers_is_driven_all_the_same() {
+    fn led_without_a_trigger_file_works() {
         let root = leds(&["ACT"], "1");
         fs::remove_file(root.path().join("sys/class/leds/ACT/trigger")).unwrap();
         let mut led = Led::onboard(root.path(), false).unwrap();
@@ -276,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn an_led_that_went_away_is_an_error_and_no_new_file() {
+    fn writing_to_a_removed_led_fails_without_creating_a_file() {
         let root = leds(&["ACT"], "1");
         let mut led = Led::onboard(root.path(), false).unwrap();
         fs::remove_file(root.path().join("sys/class/leds/ACT/brightness")).unwrap();

@@ -12,7 +12,7 @@ use crate::light::Frame;
 pub struct Memory(Arc<Mutex<Vec<Frame>>>);
 
 impl Memory {
-    /// The frames since the last call.
+    /// Removes and returns the recorded frames.
     pub fn taken(&self) -> Vec<Frame> {
         std::mem::take(&mut self.0.lock())
     }

@@ -1,7 +1,7 @@
-//! Lamps: the hardware that shows frames.
+//! Drivers for the hardware that displays frames.
 //!
-//! A lamp shows one frame at a time and knows nothing about patterns, so it freezes when the program does. No kernel
-//! timer keeps blinking for a dead process. Dropping a lamp turns it off or returns it to the kernel.
+//! A lamp shows one frame at a time and has no timer of its own, so the light freezes if the process hangs or dies.
+//! Dropping a lamp turns it off or returns it to the kernel.
 
 use std::{error::Error, io, path::Path};
 
@@ -26,15 +26,15 @@ pub use self::{
 
 /// A device that shows frames.
 pub trait Lamp: Send {
-    /// Shows this frame until the next one. Takes a few milliseconds at most.
+    /// Shows `frame` until the next call. Blocks for at most a few milliseconds.
     ///
     /// # Errors
     ///
-    /// The light cannot be reached, or no longer.
+    /// If the device cannot be written to.
     fn show(&mut self, frame: &Frame) -> Result<(), LightError>;
 }
 
-/// Why a light does not work. The node is healthy all the same.
+/// An error from a status light. It does not affect the node's health.
 #[derive(Debug, thiserror::Error)]
 pub enum LightError {
     /// The kernel lists no such LED.
@@ -43,12 +43,12 @@ pub enum LightError {
          (docs/operating/wiring), or set `light = \"none\"`"
     )]
     NoLed {
-        /// The name that was searched.
+        /// The requested name.
         wanted: String,
-        /// The LEDs that exist.
+        /// The names of the available LEDs.
         there: String,
     },
-    /// This machine has no pins.
+    /// This machine has no usable GPIO pins.
     #[error("this machine has no usable GPIO pins: set `light = \"onboard\"` or `light = \"none\"`")]
     NoPins,
     /// Permission is denied.
@@ -56,7 +56,7 @@ pub enum LightError {
     Denied {
         /// The device.
         what: String,
-        /// The group that may, where Raspberry Pi OS made one.
+        /// The group that has access on Raspberry Pi OS.
         group: &'static str,
     },
     /// Another program uses the pins.
@@ -65,7 +65,7 @@ pub enum LightError {
         /// The pins.
         pins: String,
     },
-    /// The kernel refuses.
+    /// Any other device error.
     #[error("failed to use {what}")]
     Failed {
         /// The device.
@@ -91,17 +91,16 @@ impl LightError {
     }
 }
 
-/// Opens the light that `config` names on the machine whose files are below `root`; `None` where it configures no
-/// light.
+/// Opens the configured light under `root`. Returns `None` if the light is disabled.
 ///
 /// # Errors
 ///
-/// There is no such light, or this program may not use it.
+/// If the light does not exist or cannot be accessed.
 pub fn open(config: &LightConfig, root: &Path) -> Result<Option<Box<dyn Lamp>>, LightError> {
     open_with(config, root, &pins::open)
 }
 
-/// Opens pins, with the level at which they rest.
+/// Opens GPIO pins, given the root directory, the pin numbers and the idle level.
 type OpenPins<'a> = &'a dyn Fn(&Path, &[u8], bool) -> Result<Box<dyn Pins>, LightError>;
 
 fn open_with(
@@ -131,7 +130,7 @@ mod tests {
     use crate::{board::tests::tree, light::Rgb};
 
     #[test]
-    fn each_line_of_configuration_opens_its_lamp_with_its_pins() {
+    fn each_light_setting_opens_the_expected_pins() {
         let root = tree(&[
             ("sys/class/leds/ACT/brightness", "0\n"),
             ("sys/class/leds/ACT/max_brightness", "255\n"),
@@ -165,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_without_lights_is_told_what_to_write_instead() {
+    fn missing_light_error_suggests_disabling_the_light() {
         let root = tree(&[]);
         for text in ["onboard", "led:bramble", "gpio:17", "rgb:17,27,22", "blinkt"] {
             let error = open(&text.parse().unwrap(), root.path())

@@ -1,34 +1,34 @@
-//! Pins of the header, through the interface that this kernel offers.
+//! Controls the header's GPIO pins through whichever interface the kernel provides.
 //!
-//! Raspberry Pi's kernels map the registers for programs (`/dev/gpiomem`, `/dev/gpiomem0` on a Pi 5): rppal uses them.
-//! Mainline kernels do not, and `/dev/mem` is not used instead: there and on boards that rppal does not know, pins are
-//! set through the GPIO character device, whose chips are found by label, since their numbers change between kernels.
+//! Raspberry Pi's kernels expose the registers as `/dev/gpiomem` (`/dev/gpiomem0` on a Pi 5), which rppal uses. On
+//! mainline kernels, and on boards that rppal does not support, the GPIO character device is used, never `/dev/mem`.
+//! Chips are found by label, because their numbers differ between kernels.
 
 use std::path::Path;
 
 use super::LightError;
 use crate::files;
 
-/// A few output pins, at rest when they are opened and when they are released.
+/// A group of output pins, which are idle when opened and when released.
 pub trait Pins: Send {
-    /// Sets all of them, in the order in which they were opened; `true` is high.
+    /// Sets the level of each pin, in the order in which they were opened. `true` is high.
     ///
     /// # Errors
     ///
-    /// The pins cannot be reached any more.
+    /// If the pins are no longer accessible.
     fn set(&mut self, levels: &[bool]) -> Result<(), LightError>;
 }
 
-/// Labels of the chips behind the header, over all boards and kernels.
+/// The labels of the header's GPIO chip, across all boards and kernels.
 const LABELS: &[&str] = &["pinctrl-bcm2835", "pinctrl-bcm2711", "pinctrl-rp1"];
-/// Pins of the header have numbers below this.
+/// The number of GPIO lines on the header.
 const HEADER: u32 = 28;
 /// The group that may use pins on Raspberry Pi OS.
 const GROUP: &str = "gpio";
 
-/// Opens the pins with these numbers; `rest` is the level at which they rest, high where that makes them dark.
+/// Opens `pins` as outputs at `idle_level`, which is high for active-low lights.
 pub(super) fn open(root: &Path, pins: &[u8], rest: bool) -> Result<Box<dyn Pins>, LightError> {
-    // A tree of test files has no pins, and must not use those of the machine that it lies on.
+    // A test with a fake root directory must not use the host's real pins.
     if root != Path::new("/") {
         return Err(LightError::NoPins);
     }
@@ -54,14 +54,14 @@ fn has_chips(root: &Path) -> bool {
     devices.iter().any(|(name, _)| name.starts_with("gpiochip"))
 }
 
-/// `17,27,22`
+/// Formats pin numbers as a list, such as `17,27,22`.
 pub(super) fn listed(pins: &[u8]) -> String {
     let pins: Vec<String> = pins.iter().map(u8::to_string).collect();
     pins.join(",")
 }
 
-/// Pins set through the board's registers. Other users of them are not detected, and they keep their level when the
-/// program is killed.
+/// Pins set through the board's registers. Conflicts with other programs are not detected, and the pins keep their
+/// level if the process is killed.
 struct Registers(Vec<rppal::gpio::OutputPin>);
 
 impl Registers {
@@ -91,7 +91,7 @@ impl Pins for Registers {
     }
 }
 
-/// Pins set through the character device. The kernel keeps other programs off them.
+/// Pins set through the character device, which gives exclusive access.
 struct Lines {
     request: gpiocdev::Request,
     pins: Vec<u8>,
@@ -141,7 +141,7 @@ impl Pins for Lines {
     }
 }
 
-/// The kernel may leave lines at their last level.
+/// Resets the lines, because the kernel may leave them at their last level.
 impl Drop for Lines {
     fn drop(&mut self) {
         let dark = vec![self.rest; self.pins.len()];
@@ -157,7 +157,7 @@ fn header_chip<P>(chips: &[(P, String, u32)]) -> Option<&P> {
         .map(|(path, ..)| path)
 }
 
-/// The library reports the kernel's reasons only in its texts.
+/// Classifies `error` by its text, because gpiocdev does not otherwise expose the OS error.
 fn trouble(pins: &[u8], error: gpiocdev::Error) -> LightError {
     let (what, text) = (format!("GPIO {}", listed(pins)), error.to_string());
     if text.contains("(os error 16)") {
@@ -186,7 +186,7 @@ pub(super) mod tests {
     pub(in crate::light::lamp) struct Recorder(Arc<Mutex<Vec<Vec<bool>>>>);
 
     impl Recorder {
-        /// All levels since the last call.
+        /// Removes and returns the recorded levels.
         pub(in crate::light::lamp) fn taken(&self) -> Vec<Vec<bool>> {
             std::mem::take(&mut self.0.lock())
         }
@@ -200,7 +200,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_headers_chip_is_found_by_its_label_on_every_board_and_kernel() {
+    fn header_chip_is_found_by_label() {
         let chips = |chips: &[(&'static str, &str, u32)]| {
             let chips: Vec<_> = chips
                 .iter()
@@ -238,7 +238,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_kernels_reasons_become_sentences_with_a_cure() {
+    fn os_errors_map_to_helpful_messages() {
         let said = |errno: i32| {
             let error = gpiocdev::Error::from(io::Error::from_raw_os_error(errno));
             trouble(&[17, 27], error).to_string()

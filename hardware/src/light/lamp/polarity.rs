@@ -11,13 +11,14 @@ struct Wiring {
     is_active_low: bool,
 }
 
-/// Returns whether the brightness 0 lights the LED `name`.
+/// Returns whether writing a brightness of 0 turns on the LED `name`.
 pub(super) fn is_reversed(root: &Path, name: &str) -> bool {
     if !["ACT", "led0"].contains(&name) {
         return false;
     }
     let (line, is_active_low) = match board::read(root).short.as_str() {
-        // Raspberry Pi's trees and the card's declare it active low, but a high level lights it (raspberrypi/linux#6783).
+        // Both Raspberry Pi's and Bramble's device trees declare the LED active low, but it is active high
+        // (raspberrypi/linux#6783).
         "pi-5" | "pi-500" => (9, false),
         // The line is called STATUS_LED_N. A tree that was made for the 3 B+ declares it active high.
         "pi-zero-2w" => (29, true),

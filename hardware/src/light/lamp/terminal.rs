@@ -5,13 +5,13 @@ use std::io::Write;
 use super::{Lamp, LightError};
 use crate::light::{Frame, Rgb};
 
-/// A line of a terminal with colours: the LED, then the strip.
+/// Draws the LED and the strip in colour on one terminal line.
 pub struct Terminal<W: Write + Send> {
     to: W,
 }
 
 impl<W: Write + Send> Terminal<W> {
-    /// Writes to `to`.
+    /// Creates a lamp that draws to `writer`.
     pub fn new(to: W) -> Self {
         Self { to }
     }
@@ -30,7 +30,7 @@ impl<W: Write + Send> Lamp for Terminal<W> {
     }
 }
 
-/// Leaves the line to the next output.
+/// Clears the line for later output.
 impl<W: Write + Send> Drop for Terminal<W> {
     fn drop(&mut self) {
         let _ = self.write("\r\x1b[K");
@@ -43,10 +43,10 @@ impl<W: Write + Send> std::fmt::Debug for Terminal<W> {
     }
 }
 
-/// A frame as a line of text with colours, for any terminal; without line end.
+/// Renders a frame with ANSI colours, without a trailing newline.
 fn line(frame: &Frame) -> String {
     let dot = |character: char, colour: Rgb| {
-        // Terminals show small numbers as black, where an LED still glows.
+        // Boost low values, which are visible on an LED but look black in a terminal.
         let seen = |part: u8| {
             if part == 0 {
                 0
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_frame_is_one_line_that_is_written_over() {
+    fn frames_overwrite_a_single_line() {
         let mut text = Vec::new();
         let mut lamp = Terminal::new(&mut text);
         let mut frame = Frame {

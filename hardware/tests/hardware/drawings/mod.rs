@@ -1,6 +1,6 @@
-//! Checks the drawings in `docs/operating/lights` and `docs/operating/wiring`, which are made from the code that they show.
+//! Checks that the generated drawings in `docs/operating/lights` and `docs/operating/wiring` are up to date.
 //!
-//! `UPDATE=1 cargo test -p hardware --test hardware drawings::` rewrites them; without it they are compared.
+//! Run `UPDATE=1 cargo test -p hardware --test hardware drawings::` to regenerate them.
 
 use std::{collections::BTreeSet, env, fmt::Write, fs, path::PathBuf};
 
@@ -13,7 +13,7 @@ fn docs() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/operating")
 }
 
-/// Compares one document with the expected text, or writes it.
+/// Asserts that a document has the expected text. Rewrites it first if `UPDATE` is set.
 fn assert_document(path: &str, wanted: &str) {
     let file = docs().join(path);
     if env::var_os("UPDATE").is_some() {
@@ -28,7 +28,7 @@ fn assert_document(path: &str, wanted: &str) {
 }
 
 #[test]
-fn the_table_of_lights_shows_what_the_code_shows() {
+fn light_documentation_is_up_to_date() {
     let mut table = String::new();
     for says in LightSignal::ALL {
         let (name, meaning, rhythm) = (says.name(), says.look().meaning, says.look().rhythm);
@@ -42,7 +42,7 @@ fn the_table_of_lights_shows_what_the_code_shows() {
 }
 
 #[test]
-fn no_drawing_is_left_of_what_no_light_says() {
+fn every_light_drawing_belongs_to_a_signal() {
     let wanted: BTreeSet<String> = LightSignal::ALL
         .iter()
         .map(|says| format!("{}.svg", says.name()))
@@ -58,7 +58,7 @@ fn no_drawing_is_left_of_what_no_light_says() {
 }
 
 #[test]
-fn the_wiring_is_drawn_from_the_pins_that_the_code_uses() {
+fn wiring_diagrams_are_up_to_date() {
     for (name, drawing) in wiring::drawings() {
         assert_document(&format!("wiring/{name}.svg"), &drawing);
     }

@@ -1,4 +1,4 @@
-//! Draws the header: the target of each wire, and the pins that must not be used.
+//! Draws wiring diagrams of the GPIO header, marking the pins that must not be used.
 
 use std::fmt::Write;
 
