@@ -1,4 +1,4 @@
-//! Maps images to boards, with Debian's names for their parts.
+//! Maps each architecture to its boards, kernels and Debian names.
 
 use clap::ValueEnum;
 
@@ -14,7 +14,7 @@ pub enum Kernel {
 }
 
 impl Kernel {
-    /// Its name in the cache.
+    /// Returns the kernel's name in the cache.
     pub fn name(self) -> &'static str {
         match self {
             Self::Main => "main",
@@ -22,7 +22,7 @@ impl Kernel {
         }
     }
 
-    /// The suffix of its files in a slot's folder.
+    /// Returns the suffix of the kernel's files in a slot's folder.
     pub fn suffix(self) -> &'static str {
         match self {
             Self::Main => "",
@@ -31,7 +31,7 @@ impl Kernel {
     }
 }
 
-/// A kind of processor, and with it an image.
+/// The processor architecture of an image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Arch {
     /// 64-bit: Pi 3, 4, 400, 5, Zero 2 W and 2 B v1.2
@@ -41,7 +41,7 @@ pub enum Arch {
 }
 
 impl Arch {
-    /// Debian's name, which is also the one on the command line.
+    /// Returns Debian's name for the architecture, which the command line also uses.
     pub fn name(self) -> &'static str {
         match self {
             Self::Arm64 => "arm64",
@@ -49,7 +49,7 @@ impl Arch {
         }
     }
 
-    /// The folder of `make dist` with the programs for it.
+    /// Returns the folder in which `make dist` puts this architecture's binaries.
     pub fn dist(self) -> &'static str {
         match self {
             Self::Arm64 => "arm64",
@@ -57,7 +57,7 @@ impl Arch {
         }
     }
 
-    /// The suffix of Debian's kernel packages.
+    /// Returns the suffix of Debian's kernel packages.
     pub fn kernel_flavour(self) -> &'static str {
         match self {
             Self::Arm64 => "arm64",
@@ -65,7 +65,7 @@ impl Arch {
         }
     }
 
-    /// The kernels in its image.
+    /// Returns the kernels that the image includes.
     pub fn kernels(self) -> &'static [Kernel] {
         match self {
             Self::Arm64 => &[Kernel::Main, Kernel::Pi5],
@@ -73,7 +73,7 @@ impl Arch {
         }
     }
 
-    /// The program that runs this processor's programs on another computer.
+    /// Returns the QEMU binary that emulates this architecture.
     pub fn emulator(self) -> &'static str {
         match self {
             Self::Arm64 => "qemu-aarch64-static",
@@ -81,7 +81,7 @@ impl Arch {
         }
     }
 
-    /// The device of the boards' serial console in Linux.
+    /// Returns the Linux device name of the serial console.
     pub fn console(self) -> &'static str {
         match self {
             Self::Arm64 => "ttyS1",
@@ -89,7 +89,7 @@ impl Arch {
         }
     }
 
-    /// The boards, in words.
+    /// Returns a human-readable list of the supported boards.
     pub fn boards(self) -> &'static str {
         match self {
             Self::Arm64 => "Raspberry Pi 3, 4, 400, 5, Zero 2 W and 2 B v1.2",
@@ -97,7 +97,7 @@ impl Arch {
         }
     }
 
-    /// The device trees of the boards that run the main kernel.
+    /// Returns the device trees of the boards that run the main kernel.
     pub fn trees(self) -> &'static [&'static str] {
         match self {
             Self::Arm64 => &[
@@ -122,7 +122,7 @@ impl Arch {
             .find(|arch| name.ends_with(arch.kernel_flavour()))
     }
 
-    /// Raspberry Pi Imager's names for the boards, and for this processor.
+    /// Returns Raspberry Pi Imager's names for the boards and the architecture.
     pub fn imager(self) -> (&'static [&'static str], &'static str) {
         match self {
             Self::Arm64 => (&["pi5-64bit", "pi4-64bit", "pi3-64bit", "pi2-64bit"], "armv8"),

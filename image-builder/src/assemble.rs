@@ -1,4 +1,4 @@
-//! Assembles an image file from a Debian system and an overlay: no mounts, no loop devices.
+//! Assembles an image file from a Debian system and an overlay, without mounts or loop devices.
 
 use std::{
     fs::{self, File},
@@ -22,24 +22,24 @@ use crate::{
 /// The default mode of folders.
 const FOLDER: u32 = 0o755;
 
-/// Space that every file needs besides its bytes, so that a file system is large enough: an inode, and half a block at
-/// its end.
+/// The estimated overhead per file, in bytes, for an inode and half an unused block.
 const PER_FILE: u64 = 256 + 2048;
 
-/// Space that a folder needs in a file system. Its reported size depends on the file system that it lies in here.
+/// The estimated size of a folder, in bytes. Its reported size is not used, because that depends on the host's file
+/// system.
 const PER_FOLDER: u64 = 4096;
 
-/// The cure for a defective system.
+/// The advice added to errors about a broken base system.
 pub const MADE_ANEW: &str = "if this is a cached Debian system, rebuild it with --fresh";
 
-/// The choices for assembling an image.
+/// Options for assembling an image.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     /// The architecture.
     pub arch: Arch,
     /// The size of each system slot, in MiB.
     pub slot_mib: u32,
-    /// Whether to compress the system quickly rather than well.
+    /// Whether to favour compression speed over size.
     pub quick: bool,
 }
 
@@ -65,7 +65,7 @@ pub fn assemble(
 ) -> Result<Contents> {
     let version = env!("CARGO_PKG_VERSION");
     let root = work.join("root");
-    // Modes are set explicitly, whatever the umask: the same inputs give the same image.
+    // Set modes explicitly, so that the image is reproducible regardless of the umask.
     folder(&root, FOLDER)?;
     for layer in layers {
         let mut tar = tools::command("tar");
@@ -110,7 +110,7 @@ pub fn assemble(
 
     contents.packages += &boot::fill(options.arch, version, &root, &boot)?;
 
-    // /var grows to fill the card at the first start. mke2fs wants it to be over twice as large as its journal.
+    // /var grows to fill the card on first boot. mke2fs requires it to be more than twice the size of its journal.
     let var_size = room(&var, 10)? + (2 * ext4::JOURNAL_MIB + 16) * MIB;
     let parts = layout::plan(u64::from(options.slot_mib) * MIB, var_size);
     let mut image = File::options()
@@ -134,7 +134,7 @@ pub fn assemble(
     Ok(contents)
 }
 
-/// Puts the overlay's entries below `root`.
+/// Writes the overlay's entries under `root`.
 fn lay_over(overlay: &Tree, root: &Path) -> Result<()> {
     for (path, entry) in &overlay.0 {
         let path = root.join(path);
@@ -143,7 +143,7 @@ fn lay_over(overlay: &Tree, root: &Path) -> Result<()> {
         }
         let made = match entry {
             Entry::File(mode, content) => {
-                // Not through a link that the system has there.
+                // Remove any existing symlink first, to avoid writing through it.
                 _ = fs::remove_file(&path);
                 fs::write(&path, content)
                     .and_then(|()| fs::set_permissions(&path, PermissionsExt::from_mode(*mode)))
@@ -159,7 +159,7 @@ fn lay_over(overlay: &Tree, root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Makes a folder, if it is not there, with the folders above it.
+/// Creates a folder and any missing parents, with the default mode.
 fn folders(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
@@ -168,13 +168,13 @@ fn folders(path: &Path) -> io::Result<()> {
     folder(path, FOLDER)
 }
 
-/// Makes a folder, if it is not there, and sets its mode.
+/// Creates a folder if it is missing, and sets its mode.
 fn folder(path: &Path, mode: u32) -> io::Result<()> {
     fs::create_dir_all(path)?;
     fs::set_permissions(path, PermissionsExt::from_mode(mode))
 }
 
-/// Space in bytes for the files below `folder`, plus `more` percent.
+/// Estimates the bytes needed for the files under `folder`, plus a margin.
 fn room(folder: &Path, more: u64) -> Result<u64> {
     fn add(folder: &Path, sum: &mut u64) -> Result<()> {
         for entry in fs::read_dir(folder)? {

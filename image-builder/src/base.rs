@@ -20,7 +20,8 @@ use crate::{
 /// The Debian release, set only here.
 pub const SUITE: &str = "trixie";
 
-/// The time of every file in an image. Not before the newest package's, so that none seems to come from the future.
+/// The timestamp of every file in an image. It must not predate the newest package, so that no package appears to come
+/// from the future.
 pub const EPOCH: u64 = 1_764_547_200;
 
 /// The year, month and day of [`EPOCH`].
@@ -195,7 +196,8 @@ impl Layer {
                     suite = format!("/{SUITE}-backports");
                     sources.push(format!("deb {MIRROR} {SUITE}-backports main"));
                 }
-                // The hook writes the layer. tiny-initramfs is the smallest package that the kernel's accepts.
+                // The hook writes the layer. tiny-initramfs is the smallest package that satisfies the kernel's
+                // dependencies.
                 arguments.extend([
                     "--variant=extract".to_owned(),
                     "--format=null".to_owned(),
@@ -267,7 +269,7 @@ impl Layer {
         fs::create_dir_all(cache).with_context(|| format!("cannot create {}", cache.display()))?;
         // The path is absolute because the kernel's hook changes its directory.
         let file = self.file(&cache.canonicalize()?);
-        // It has a temporary name until it is complete.
+        // The file has a temporary name until it is complete.
         let part = making::file(&file)?;
         let out = part.path().to_string_lossy();
         let mut command = tools::command("mmdebstrap");
@@ -288,7 +290,7 @@ impl Layer {
             "cannot build the Debian system. If the error reports mismatched files on a mirror, try again \
              tomorrow, or use --without-updates to build Debian as released",
         )?;
-        // It contains no secrets, and users other than root may build with it too.
+        // The layer contains no secrets, and users other than root may build with it too.
         let made = part.as_file();
         made.set_permissions(PermissionsExt::from_mode(0o644))?;
         made.sync_all()?;

@@ -1,7 +1,7 @@
-//! Builds an image and the files beside it from the Debian system, step by step.
+//! Builds an image and its companion files from the Debian system.
 //!
-//! - `output_staging`: the folder in which the files are made and named.
-//! - `steps`: the progress.
+//! - `output_staging`: holds the output files until they are complete.
+//! - `steps`: reports progress.
 
 mod output_staging;
 mod steps;
@@ -32,7 +32,7 @@ use crate::{
 /// The settings of a build.
 #[derive(Clone, Debug)]
 pub struct Wanted {
-    /// The boards that it is for.
+    /// The target architecture.
     pub arch: Arch,
     /// The path of the image; compressed when it ends in `.xz`.
     pub out: PathBuf,
@@ -40,13 +40,13 @@ pub struct Wanted {
     pub dist: PathBuf,
     /// The cache of Debian systems.
     pub cache: PathBuf,
-    /// A system to use instead of making one.
+    /// A prebuilt Debian system to use instead of building one.
     pub base: Option<PathBuf>,
-    /// Whether to make the Debian system anew, with newer packages.
+    /// Whether to rebuild the Debian system with newer packages.
     pub fresh: bool,
     /// Whether to include Debian's updates since the release.
     pub updates: bool,
-    /// The URL where the image will be published; without it, Imager gets its path here.
+    /// The URL where the image will be published. If `None`, the Imager manifest uses the local path.
     pub url: Option<String>,
     /// The size of each system slot, in MiB.
     pub slot_mib: u32,
@@ -57,10 +57,10 @@ pub struct Wanted {
 /// Suffix of the icon beside an image.
 const ICON: &str = ".icon.svg";
 
-/// Builds the image, checks it, and writes the files that belong beside it.
+/// Builds and verifies the image, and writes its companion files.
 ///
 /// # Errors
-/// In words that say what to do.
+/// If a prerequisite is missing or a step fails. The error explains the fix.
 pub fn build(wanted: &Wanted) -> Result<()> {
     let layers = Layer::all(wanted.arch, wanted.updates);
     let is_missing =
@@ -80,8 +80,8 @@ pub fn build(wanted: &Wanted) -> Result<()> {
     if let Some(layer) = missing.first() {
         layer.runs_here()?;
     }
-    // Everything is made in a folder beside the image and gets its name at the end: a build that fails leaves no files,
-    // and keeps those of the one before it. The remains of an interrupted build are removed by this one.
+    // Outputs are staged in a folder beside the image and moved into place at the end, so a failed build leaves no
+    // files and keeps those of the previous build. This also cleans up after an interrupted build.
     let made = OutputStaging::new(&wanted.out)?;
     let mut steps = Steps::new(if made.packed { 5 } else { 4 });
 
@@ -143,7 +143,7 @@ pub fn build(wanted: &Wanted) -> Result<()> {
         let mut told = 0;
         let packed = made.folder.path().join(file_name(&wanted.out));
         tools::pack(&image, &packed, |hundredths| {
-            // Reading ends before writing does.
+            // Never report 100%, because reading finishes before writing does.
             if (told + 10..100).contains(&hundredths) {
                 told = hundredths / 10 * 10;
                 steps.tell(&format!("{what}: {told} %"), told);
@@ -153,7 +153,7 @@ pub fn build(wanted: &Wanted) -> Result<()> {
         let sum = packed.with_file_name(file_name(&wanted.out) + ".sha256");
         write(&sum, &sum_line(&facts.download.1, &file_name(&wanted.out)))?;
     }
-    // Imager opens both; the first name is its own, the other is for servers that know no other type.
+    // Imager opens both. The first suffix is its own, and `.json` is for servers that only serve known file types.
     let manifest = release::manifest(&facts);
     for end in [output_staging::MANIFEST, ".json"] {
         made.write(end, &pretty(&manifest)?)?;

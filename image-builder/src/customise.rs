@@ -1,14 +1,13 @@
-//! Writes the settings of a class into an image, and draws a card to cut out.
+//! Writes a class's settings into an image, and creates a printable card.
 //!
-//! - [`Settings`]: the content of `bramble.toml`, read from an image and written again.
-//! - [`Changes`]: the requested changes, and their checks.
+//! - [`Settings`]: the contents of `bramble.toml`, read from an image and written back.
+//! - [`Changes`]: the requested changes and their validation.
 //! - [`NetworkChanges`]: the changes for managed networks.
-//! - `cutout`: the card to cut out, as SVG.
-//! - `place`: writes all of it: in place, or as a copy that is complete or absent.
-//! - `stale`: removes files beside an image that no longer fit it.
+//! - `cutout`: draws the printable card as SVG.
+//! - `place`: writes the result, in place or as an atomic copy.
+//! - `stale`: removes companion files that no longer match the image.
 //!
-//! Customising again changes only the settings that are given: the join key stays, and cards already in use accept the
-//! new ones.
+//! Customising again changes only the given settings. The join key is kept, so new cards can join those already in use.
 
 mod changes;
 mod cutout;
@@ -46,31 +45,31 @@ const ZONES: &str = "/usr/share/zoneinfo";
 /// The image to customise, and the source of its settings.
 #[derive(Clone, Debug)]
 pub struct Wanted {
-    /// An unpacked image, or a card.
+    /// An uncompressed image, or an SD card.
     pub image: PathBuf,
-    /// The image with the settings; if it is the same file, it is changed in place.
+    /// The output path. If it is the same file as `image`, that file is changed in place.
     pub out: PathBuf,
     /// A customised image whose settings are copied, instead of those on `image`.
     pub like: Option<PathBuf>,
-    /// Whether to forget the settings on `image`.
+    /// Whether to discard the settings on `image`.
     pub anew: bool,
     /// Whether `out` may replace an existing file.
     pub force: bool,
 }
 
-/// The result.
+/// The result of customising an image.
 #[derive(Clone, Debug)]
 pub struct Done {
     /// The settings that are on the image now.
     pub settings: Settings,
-    /// The path of the card to cut out.
+    /// The path of the printable card.
     pub card: PathBuf,
-    /// Notes for the user: sentences.
+    /// Notes to show to the user.
     pub notes: Vec<String>,
 }
 
 impl Done {
-    /// The messages for the user, as lines.
+    /// Returns a multi-line summary for the user.
     pub fn told(&self, out: &Path) -> String {
         let Self {
             settings,
@@ -107,16 +106,15 @@ impl Done {
     }
 }
 
-/// Writes the settings with these changes into the image, and the card to cut out beside it.
+/// Applies `changes` to the image's settings, and writes the printable card beside the image.
 ///
-/// A copy is complete or absent. In place, on an image or a card, the new settings are written beside the old ones
-/// first, which stay unchanged where there is no room for both. FAT cannot replace a file atomically: when the power or
-/// the card fails between the old one's removal and the new one's renaming, the new settings are in `bramble.toml.new`,
-/// where they are found.
+/// A copy is created atomically. In place, the new settings are first written beside the old ones, which stay unchanged
+/// if there is no room for both. FAT cannot replace a file atomically, so after a failure between the removal and the
+/// rename, the new settings are read from `bramble.toml.new`.
 ///
 /// # Errors
-/// When what is asked for is wrong, the image is none or the card is mounted; nothing is written then. When the disk or the first
-/// partition is full; then no half image is left, and the settings are as they were.
+/// If the changes or the image are invalid, or the card is mounted, nothing is written. If the disk or the boot
+/// partition is full, no partial image is left and the settings are unchanged.
 pub fn customise(wanted: &Wanted, changes: &Changes) -> Result<Done> {
     let place = WriteTarget::of(&wanted.image, &wanted.out, wanted.force)?;
     let _held = place.hold(&wanted.out)?;
@@ -156,7 +154,7 @@ pub fn customise(wanted: &Wanted, changes: &Changes) -> Result<Done> {
     let card = place.card(&wanted.out, settings.name());
     place::may_draw(&card, &wanted.image, wanted.force)?;
     notes.extend(changes.notes(&settings));
-    // Before the image changes, so that a card that cannot be drawn is noticed in time.
+    // Write the printable card first, so that a failure leaves the image unchanged.
     let drawn = place::draw(&card, &drawing)?;
     notes.extend(place.write(&wanted.image, &wanted.out, |path| {
         put(path, &text, update_key.as_deref())
@@ -193,8 +191,8 @@ fn update_key(wanted: &Wanted, changes: &Changes) -> Result<Option<Vec<u8>>> {
     }
 }
 
-/// The settings on an image, and whether a user's comments would be lost with them. Where they are not needed, `--anew`
-/// is a cure.
+/// Returns the settings on an image, and whether rewriting them would lose a user's comments. With `suggest_discard`,
+/// errors suggest `--anew`.
 fn read(path: &Path, or_anew: bool) -> Result<(Settings, bool)> {
     let image = Image::open(path, false)?;
     let fat = image.fat()?;
@@ -248,24 +246,24 @@ fn embed_certificates(settings: &mut Settings, path: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Writes the settings into the image or card at `path`, instead of those that were valid there.
+/// Replaces the settings on the image or card at `path`.
 fn put(path: &Path, text: &str, update_key: Option<&[u8]>) -> Result<()> {
     let opened = Image::open(path, true)?;
     let fat = opened.fat()?;
     let full = "cannot write the settings to the first partition";
-    // Writing would begin by removing the only file that is left.
+    // Finish any interrupted write first, or the next write would remove the only remaining copy.
     fat.finish(api::settings::file::FILE_NAME).context(full)?;
     let is_misnamed = fat.read(apply::MISNAMED).is_ok() && fat.read(api::settings::file::FILE_NAME).is_err();
     if let Some(key) = update_key {
         fat.write(UPDATE_KEY, key).context(full)?;
     }
-    // The settings last: after a failure before that, they are unchanged.
+    // Write the settings last, so that an earlier failure leaves them unchanged.
     fat.write("bramble-example.toml", overlay::settings().as_bytes())
         .context(full)?;
     fat.write(api::settings::file::FILE_NAME, text.as_bytes())
         .context(full)?;
-    // Its settings are in the new file, or were to be forgotten. Beside a file with the right name it would be a user's
-    // own.
+    // The misnamed file's settings have been carried over or deliberately discarded. If a correctly named file already
+    // existed, the misnamed one belongs to the user and is kept.
     if is_misnamed {
         fat.remove(apply::MISNAMED).context(full)?;
     }

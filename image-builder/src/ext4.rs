@@ -1,5 +1,4 @@
-//! ext4 in a partition of an image, by e2fsprogs: makes it from a folder, finds its free space, and computes a checksum
-//! without that.
+//! Uses e2fsprogs to create an ext4 partition from a folder, find its free space and checksum its used blocks.
 
 use std::{
     fs::{self, File},
@@ -18,10 +17,10 @@ use crate::{base::EPOCH, layout::Part, tools};
 /// The size of the journal.
 pub const JOURNAL_MIB: u64 = 64;
 
-/// Fills one partition with the files of `folder`. The same files give the same bytes.
+/// Creates a file system in `part` with the files in `folder`. The result is reproducible.
 ///
 /// # Errors
-/// When they do not fit, or a tool fails.
+/// If the files do not fit, or a tool fails.
 pub fn make(image: &Path, part: Part, folder: &Path, label: &str, number: u8) -> Result<()> {
     let uuid = format!("5049434c-0000-4000-8000-00000000000{number}");
     let at = format!("{}?offset={}", image.display(), part.start);
@@ -29,8 +28,8 @@ pub fn make(image: &Path, part: Part, folder: &Path, label: &str, number: u8) ->
     make.args([
         "-q", "-F", "-t", "ext4", "-L", label, "-U", &uuid, "-m", "1", "-b", "4096", "-I", "256",
     ])
-    // Set explicitly, because a file system keeps the ratio of its small beginnings: four times as many inodes would
-    // take 3 GB of a 64 GB card.
+    // Set the inode ratio explicitly, because it stays the same when the file system grows. The default for small file
+    // systems gives four times as many inodes, which would take 3 GB of a 64 GB card.
     .args(["-i", "16384"])
     // The journal does not grow with the file system. With the default for a small one, unpacking an image would force
     // constant checkpoints, which delay Raft's writes.
@@ -74,20 +73,19 @@ pub fn make(image: &Path, part: Part, folder: &Path, label: &str, number: u8) ->
     Ok(())
 }
 
-/// Bytes of the partition that may have any value, since its file system marks them as free.
+/// Returns the partition's free byte ranges, whose contents do not matter.
 ///
 /// # Errors
-/// When it cannot be read.
+/// If the file system cannot be read.
 pub fn free_ranges(image: &Path, part: Part) -> Result<Vec<Range<u64>>> {
     let at = format!("{}?offset={}", image.display(), part.start);
     Ok(free_bytes(&tools::run(tools::command("dumpe2fs").arg(at))?))
 }
 
-/// The SHA-256 of the used blocks of the file system. Free ones may have any value: with a block map, a card is written
-/// without them.
+/// Returns the SHA-256 of the used blocks. Free blocks are excluded, because flashing with a block map skips them.
 ///
 /// # Errors
-/// When it cannot be read.
+/// If the file system cannot be read.
 pub fn sum(image: &Path, part: Part) -> Result<String> {
     let mut file = File::open(image)?;
     let mut hash = digest::Context::new(&SHA256);
@@ -105,7 +103,7 @@ pub fn sum(image: &Path, part: Part) -> Result<String> {
     Ok(hex(hash.finish().as_ref()))
 }
 
-/// Whether the file system was in use when the power was cut, so that its next mount repairs it; `false` where it
+/// Returns whether the next mount will replay the journal, as after a power cut. Returns `false` if the file system
 /// cannot be read.
 pub fn has_a_journal_to_finish(image: &Path, part: Part) -> bool {
     let at = format!("{}?offset={}", image.display(), part.start);
@@ -127,25 +125,25 @@ fn free_bytes(told: &str) -> Vec<Range<u64>> {
         .collect()
 }
 
-/// The inodes in use, from dumpe2fs's output about each group: its inodes, and the free ones among them.
+/// Returns the inodes in use, derived from the free inodes that dumpe2fs lists for each group.
 fn used_inodes(told: &str) -> Vec<u64> {
     let count = header(told, "Inode count:").unwrap_or(0);
     let free: Vec<(u64, u64)> = groups(told, "Free inodes:").collect();
-    // 2 is the root; 1 and 3 to 10 are the file system's own.
+    // Inode 2 is the root. Inodes 1 and 3 to 10 are reserved.
     (2..=count)
         .filter(|inode| *inode == 2 || *inode > 10)
         .filter(|inode| !free.iter().any(|(first, last)| (first..=last).contains(&inode)))
         .collect()
 }
 
-/// A number in the header, about the whole file system.
+/// Parses a number from the header of dumpe2fs's output.
 fn header(told: &str, name: &str) -> Option<u64> {
     let line = told.lines().find_map(|line| line.strip_prefix(name))?;
     line.trim().parse().ok()
 }
 
-/// Ranges in dumpe2fs's output about the groups, first and last. They are indented: at the beginning of a line the same
-/// words give the number in the whole file system.
+/// Parses the inclusive ranges that dumpe2fs lists for each group. Only indented lines count, because the header uses
+/// the same labels for totals.
 fn groups(told: &str, name: &str) -> impl Iterator<Item = (u64, u64)> {
     told.lines()
         .filter(|line| line.starts_with(' '))
@@ -167,12 +165,12 @@ mod tests {
         Group 1:\n  Free blocks: \n  Free inodes: 18-32\n";
 
     #[test]
-    fn the_inodes_in_use_are_those_that_are_not_free() {
+    fn used_inodes_exclude_free_and_reserved_inodes() {
         assert_eq!(used_inodes(TOLD), [2, 11, 12, 14, 17]);
     }
 
     #[test]
-    fn a_journal_is_to_be_finished_where_the_features_say_so() {
+    fn needs_recovery_is_read_only_from_the_features_line() {
         assert!(needs_recovery(
             "Last mounted on: /var\nFilesystem features:      has_journal needs_recovery extent\n"
         ));
@@ -182,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn free_is_what_the_groups_call_free() {
+    fn free_ranges_are_parsed_from_block_groups() {
         assert_eq!(free_bytes(TOLD), [5 * 4096..6 * 4096, 7 * 4096..9 * 4096]);
         assert_eq!(free_bytes("nothing that was expected"), []);
     }

@@ -1,8 +1,8 @@
-//! The first partition of an image or a card, without mounting it.
+//! Accesses the FAT boot partition of an image or a card without mounting it.
 //!
-//! - [`make()`]: a new one from a folder.
-//! - `shape`, `folder`: decode the bytes; damaged ones too.
-//! - [`Fat`]: files read, and settings written into the root folder.
+//! - [`make()`]: creates a partition from a folder.
+//! - `shape`, `folder`: decode the on-disk structures, even if they are damaged.
+//! - [`Fat`]: reads files, and writes settings to the root folder.
 
 mod folder;
 mod make;
@@ -27,11 +27,11 @@ use self::{
 pub use self::{make::make, window::Window};
 use crate::{base::EPOCH_DATE, layout::Part};
 
-/// Most levels of nested folders.
+/// The maximum folder nesting depth.
 const MOST_DEEP: usize = 16;
-/// Largest size of a folder, in bytes: 65,536 entries.
+/// The maximum size of a folder, which is 65,536 entries.
 const MOST_FOLDER: u64 = 2 << 20;
-/// Largest size of a file that is read, in bytes.
+/// The size limit for reading a file.
 const MOST_FILE: u32 = 64 << 20;
 
 /// An open FAT partition.
@@ -41,7 +41,7 @@ pub struct Fat<'a> {
     part: Part,
 }
 
-/// Its tables, as read at one moment.
+/// A snapshot of the partition's geometry and allocation table.
 struct Tables<'a> {
     window: Window<'a>,
     shape: Shape,
@@ -52,7 +52,7 @@ impl<'a> Fat<'a> {
     /// Opens the file system in `part`.
     ///
     /// # Errors
-    /// When there is none.
+    /// If `part` has no valid FAT32 file system.
     pub fn open(file: &'a File, part: Part) -> io::Result<Self> {
         let fat = Self { file, part };
         fat.tables()?.root()?;
@@ -65,10 +65,10 @@ impl<'a> Fat<'a> {
     /// # Errors
     /// When there is no room for both, or the file system is damaged.
     pub fn write(&self, name: &str, content: &[u8]) -> io::Result<()> {
-        // Never shorter than the name: its entry leaves enough space for the other's, also in a full folder.
+        // The temporary name is longer than the final one, so the rename has room even in a full folder.
         let new = format!("{name}.new");
         let old = self.find_to_change(name)?;
-        // A remnant of a power failure.
+        // Also check any temporary file left by a power failure.
         self.find_to_change(&new)?;
         self.change(|root| {
             let write = || {
@@ -78,14 +78,14 @@ impl<'a> Fat<'a> {
                 file.flush()
             };
             if let Err(error) = write() {
-                // The error to report is the failed write.
+                // Ignore a failed cleanup, because the write error matters more.
                 _ = root.remove(&new);
                 return Err(error);
             }
-            // The new file is completely on the card before the old one is changed.
+            // Flush the new file to the card before touching the old one.
             self.file.sync_data()?;
             match &old {
-                // With the capitals that it had.
+                // Keep the old name's capitalisation.
                 Some(old) => {
                     root.remove(&old.name)?;
                     root.rename(&new, root, &old.name)
@@ -95,32 +95,32 @@ impl<'a> Fat<'a> {
         })
     }
 
-    /// Completes the renaming where [`Self::write`] was interrupted when the old file was gone and the new one was
-    /// still `NAME.new`.
+    /// Completes a [`Self::write`] that was interrupted between removing the old file and renaming `NAME.new`.
     ///
     /// # Errors
-    /// When the file system is damaged.
+    /// If the file system is damaged.
     pub fn finish(&self, name: &str) -> io::Result<()> {
         match (
             self.find_to_change(name)?,
             self.find_to_change(&format!("{name}.new"))?,
         ) {
-            // An empty one was cut off before anything was written.
+            // An empty file means that the write was interrupted before any data was stored.
             (None, Some(new)) if new.size > 0 => self.change(|root| root.rename(&new.name, root, name)),
             _ => Ok(()),
         }
     }
 
-    /// Removes a file of the root folder, regardless of the case of its name.
+    /// Removes a file from the root folder, ignoring case.
     ///
     /// # Errors
-    /// When it is not there, or the file system is damaged.
+    /// If the file does not exist, or the file system is damaged.
     pub fn remove(&self, name: &str) -> io::Result<()> {
         let there = self.find_to_change(name)?.ok_or(io::ErrorKind::NotFound)?;
         self.change(|root| root.remove(&there.name))
     }
 
-    /// Finds a file of the root folder, after a check whether it may be changed: fatfs trusts all data that it reads.
+    /// Finds a file in the root folder and checks that it is safe to modify, because fatfs does not validate what it
+    /// reads.
     fn find_to_change(&self, name: &str) -> io::Result<Option<Entry>> {
         let mut tables = self.tables()?;
         if !tables.shape.is_table_active {
@@ -143,7 +143,7 @@ impl<'a> Fat<'a> {
         Ok(found)
     }
 
-    /// Lets `change` change the root folder, and updates the file system's summary.
+    /// Runs `change` on the root folder, then updates the free cluster count.
     fn change(&self, change: impl FnOnce(&Dir<'_, Window<'a>>) -> io::Result<()>) -> io::Result<()> {
         let options = FsOptions::new().time_provider(&FixedTime);
         let system = FileSystem::new(Window::new(self.file, self.part), options)?;
@@ -153,13 +153,13 @@ impl<'a> Fat<'a> {
         done
     }
 
-    /// Updates the file system's count of free space: fatfs relies on the earlier value, which may be missing.
+    /// Recomputes the free cluster count, because fatfs only adjusts the previous value, which may be missing.
     fn sum_up(&self) -> io::Result<()> {
         let mut tables = self.tables()?;
         let mut sector = [0; 512];
         tables.window.seek(SeekFrom::Start(tables.shape.summary))?;
         tables.window.read_exact(&mut sector)?;
-        // Its three signatures; without them the sector is something else.
+        // Only write to a sector that has the FSInfo signatures.
         if sector[..4] == *b"RRaA" && sector[484..488] == *b"rrAa" {
             sector[488..492].copy_from_slice(&tables.table.free().to_le_bytes());
             tables.window.seek(SeekFrom::Start(tables.shape.summary))?;
@@ -168,10 +168,10 @@ impl<'a> Fat<'a> {
         Ok(())
     }
 
-    /// Reads the file at `path`, regardless of the case of its name.
+    /// Reads the file at `path`, ignoring case.
     ///
     /// # Errors
-    /// When it is not there, or damaged.
+    /// If the file is missing or damaged.
     pub fn read(&self, path: &str) -> io::Result<Vec<u8>> {
         let mut tables = self.tables()?;
         let entry = if path.contains('/') {
@@ -183,10 +183,10 @@ impl<'a> Fat<'a> {
         tables.content(&entry.ok_or(io::ErrorKind::NotFound)?)
     }
 
-    /// All files with their sizes, in the order of their paths.
+    /// Returns all files with their sizes, sorted by path.
     ///
     /// # Errors
-    /// When the file system is damaged.
+    /// If the file system is damaged.
     pub fn files(&self) -> io::Result<Vec<(String, u64)>> {
         let entries = self.tables()?.walk()?.into_iter();
         let files = entries.filter(|(_, entry)| !entry.is_folder);
@@ -195,27 +195,27 @@ impl<'a> Fat<'a> {
         Ok(found)
     }
 
-    /// The free space in bytes.
+    /// Returns the free space in bytes.
     ///
     /// # Errors
-    /// When the file system cannot be read.
+    /// If the file system cannot be read.
     pub fn free(&self) -> io::Result<u64> {
         let tables = self.tables()?;
         Ok(u64::from(tables.table.free()) * tables.shape.cluster)
     }
 
-    /// Bytes of the partition that may have any value, since they belong to no file.
+    /// Returns the partition's free byte ranges, whose contents do not matter.
     ///
     /// # Errors
-    /// When the file system cannot be read.
+    /// If the file system cannot be read.
     pub fn free_ranges(&self) -> io::Result<Vec<Range<u64>>> {
         Ok(self.tables()?.table.free_ranges())
     }
 
-    /// Ends writing: everything is on the card.
+    /// Flushes all writes to the card.
     ///
     /// # Errors
-    /// When the last bytes cannot be written.
+    /// If the flush fails.
     pub fn close(self) -> io::Result<()> {
         self.file.sync_all()
     }
@@ -238,7 +238,7 @@ impl Tables<'_> {
         self.folder(self.shape.root)
     }
 
-    /// All files and folders with their paths.
+    /// Returns all files and folders with their paths.
     fn walk(&mut self) -> io::Result<Vec<(String, Entry)>> {
         let mut found = Vec::new();
         let mut seen = BTreeSet::from([self.shape.root]);
@@ -258,7 +258,8 @@ impl Tables<'_> {
         Ok(found)
     }
 
-    /// Checks that nothing else uses the chain that begins at `first`: changing or freeing it would destroy the other file.
+    /// Checks that no other file uses the chain that starts at `first`, because changing or freeing it would destroy
+    /// that file.
     fn check_unshared(&mut self, first: u32, name: &str) -> io::Result<()> {
         let chain = BTreeSet::from_iter(self.table.chain(first)?);
         let firsts = self.walk()?.into_iter().map(|(_, entry)| entry.first);
@@ -320,7 +321,7 @@ impl Tables<'_> {
     }
 }
 
-/// The one time that all files on an image have.
+/// Gives every file on an image the same timestamp.
 #[derive(Debug)]
 struct FixedTime;
 

@@ -1,11 +1,11 @@
-//! Copies files without storing blocks of zeros: half of an image is zeros.
+//! Copies files sparsely, because half of an image is zeros.
 
 use std::{
     fs::File,
     io::{self, Read, Seek, SeekFrom, Write},
 };
 
-/// A block that is left out.
+/// Blocks that equal this are skipped.
 static ZEROS: [u8; 1 << 16] = [0; _];
 
 /// Copies all of `from` to an empty file.
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_is_the_same_and_keeps_its_holes() {
+    fn copy_is_identical_and_sparse() {
         let mut bytes = vec![0; 3 << 20];
         bytes[1 << 20] = 7;
         let mut made = tempfile::tempfile().unwrap();

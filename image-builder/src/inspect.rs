@@ -31,7 +31,7 @@ pub fn inspect(path: &Path) -> Result<String> {
     let mut text = String::new();
     let (boot, data) = ("boot and settings (FAT)", "state and functions (grows)");
     let names: &[&str] = match image.parts.len() {
-        // Raspberry Pi OS, as pi-gen makes it, has no separate partition for written data.
+        // Raspberry Pi OS images from pi-gen have no separate data partition.
         2 => &[boot, "system"],
         3 => &[boot, "system (read only)", data],
         _ => &[
@@ -54,7 +54,7 @@ pub fn inspect(path: &Path) -> Result<String> {
         .context("the first partition cannot be read: flash the card again")?;
     let used: u64 = files.iter().map(|(_, size)| size).sum();
     text += &format!("boot files    {} in {} MiB\n", files.len(), used / layout::MIB);
-    // As a Pi reads it, including Imager's files.
+    // Read the settings as a Pi does, including Imager's files.
     let Said {
         node,
         card,
@@ -66,7 +66,7 @@ pub fn inspect(path: &Path) -> Result<String> {
         format!("{name:<14}{value}\n")
     };
     let secret = |there: bool| Some(if there { "set" } else { "none" });
-    // Foreign images have none of these.
+    // Images built by other tools have no stamp.
     let stamp = stamp(&fat);
     if let Some(stamp) = &stamp {
         text += &shown("version", Some(&stamp.version));
@@ -152,12 +152,12 @@ pub fn inspect(path: &Path) -> Result<String> {
     Ok(text)
 }
 
-/// Text of a card, which is untrusted, made safe for a terminal.
+/// Makes untrusted text from a card safe to print on a terminal.
 fn printable(text: &str) -> String {
     text.replace(char::is_control, "\u{fffd}")
 }
 
-/// The image's stamp, if it has one.
+/// Returns the image's stamp, if it has one.
 fn stamp(fat: &Fat<'_>) -> Option<Stamp> {
     Stamp::read(&String::from_utf8_lossy(&fat.read(stamp::NAME).ok()?))
 }
@@ -173,7 +173,7 @@ fn arch(fat: &Fat<'_>) -> Option<Arch> {
     stamp(fat).and_then(|stamp| stamp.arch).or_else(by_kernel)
 }
 
-/// The settings files in the root folder, as a Pi finds them.
+/// Collects the settings files in the root folder, as a Pi does.
 pub(crate) fn settings(fat: &Fat<'_>) -> Found {
     let mut found = Found::default();
     for (name, _) in fat.files().unwrap_or_default() {

@@ -1,37 +1,37 @@
-//! The partitions of a card. Pure: writes the table as bytes, and reads it.
+//! Plans a card's partitions, and encodes and decodes the partition table. Does no I/O.
 //!
-//! | part | file system | mounted | written |
+//! | Partition | File system | Mounted at | Writes |
 //! | --- | --- | --- | --- |
-//! | 1, 256 MiB | FAT | `/boot/firmware` | settings by people; the status and system updates by the Pi |
-//! | 2 and 3, the system slots | SquashFS | one of them as `/` | the other one by a system update |
+//! | 1, 256 MiB | FAT | `/boot/firmware` | settings by users; the status and system updates by the Pi |
+//! | 2 and 3, the system slots | SquashFS | `/` (the active slot) | system updates, to the inactive slot |
 //! | 4, to the end of the card | ext4 | `/var` | the node's state and Docker's images |
 
-/// Bytes of a sector.
+/// The size of a sector in bytes.
 pub const SECTOR: u64 = 512;
 /// Partitions begin and end at multiples of this.
 pub const MIB: u64 = 1024 * 1024;
 /// Where the first partition starts.
 pub const START: u64 = 4 * MIB;
-/// Bytes of the first partition.
+/// The size of the boot partition.
 pub const FAT_BYTES: u64 = 256 * MIB;
 /// The default size of a system slot, in MiB. It leaves 2 GB free on a 4 GB card.
 pub const SLOT_MIB: u32 = 640;
 /// The disk id of every image. Its partitions' ids end in -01 to -04.
 pub const LABEL_ID: u32 = 0x5049_434c;
 
-/// A part of an image.
+/// A partition of an image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// Its kind, as the table has it: 0x0c is FAT32, 0x83 Linux.
+    /// The partition type, which is 0x0c for FAT32 and 0x83 for Linux.
     pub kind: u8,
-    /// First byte.
+    /// The offset in bytes.
     pub start: u64,
-    /// Bytes.
+    /// The size in bytes.
     pub length: u64,
 }
 
 impl Part {
-    /// The byte after it.
+    /// Returns the offset just past the partition's last byte.
     pub fn end(self) -> u64 {
         self.start + self.length
     }
@@ -51,7 +51,7 @@ pub fn plan(slot: u64, var: u64) -> [Part; 4] {
     })
 }
 
-/// The first sector of a card with these partitions.
+/// Encodes these partitions as a master boot record.
 pub fn table(parts: &[Part]) -> [u8; 512] {
     let mut sector = [0; 512];
     sector[440..444].copy_from_slice(&LABEL_ID.to_le_bytes());
@@ -60,7 +60,7 @@ pub fn table(parts: &[Part]) -> [u8; 512] {
         if part.kind == 0x0c {
             entry[0] = 0x80;
         }
-        // Cylinders and heads mean "use the numbers below".
+        // These CHS values mean that the LBA fields apply instead.
         entry[1..4].copy_from_slice(&[0xfe, 0xff, 0xff]);
         entry[4] = part.kind;
         entry[5..8].copy_from_slice(&[0xfe, 0xff, 0xff]);
@@ -71,13 +71,13 @@ pub fn table(parts: &[Part]) -> [u8; 512] {
     sector
 }
 
-/// The PARTUUID of the partition with this number, counted from 1, by the table in a first sector.
+/// Returns the PARTUUID of partition `number`, counted from 1, in the master boot record `sector`.
 pub fn name(sector: &[u8; 512], number: usize) -> String {
     let label = u32::from_le_bytes([sector[440], sector[441], sector[442], sector[443]]);
     format!("{label:08x}-{number:02}")
 }
 
-/// The partitions in a first sector, empty when there is no table.
+/// Parses a master boot record. Returns no partitions if its signature is missing.
 pub fn read(sector: &[u8; 512]) -> Vec<Part> {
     if sector[510..] != [0x55, 0xaa] {
         return Vec::new();
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_is_read_as_it_was_planned() {
+    fn partition_table_round_trips() {
         let parts = plan(500 * MIB + 1, 90 * MIB);
         assert_eq!(read(&table(&parts)), parts);
         assert_eq!(parts[1].length, 501 * MIB);

@@ -1,17 +1,17 @@
-//! `bramble-image`: SD-card images that are flashed, put in, powered on, and are a bramble.
+//! `bramble-image` builds SD card images that boot straight into a bramble.
 //!
-//! - [`arch`]: maps images to boards, with Debian's names for their parts.
-//! - [`overlay`]: the files that are added to the Debian system: a pure function from settings to files ([`tree`]).
-//! - [`base`]: the Debian system and its kernels, built by mmdebstrap and cached.
-//! - [`boot`]: the files that a board boots from.
-//! - [`layout`], [`fat`], [`squashfs`], [`ext4`], [`assemble`]: an image file without mounts and without loop devices.
-//! - [`release`]: the files beside an image: sums, a manifest for Raspberry Pi Imager, a bill of materials, a block map.
-//! - [`build`]: all of that in order.
-//! - [`customise`], [`inspect`]: writes the settings of a class into an image; shows and checks its content.
-//! - [`stamp`]: an image's description of itself.
-//! - [`holes`]: copies that store no zeros.
-//! - `names`, `making`: file types by their names; unfinished files beside their final path.
-//! - [`tools`]: the third-party programs that this needs.
+//! - [`arch`] maps architectures to boards and to Debian's names.
+//! - [`overlay`] turns settings into the [`tree`] of files that is added to the Debian system.
+//! - [`base`] builds the Debian system and its kernels with mmdebstrap, and caches them.
+//! - [`boot`] provides the boot files.
+//! - [`layout`], [`fat`], [`squashfs`], [`ext4`] and [`assemble`] write the image without mounts or loop devices.
+//! - [`release`] writes the checksums, Raspberry Pi Imager manifest, bill of materials and block map.
+//! - [`build`] runs all of these steps.
+//! - [`customise`] writes a class's settings into an image, and [`inspect`] shows and verifies its contents.
+//! - [`stamp`] defines the metadata stored in an image.
+//! - [`holes`] makes sparse copies.
+//! - `names` identifies file types by name, and `partial` manages unfinished output files.
+//! - [`tools`] runs the required third-party programs.
 
 pub mod arch;
 pub mod assemble;

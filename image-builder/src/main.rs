@@ -211,12 +211,12 @@ fn show(text: &str) -> Result<()> {
     }
 }
 
-/// Reports progress on standard error, if that is open.
+/// Prints to standard error, ignoring failures.
 fn tell(text: &str) {
     _ = io::stderr().write_all(text.as_bytes());
 }
 
-/// A secret from the environment. An empty variable counts as unset.
+/// Reads a secret from the environment. An empty variable counts as unset.
 fn left(variable: &str) -> Result<Option<String>> {
     match env::var(variable) {
         Ok(secret) => Ok(Some(secret).filter(|secret| !secret.is_empty())),
@@ -227,7 +227,8 @@ fn left(variable: &str) -> Result<Option<String>> {
     }
 }
 
-/// The given password, or else that from the environment. There it may remain after its network is no longer requested.
+/// Returns the given password, or else the one in `variable`. The variable is ignored unless a network is requested,
+/// because it may be left over from an earlier run.
 fn password(given: Option<String>, network: Option<&String>, variable: &str) -> Result<Option<String>> {
     match (given, network) {
         (None, Some(_)) => left(variable),

@@ -1,12 +1,12 @@
-//! Creates files and folders under a hidden name beside their final path, so that the remains of an interrupted start
-//! are found and removed by the next one, and readable by their owner alone, since images hold secrets.
+//! Creates temporary files and folders under a fixed hidden name beside their final path, so that the next run can
+//! clean up after an interrupted one. Only their owner can read them, because images hold secrets.
 //!
-//! - [`file()`]: a file that becomes another at the end.
-//! - [`Folder`]: a folder whose files get their names at the end.
-//! - [`hold`]: a lock on a file that is changed in place.
+//! - [`file()`]: a temporary file that is renamed when it is complete.
+//! - [`Folder`]: a temporary folder whose files are moved into place at the end.
+//! - [`lock_in_place`]: locks a file that is changed in place.
 //!
-//! Every unfinished file or folder is locked by its program, so that no two remove each other's work. The kernel
-//! releases the lock when the program ends, however that happens.
+//! Each temporary file or folder is locked, so that concurrent runs do not remove each other's work. The kernel
+//! releases the lock even if the process crashes.
 
 use std::{
     fs::{self, DirBuilder, File, TryLockError},
@@ -22,16 +22,16 @@ use tempfile::{NamedTempFile, TempPath};
 
 use crate::names;
 
-/// Most attempts, when others begin and end the same work at the same moment.
+/// Limits retries when other processes race for the same path.
 const TRIES: usize = 8;
 
-/// Pause between attempts to lock: the system itself holds a card for a moment when it was inserted or written.
+/// The delay between attempts to lock. The system briefly locks a card after it is inserted or written.
 const MOMENT: Duration = Duration::from_millis(100);
 
-/// An empty file beside `path`, `.NAME.part`. It is removed when it is dropped before it was renamed.
+/// Creates the empty file `.NAME.part` beside `path`. It is removed on drop unless it has been persisted.
 ///
 /// # Errors
-/// When another program makes `path` at this moment, or its folder cannot be written.
+/// If another process is writing `path`, or its folder is not writable.
 pub(crate) fn file(path: &Path) -> Result<NamedTempFile> {
     let at = hidden(path, "part");
     let make = |at: &Path| {
@@ -47,7 +47,7 @@ pub(crate) fn file(path: &Path) -> Result<NamedTempFile> {
     Ok(NamedTempFile::from_parts(file, TempPath::try_from_path(at)?))
 }
 
-/// A folder for a future file and others beside it, `.NAME.making`. It is removed when this is dropped.
+/// The temporary folder `.NAME.making`, for an output file and its companions. It is removed on drop.
 #[derive(Debug)]
 pub(crate) struct Folder {
     path: PathBuf,
@@ -56,10 +56,10 @@ pub(crate) struct Folder {
 }
 
 impl Folder {
-    /// An empty folder beside `path`.
+    /// Creates an empty temporary folder beside `path`.
     ///
     /// # Errors
-    /// When another program makes `path` at this moment, or its folder cannot be written.
+    /// If another process is writing `path`, or its folder is not writable.
     pub(crate) fn beside(path: &Path) -> Result<Self> {
         let at = hidden(path, "making");
         let make = |at: &Path| {
@@ -73,7 +73,7 @@ impl Folder {
         })
     }
 
-    /// Its path.
+    /// Returns the folder's path.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
@@ -86,10 +86,10 @@ impl Drop for Folder {
     }
 }
 
-/// Locks the file at `path` itself, until this is dropped.
+/// Locks the file at `path` until the result is dropped.
 ///
 /// # Errors
-/// When another program has locked it, or it cannot be opened.
+/// If another process has locked the file, or it cannot be opened.
 pub(crate) fn hold(path: &Path) -> Result<File> {
     let file = File::open(path).with_context(|| format!("cannot open {}", path.display()))?;
     for _ in 1..TRIES {
@@ -106,7 +106,7 @@ fn hidden(path: &Path, end: &str) -> PathBuf {
     names::folder(path).join(format!(".{}.{end}", names::file_name(path)))
 }
 
-/// Creates the file or folder `at` while `path` is made, and locks it. An unlocked remnant is removed first.
+/// Creates and locks `temp_path`, the temporary file or folder for `path`. Removes an unlocked leftover first.
 fn begin(
     path: &Path,
     at: &Path,
@@ -138,9 +138,9 @@ fn begin(
     bail!("{} is in the way: remove it", at.display())
 }
 
-/// Locks `file` while `path` is made.
+/// Locks `file` without waiting. `path` is only used in the error message.
 fn lock(path: &Path, file: &File) -> Result<()> {
-    // Where the file system has no locks, there is no protection.
+    // Continue unprotected if the file system does not support locks.
     if let Err(TryLockError::WouldBlock) = file.try_lock() {
         bail!(
             "{} is being written by another program: wait until it has finished, or choose another name",
@@ -150,11 +150,12 @@ fn lock(path: &Path, file: &File) -> Result<()> {
     Ok(())
 }
 
-/// Locks `file`, and returns whether it is still the one at `at`: others may have removed it before it was locked.
+/// Locks `file`, and returns whether it is still at `temp_path`. Another process may have removed it before it was
+/// locked.
 fn is_held(path: &Path, at: &Path, file: &File) -> Result<bool> {
     lock(path, file)?;
     let opened = file.metadata()?;
-    // The target of a link is not the file here.
+    // Do not follow symlinks, so that a link's target never matches.
     Ok(
         fs::symlink_metadata(at)
             .is_ok_and(|there| (there.dev(), there.ino()) == (opened.dev(), opened.ino())),
@@ -170,7 +171,7 @@ mod tests {
 
     use super::*;
 
-    /// A folder, and the name of an image in it.
+    /// Returns a temporary folder and the path of an image in it.
     fn bench() -> (tempfile::TempDir, PathBuf) {
         let bench = tempfile::tempdir().unwrap();
         let image = bench.path().join("class.img");
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_interrupted_start_left_is_removed_by_the_next_one() {
+    fn leftovers_of_an_interrupted_run_are_removed() {
         let (bench, image) = bench();
         let left = bench.path().join(".class.img.part");
         fs::write(&left, "secrets").unwrap();
@@ -195,7 +196,7 @@ mod tests {
         assert_eq!(names(&bench), [".class.img.part"]);
         let facts = made.as_file().metadata().unwrap();
         assert_eq!((facts.len(), facts.mode() & 0o777), (0, 0o600));
-        // A program that had opened the remnant cannot read the new content.
+        // A process that still has the leftover open cannot read the new contents.
         made.as_file().write_all(b"new secrets").unwrap();
         assert_eq!(io::read_to_string(&mut others).unwrap(), "secrets");
         drop(made);
@@ -211,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn two_at_the_same_time_do_not_remove_each_others_work() {
+    fn concurrent_runs_do_not_remove_each_others_files() {
         let (bench, image) = bench();
         let first = file(&image).unwrap();
         let said = file(&image).unwrap_err().to_string();
@@ -237,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_in_the_way_leads_nothing_elsewhere() {
+    fn symlink_at_the_temporary_path_is_rejected() {
         let (bench, image) = bench();
         let elsewhere = bench.path().join("elsewhere");
         fs::write(&elsewhere, "somebody's").unwrap();
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_is_not_there_is_said_to_be_the_reason() {
+    fn missing_parent_folder_is_reported() {
         let (bench, _) = bench();
         let image = bench.path().join("no/such/class.img");
         let said = format!("{:#}", file(&image).unwrap_err());

@@ -6,11 +6,10 @@ use anyhow::{Result, bail};
 
 /// A compression format.
 struct Packing {
-    /// Its file extension.
     end: &'static str,
-    /// Its magic number, where it has one.
+    /// The bytes that such files start with, if there are any.
     begins: Option<&'static [u8]>,
-    /// The command that unpacks it.
+    /// The command that unpacks this format.
     unpack: &'static str,
 }
 
@@ -35,14 +34,15 @@ const fn packing(end: &'static str, begins: Option<&'static [u8]>, unpack: &'sta
     Packing { end, begins, unpack }
 }
 
-/// The command that unpacks a file with this beginning, without the file's name; `None` where it is not compressed.
+/// Returns the command, without the file name, that unpacks a file starting with `bytes`, or `None` if it is not
+/// compressed.
 pub(crate) fn how_to_unpack(bytes: &[u8]) -> Option<&'static str> {
     let mut packings = PACKINGS.iter();
     let of_these = |packing: &&Packing| packing.begins.is_some_and(|begins| bytes.starts_with(begins));
     packings.find(of_these).map(|packing| packing.unpack)
 }
 
-/// The compression format that the name of `path` indicates by its extension; `None` where there is none.
+/// Returns the extension of `path` if it indicates a compression format.
 pub(crate) fn packed_by_its_name(path: &Path) -> Option<&'static str> {
     let end = end(path);
     PACKINGS
@@ -51,19 +51,19 @@ pub(crate) fn packed_by_its_name(path: &Path) -> Option<&'static str> {
         .find(|packed| *packed == end)
 }
 
-/// The extension of a name, in lower case.
+/// Returns a path's extension in lower case.
 pub(crate) fn end(path: &Path) -> String {
     let end = path.extension().unwrap_or_default();
     end.to_string_lossy().to_ascii_lowercase()
 }
 
-/// The last part of a path.
+/// Returns the last component of a path.
 pub(crate) fn file_name(path: &Path) -> String {
     let name = path.file_name().unwrap_or_default();
     name.to_string_lossy().into_owned()
 }
 
-/// The folder that a path is in.
+/// Returns a path's parent folder, or `.` for a bare file name.
 pub(crate) fn folder(path: &Path) -> &Path {
     match path.parent() {
         Some(folder) if folder != Path::new("") => folder,
@@ -71,7 +71,7 @@ pub(crate) fn folder(path: &Path) -> &Path {
     }
 }
 
-/// The path with a dot and `end` appended to its name.
+/// Appends a dot and `suffix` to the file name.
 pub(crate) fn beside(path: &Path, end: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".");
@@ -79,7 +79,7 @@ pub(crate) fn beside(path: &Path, end: &str) -> PathBuf {
     name.into()
 }
 
-/// Fails when tools for file systems would misread a part of `path`: they expect the offset of a partition there.
+/// Rejects paths that contain `?` or `@@`, which the file system tools interpret as the start of a partition offset.
 pub(crate) fn tools_can_take(path: &Path) -> Result<()> {
     let name = path.to_string_lossy();
     if name.contains('?') || name.contains("@@") {
@@ -88,7 +88,7 @@ pub(crate) fn tools_can_take(path: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A name that a shell reads as one word.
+/// Quotes a path for the shell if necessary.
 pub(crate) fn for_shell(path: &Path) -> String {
     let name = path.to_string_lossy();
     let is_plain = |letter: char| letter.is_alphanumeric() || "/._-+:,@%".contains(letter);
@@ -99,7 +99,7 @@ pub(crate) fn for_shell(path: &Path) -> String {
     }
 }
 
-/// Text in quotes that a shell reads as one word, whatever it contains.
+/// Quotes any text so that a shell reads it as one word.
 pub(crate) fn in_quotes(text: &str) -> String {
     format!("'{}'", text.replace('\'', "'\\''"))
 }
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_packed_is_known_by_its_name_and_by_its_first_bytes() {
+    fn compression_is_detected_by_extension_and_magic_number() {
         assert_eq!(packed_by_its_name(Path::new("a/class.img.XZ")), Some("xz"));
         assert_eq!(packed_by_its_name(Path::new("class.4b")), None);
         assert_eq!(packed_by_its_name(Path::new("class")), None);
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_for_a_shell_is_one_word() {
+    fn paths_are_shell_quoted_when_needed() {
         for (name, word) in [
             ("images/class-4b.img", "images/class-4b.img"),
             ("my class.img", "'my class.img'"),
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_alone_is_in_this_folder() {
+    fn parent_of_a_bare_file_name_is_the_current_folder() {
         assert_eq!(folder(Path::new("a.img")), Path::new("."));
         assert_eq!(folder(Path::new("b/a.img")), Path::new("b"));
         assert_eq!(beside(Path::new("b/a.img"), "svg"), Path::new("b/a.img.svg"));

@@ -1,13 +1,13 @@
-//! The files that are added to the Debian system. Pure: from settings to files.
+//! Lists the files that Bramble adds to the Debian system. Does no I/O.
 
 use crate::{arch::Arch, tree::Tree};
 
 /// The programs of `make dist` that go onto a card.
 #[derive(Clone, Debug, Default)]
 pub struct Programs {
-    /// `bramble`.
+    /// The `bramble` executable.
     pub bramble: Vec<u8>,
-    /// `bramble-firstboot`.
+    /// The `bramble-firstboot` executable.
     pub firstboot: Vec<u8>,
     /// `fwatchdog`, for function images.
     pub fwatchdog: Vec<u8>,
@@ -23,7 +23,7 @@ pub const UPDATE_KEY: &str = "usr/lib/bramble/update.pub";
 /// The example settings on every card.
 const SETTINGS: &str = include_str!("../../docs/reference/bramble.toml");
 
-/// The card's own settings, below the node's.
+/// The example `[card]` settings, which follow the node's.
 const CARD_SETTINGS: &str = include_str!("../../docs/reference/card.toml");
 
 /// The file systems besides the root. The initramfs creates the links in `/dev/bramble`.
@@ -38,7 +38,7 @@ const FSTAB: &str = "\
 /dev/bramble/boot /boot/firmware vfat ro,noatime,sync,umask=0077,nofail,x-systemd.device-timeout=3min 0 2
 ";
 
-/// All files that make the Debian system of `arch` a bramble node. Paths below `boot/firmware` go into the FAT
+/// Returns the files that turn a Debian system into a Bramble node. Paths under `boot/firmware` go to the FAT
 /// partition.
 pub fn overlay(arch: Arch, programs: &Programs, version: &str) -> Tree {
     let mut tree = Tree::default();
@@ -81,14 +81,14 @@ pub fn overlay(arch: Arch, programs: &Programs, version: &str) -> Tree {
     // No device makes udev load this module.
     tree.file("usr/lib/modules-load.d/i2c.conf", 0o644, "i2c-dev\n");
     tree.file("etc/hostname", 0o644, "bramble\n");
-    // Every card gets its own at the first start.
+    // Left empty, so that each card generates its own id at first boot.
     tree.file("etc/machine-id", 0o444, "");
     tree.file(
         "etc/bramble-release",
         0o644,
         format!("{version} {}\n", arch.name()),
     );
-    // Caches are as new as the system: otherwise each start would rebuild them needlessly.
+    // Mark the caches as up to date, or every boot would rebuild them.
     tree.file("etc/.updated", 0o644, "");
     tree.file("var/.updated", 0o644, "");
     tree.dir("boot/firmware", 0o755);
@@ -96,7 +96,7 @@ pub fn overlay(arch: Arch, programs: &Programs, version: &str) -> Tree {
     tree
 }
 
-/// The settings file on a new card: every setting, all commented out.
+/// Returns the settings file for a new card, with every setting commented out.
 pub fn settings() -> String {
     format!("{SETTINGS}\n{CARD_SETTINGS}")
 }
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_are_found_on_the_disk_of_the_root_and_not_by_their_ids() {
+    fn fstab_uses_device_links_instead_of_partition_ids() {
         let fstab = text(&made(Arch::Arm64), "etc/fstab");
         let entries = fstab.lines().filter(|line| !line.starts_with('#'));
         let devices: Vec<_> = entries.filter_map(|line| line.split(' ').next()).collect();
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn every_unit_that_starts_by_itself_is_linked_to_a_file() {
+    fn bramble_service_is_installed_and_enabled() {
         let tree = made(Arch::Arm64);
         let link = &tree.0["etc/systemd/system/multi-user.target.wants/bramble.service"];
         assert_eq!(
@@ -137,21 +137,21 @@ mod tests {
     }
 
     #[test]
-    fn no_card_is_like_another_after_its_first_start() {
+    fn image_has_no_machine_id_or_ssh_host_keys() {
         let tree = made(Arch::Armhf);
         assert_eq!(text(&tree, "etc/machine-id"), "");
         assert!(!tree.0.keys().any(|path| path.contains("ssh_host")));
     }
 
     #[test]
-    fn the_settings_on_a_card_say_nothing_as_they_are() {
+    fn example_settings_parse_to_the_defaults() {
         let (node, card) = api::settings::file::parts::split(&settings());
         assert_eq!(api::settings::file::read(&node), Default::default());
         assert_eq!(appliance::card::read(&card), Default::default());
     }
 
     #[test]
-    fn the_settings_on_a_card_all_work_when_their_lines_are_used() {
+    fn example_settings_are_valid_when_uncommented() {
         let used: String = settings()
             .lines()
             .map(|line| line.strip_prefix("#: ").unwrap_or(line).to_owned() + "\n")
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_settings_give_the_same_files() {
+    fn overlay_is_deterministic() {
         assert_eq!(made(Arch::Arm64), made(Arch::Arm64));
         assert_ne!(made(Arch::Arm64), made(Arch::Armhf));
     }

@@ -1,8 +1,8 @@
-//! Writes the files beside an image: checksums, and a manifest for Raspberry Pi Imager.
+//! Generates an image's companion files, such as checksums and a manifest for Raspberry Pi Imager.
 //!
-//! - [`bill`]: the packages and crates in it.
-//! - [`block_map`]: the parts of it that a card needs.
-//! - [`together`]: one manifest for all images of a folder.
+//! - [`bill`]: the bill of materials.
+//! - [`block_map`]: the blocks that must be written to a card.
+//! - [`combined`]: one manifest for all images in a folder.
 
 pub mod bill;
 pub mod block_map;
@@ -22,10 +22,10 @@ use serde_json::{Value, json};
 
 use crate::arch::Arch;
 
-/// Size and SHA-256 of a file.
+/// Returns a file's size and SHA-256.
 ///
 /// # Errors
-/// When it cannot be read.
+/// If the file cannot be read.
 pub fn sum(path: &Path) -> Result<(u64, String)> {
     let mut file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
     let mut hash = digest::Context::new(&SHA256);
@@ -43,14 +43,14 @@ pub fn sum(path: &Path) -> Result<(u64, String)> {
 /// The icon of an image in Imager's lists.
 pub const ICON: &str = include_str!("../../web/static/bramble.svg");
 
-/// Characters that are not written as `%` and two digits: in URLs, and in the names of packages.
+/// The characters that are percent-encoded in package names (`PLAIN`) and URL paths (`PATH`).
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 const PATH: &AsciiSet = &PLAIN.remove(b'/').remove(b'~');
 
-/// The future URL of `file`: below the URL `base`, or else its path here. Imager accepts only a complete URL.
+/// Returns the URL of `file` under `base`, or else a `file://` URL. Imager accepts only absolute URLs.
 ///
 /// # Errors
-/// When `base` is none.
+/// If `base` is not a valid URL.
 pub fn url(base: Option<&str>, file: &Path) -> Result<String> {
     let Some(base) = base else {
         let path =
@@ -69,12 +69,13 @@ pub fn url(base: Option<&str>, file: &Path) -> Result<String> {
     Ok(format!("{}/{}", base.trim_end_matches('/'), encoded_name(file)))
 }
 
-/// Whether `manifest` belongs to `file`.
+/// Returns whether `manifest` describes `file`.
 pub fn is_of(manifest: &Value, file: &Path) -> bool {
     offers(&manifest["os_list"][0], file)
 }
 
-/// Whether an entry of a manifest offers `file`, by its name alone: its published place differs from its path here.
+/// Returns whether a manifest entry refers to `file`. Only names are compared, because the published location differs
+/// from the local path.
 fn offers(entry: &Value, file: &Path) -> bool {
     let url = entry["url"].as_str().unwrap_or_default();
     let name = url.rsplit('/').next().unwrap_or_default();
@@ -89,10 +90,10 @@ fn encoded_name(file: &Path) -> String {
     encoded(Path::new(file.file_name().unwrap_or_default()))
 }
 
-/// The facts that Imager needs about an image and its compressed form.
+/// The metadata that Imager needs about an image and its compressed form.
 #[derive(Clone, Debug)]
 pub struct Facts {
-    /// The boards that it is for.
+    /// The target architecture.
     pub arch: Arch,
     /// Version of the program.
     pub version: String,
@@ -100,15 +101,16 @@ pub struct Facts {
     pub url: String,
     /// The time of the release.
     pub date: api::Timestamp,
-    /// URL of its icon.
+    /// URL of the image's icon.
     pub icon: String,
-    /// Bytes and SHA-256 of the image.
+    /// The size in bytes and SHA-256 of the image.
     pub image: (u64, String),
-    /// Bytes and SHA-256 of the compressed image.
+    /// The size in bytes and SHA-256 of the compressed image.
     pub download: (u64, String),
 }
 
-/// A `.rpi-imager-manifest`: with it Imager offers the image for the right boards, and its settings page.
+/// Builds the `.rpi-imager-manifest`, which makes Imager offer the image for the right boards and show its settings
+/// page.
 pub fn manifest(facts: &Facts) -> Value {
     let (tags, architecture) = facts.arch.imager();
     let device = |tag: &&str| {
@@ -137,7 +139,7 @@ pub fn manifest(facts: &Facts) -> Value {
             "image_download_sha256": facts.download.1,
             "release_date": facts.date.to_rfc3339().split('T').next(),
             "devices": tags,
-            // The first start reads user-data and network-config, without cloud-init being installed.
+            // The first boot reads user-data and network-config, although cloud-init is not installed.
             "init_format": "cloudinit",
             "architecture": architecture,
         }],
@@ -161,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn every_board_of_an_entry_is_one_that_the_manifest_knows() {
+    fn manifest_defines_every_device_that_it_references() {
         for arch in [Arch::Arm64, Arch::Armhf] {
             let manifest = manifest(&facts(arch));
             let known: Vec<&Value> = manifest["imager"]["devices"]
@@ -187,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn imager_is_told_whole_urls() {
+    fn manifest_urls_are_absolute() {
         let file = Path::new("/srv/the images/bramble~1.img.xz");
         assert_eq!(
             url(None, file).unwrap(),
@@ -216,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_is_of_the_file_that_it_offers_wherever_that_is_published() {
+    fn manifest_matches_its_image_for_any_base_url() {
         let image = Path::new("images/class 4b~ü.img");
         for base in [None, Some("https://school.example/pi/"), Some("file:///srv")] {
             let mut facts = facts(Arch::Arm64);

@@ -18,10 +18,10 @@ use crate::{
     tools,
 };
 
-/// Writes the files of `folder` to a partition of `image`. The same files give the same bytes.
+/// Writes the files in `folder` to a partition of `image`. The result is reproducible.
 ///
 /// # Errors
-/// When they do not fit, or a tool fails.
+/// If the files do not fit, or a tool fails.
 pub fn make(image: &Path, part: Part, folder: &Path, quick: bool) -> Result<()> {
     let packed = folder.with_extension("squashfs");
     let (level, time) = (if quick { "3" } else { "19" }, EPOCH.to_string());

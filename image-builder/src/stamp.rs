@@ -1,4 +1,4 @@
-//! An image's description of itself, in a small file beside the settings. Pure.
+//! Parses and formats the stamp, a small file of build metadata on the boot partition.
 
 use std::fmt;
 
@@ -6,13 +6,13 @@ use clap::ValueEnum;
 
 use crate::arch::Arch;
 
-/// The name of that file on the first partition.
+/// The stamp's file name on the boot partition.
 pub const NAME: &str = "bramble-image.txt";
 
 /// The description of a build.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// Version of the program that built it.
+    /// The version of the program that built the image.
     pub version: String,
     /// The SHA-256 of the second partition's content, until a system update replaces it.
     pub system: String,
@@ -23,7 +23,7 @@ pub struct Stamp {
 }
 
 impl Stamp {
-    /// The file's content; `None` where it is not ours.
+    /// Parses a stamp, or returns `None` if a required field is missing.
     pub fn read(text: &str) -> Option<Self> {
         let value = |key: &str| {
             let mut lines = text.lines().map(str::trim);
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stamp_is_read_as_it_was_written() {
+    fn stamp_round_trips() {
         let stamp = Stamp {
             version: "1.2.3".to_owned(),
             system: "ab".repeat(32),

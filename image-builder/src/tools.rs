@@ -1,4 +1,4 @@
-//! The third-party programs that building needs: checked before the work starts, and run.
+//! Finds and runs the external programs that a build needs.
 
 use std::{
     collections::VecDeque,
@@ -11,13 +11,13 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 
-/// Last lines of a failed program that are shown as its reason.
+/// How many final lines of a failed program's output are included in the error.
 const LAST_WORDS: usize = 8;
 
 /// A program, and the Debian package that contains it.
 pub type Tool = (&'static str, &'static str);
 
-/// The programs for assembling.
+/// The programs needed to assemble an image.
 pub const ASSEMBLE: &[Tool] = &[
     ("mke2fs", "e2fsprogs"),
     ("debugfs", "e2fsprogs"),
@@ -35,10 +35,10 @@ pub const ASSEMBLE: &[Tool] = &[
     ("xz", "xz-utils"),
 ];
 
-/// Fails with the names of missing `tools`, and of their packages.
+/// Checks that all `tools` are installed.
 ///
 /// # Errors
-/// When any is missing.
+/// Lists the missing programs and their packages.
 pub fn check(tools: &[Tool]) -> Result<()> {
     let missing: Vec<Tool> = tools
         .iter()
@@ -59,7 +59,7 @@ pub fn check(tools: &[Tool]) -> Result<()> {
     )
 }
 
-/// The path of a program. Administrators' programs are found even if their folders are not in `PATH`.
+/// Looks for a program in `PATH`, `/usr/sbin` and `/sbin`.
 fn find(name: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
     env::split_paths(&path)
@@ -68,17 +68,17 @@ fn find(name: &str) -> Option<PathBuf> {
         .find(|file| file.is_file())
 }
 
-/// A command without arguments yet.
+/// Returns a command for `name` with no input, the C locale and UTC.
 pub fn command(name: &str) -> Command {
     let mut command = Command::new(find(name).unwrap_or_else(|| name.into()));
     command.stdin(Stdio::null()).env("LC_ALL", "C").env("TZ", "UTC");
     command
 }
 
-/// Runs `command` to its end and returns its standard output.
+/// Runs `command` and returns its standard output.
 ///
 /// # Errors
-/// When it cannot be started or fails: with its last words.
+/// If it cannot be started or fails. The error includes its last lines of output.
 pub fn run(command: &mut Command) -> Result<String> {
     Ok(String::from_utf8_lossy(&output(command)?).into_owned())
 }
@@ -109,10 +109,10 @@ pub fn gzip(file: &Path) -> Result<()> {
     Ok(fs::write(file, packed)?)
 }
 
-/// Runs `command` to its end and passes on each line of its standard error.
+/// Runs `command` and passes each line of its standard error to `on_line`.
 ///
 /// # Errors
-/// When it cannot be started or fails: with its last words.
+/// If it cannot be started or fails. The error includes its last lines of output.
 pub fn follow(command: &mut Command, mut line: impl FnMut(&str)) -> Result<()> {
     let name = command.get_program().to_string_lossy().into_owned();
     let mut child = command
@@ -136,15 +136,15 @@ pub fn follow(command: &mut Command, mut line: impl FnMut(&str)) -> Result<()> {
     Ok(())
 }
 
-/// Compresses `file` with xz to `packed`, and reports the progress in hundredths from time to time.
+/// Compresses `file` to `packed` with xz, and periodically reports progress as a percentage.
 ///
 /// # Errors
-/// When a file cannot be read or written, or xz fails.
+/// If a file cannot be read or written, or xz fails.
 pub fn pack(file: &Path, packed: &Path, mut done: impl FnMut(u64)) -> Result<()> {
     let mut from = File::open(file).with_context(|| format!("cannot read {}", file.display()))?;
     let to = File::create(packed).with_context(|| format!("cannot write {}", packed.display()))?;
     let length = from.metadata()?.len().max(1);
-    // From standard input xz does not know the length, so an explicit block size keeps several threads busy.
+    // xz cannot know the length of standard input, so it needs an explicit block size to keep several threads busy.
     let mut xz = command("xz")
         .args(["--stdout", "--threads=2", "--block-size=64MiB", "-6"])
         .stdin(Stdio::piped())
@@ -156,7 +156,7 @@ pub fn pack(file: &Path, packed: &Path, mut done: impl FnMut(u64)) -> Result<()>
     let mut read = 0;
     loop {
         let count = from.read(&mut bytes)?;
-        // Where xz has ended early, its status gives the reason.
+        // If xz exits early, its exit status gives the reason.
         if count == 0 || into.write_all(&bytes[..count]).is_err() {
             break;
         }
@@ -179,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_missing_comes_with_the_line_that_brings_it() {
+    fn missing_tool_error_includes_the_install_command() {
         let error = check(&[("no-such-program", "no-such-package"), ("sh", "dash")])
             .unwrap_err()
             .to_string();
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_program_says_on_the_way_is_passed_on_and_its_last_words_are_kept() {
+    fn stderr_is_streamed_and_its_tail_is_included_in_the_error() {
         let mut heard = Vec::new();
         let script = "for n in 1 2 3 4 5 6 7 8 9; do echo $n >&2; done; echo aside; exit 3";
         let error = follow(command("sh").args(["-c", script]), |line| {
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn packing_tells_how_far_it_is_and_loses_nothing() {
+    fn compression_reports_progress_and_round_trips() {
         let folder = tempfile::tempdir().unwrap();
         let (file, packed) = (folder.path().join("a"), folder.path().join("a.xz"));
         fs::write(&file, vec![7; 3 << 20]).unwrap();
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_fails_is_quoted() {
+    fn error_includes_the_output_of_a_failed_program() {
         let error = run(command("sh").args(["-c", "echo no room >&2; exit 3"])).unwrap_err();
         assert!(error.to_string().ends_with("no room"), "{error}");
     }

@@ -1,4 +1,4 @@
-//! Files as values: the content of a file system before it exists.
+//! An in-memory tree of the files to add to a file system.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 pub enum Entry {
     /// A file with its mode and content.
     File(u32, Vec<u8>),
-    /// A symbolic link to this.
+    /// A symbolic link with its target.
     Link(String),
     /// An empty folder with its mode.
     Dir(u32),

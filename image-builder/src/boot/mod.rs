@@ -81,7 +81,7 @@ fn add_overlays(boot: &Path, slot: &Path) -> Result<()> {
     let overlays = slot.join("overlays");
     fs::create_dir_all(boot.join("overlays"))?;
     fs::rename(boot.join("overlays"), &overlays)?;
-    // Its instructions apply to a writable Debian system.
+    // This file's instructions apply only to a writable Debian system.
     _ = fs::remove_file(overlays.join("README.md"));
     fs::write(
         overlays.join("README"),

@@ -1,15 +1,15 @@
-//! Makes the device tree of a 2 B v1.2, which is a 3 B's computer on a 2 B's board. Debian's 64-bit kernel has trees
-//! for all its other boards; this one is derived from the 3 B's, with the differences that Debian's 32-bit tree has for
-//! a 2 B.
+//! Creates the device tree for the Pi 2 B v1.2, which has a 3 B's processor on a 2 B's board. Debian's 64-bit kernel
+//! has no tree for it, so one is derived from the 3 B's by applying the differences in Debian's 32-bit tree for the 2
+//! B.
 
-/// Its name on the first partition.
+/// The device tree's file name on the boot partition.
 pub const NAME: &str = "bcm2837-rpi-2-b.dtb";
 
-/// For `config.txt`: the firmware would look for a tree by a name of its own.
+/// The lines for `config.txt`. Without them, the firmware looks for the tree under another name.
 pub(super) const CONFIG: &str = "[pi2]\ndevice_tree=bcm2837-rpi-2-b.dtb\n[all]\n";
 
-/// Creates it in the folder `$1`. A 2 B has neither Wi-Fi nor Bluetooth, nor the chip with additional pins
-/// through which a 3 B detects a screen (here pin 46) and drives its LED (here pin 47).
+/// A script that creates the tree in the folder `$1`. A 2 B has no Wi-Fi or Bluetooth. It also lacks the 3 B's GPIO
+/// expander, so it detects a screen on pin 46 and drives its LED on pin 47.
 pub(super) const SCRIPT: &str = r#"set -e
 tree="$1/bcm2837-rpi-2-b.dtb"
 cp "$1/bcm2837-rpi-3-b.dtb" "$tree"
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     #[ignore = "needs device-tree-compiler; `make test` runs it"]
-    fn a_2_b_is_a_3_b_that_shines_by_another_pin_and_lacks_its_radios() {
+    fn pi_2_b_tree_remaps_pins_and_disables_radios() {
         let root = tempfile::tempdir().unwrap();
         let boot = root.path().join("boot/firmware");
         fs::create_dir_all(&boot).unwrap();

@@ -1,4 +1,4 @@
-//! The files of a build: made in a folder of their own beside the image, and named when all of them are complete.
+//! Stages a build's output in a folder beside the image, and moves it into place once every file is complete.
 
 use std::{
     collections::BTreeMap,
@@ -19,7 +19,7 @@ use crate::{
 /// Suffix of a manifest.
 pub(super) const MANIFEST: &str = ".rpi-imager-manifest";
 
-/// Fails when `out` is no valid name for an image that is made from `base`.
+/// Checks that `out` is a valid output path for an image built from `base`.
 pub(super) fn is_a_name_for_an_image(out: &Path, base: Option<&Path>) -> Result<()> {
     names::tools_can_take(out)?;
     if let Some(end) = names::packed_by_its_name(out).filter(|end| *end != "xz") {
@@ -52,24 +52,24 @@ pub(super) fn is_a_name_for_an_image(out: &Path, base: Option<&Path>) -> Result<
     Ok(())
 }
 
-/// The future image and the files beside it.
+/// The image and its companion files while they are being built.
 #[derive(Debug)]
 pub(super) struct OutputStaging {
-    /// The folder in which they are made; removed when this is dropped.
+    /// The staging folder, which is removed on drop.
     pub folder: Folder,
     /// The name of the uncompressed image.
     pub image: String,
-    /// Whether it is compressed as well.
+    /// Whether a compressed image is also written.
     pub packed: bool,
     target: PathBuf,
 }
 
 impl OutputStaging {
-    /// Creates an empty folder for making `out`, beside it, so that the final renames move no data. The remains of an
-    /// interrupted build of the same image are removed.
+    /// Creates an empty staging folder beside `out`, so that the final renames move no data. Removes the leftovers of
+    /// an interrupted build of the same image.
     ///
     /// # Errors
-    /// When the same image, packed or not, is being built by another program, or the folder cannot be made.
+    /// If another process is building the same image, compressed or not, or the folder cannot be created.
     pub(super) fn new(out: &Path) -> Result<Self> {
         let target = names::folder(out).to_owned();
         let packed = names::end(out) == "xz";
@@ -86,23 +86,23 @@ impl OutputStaging {
         })
     }
 
-    /// The final path of the file beside the image with this suffix.
+    /// Returns the final path of the companion file with this suffix.
     pub(super) fn target(&self, end: &str) -> PathBuf {
         self.target.join(format!("{}{end}", self.image))
     }
 
-    /// Writes the file beside the image with this suffix.
+    /// Writes the companion file with this suffix.
     pub(super) fn write(&self, end: &str, text: &str) -> Result<()> {
         write(&self.folder.path().join(format!("{}{end}", self.image)), text)
     }
 
-    /// The manifests of all images in the folder, in the order of their names: this image has `own`.
+    /// Returns the manifests of all images in the output folder, sorted by name, using `own` for this image.
     pub(super) fn manifests(&self, own: Value) -> Result<Vec<Value>> {
         let mut all = BTreeMap::new();
         for there in fs::read_dir(&self.target)? {
             let path = there?.path();
             let name = file_name(&path);
-            // A foreign or incomplete manifest offers no images.
+            // Skip manifests that cannot be read or parsed.
             if name.ends_with(MANIFEST)
                 && name != together::NAME
                 && let Some(manifest) = fs::read(&path)
@@ -127,7 +127,7 @@ impl OutputStaging {
     }
 }
 
-/// Writes a file.
+/// Writes a file, adding its path to any error.
 pub(super) fn write(path: &Path, text: &str) -> Result<()> {
     fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
 }
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_that_promises_another_way_of_packing_is_refused_with_the_one_that_is_there() {
+    fn unsupported_compression_is_rejected_and_xz_is_suggested() {
         for name in ["x.img.gz", "x.IMG.ZST", "x.zip"] {
             let error = is_a_name_for_an_image(Path::new(name), None)
                 .unwrap_err()
@@ -154,9 +154,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_file_or_is_needed_is_not_replaced() {
+    fn output_cannot_replace_a_special_file_or_the_base_system() {
         let folder = tempfile::tempdir().unwrap();
-        // As small a file as a card in a reader is.
+        // A socket stands in for a card reader, because neither is a regular file.
         let card = folder.path().join("card");
         let _card = UnixListener::bind(&card).unwrap();
         let said = is_a_name_for_an_image(&card, None).unwrap_err().to_string();
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_finished_leaves_nothing_and_takes_nothing() {
+    fn unfinished_build_leaves_the_output_folder_unchanged() {
         let folder = tempfile::tempdir().unwrap();
         let out = folder.path().join("my.img.xz");
         fs::create_dir(folder.path().join("my.work")).unwrap();
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_interrupted_build_left_is_gone_and_no_two_builds_of_an_image_run_at_once() {
+    fn staging_removes_leftovers_and_rejects_concurrent_builds() {
         let folder = tempfile::tempdir().unwrap();
         let left = folder.path().join(".my.img.making");
         fs::create_dir_all(left.join("work/root")).unwrap();

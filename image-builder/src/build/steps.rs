@@ -5,16 +5,16 @@ use std::{
     time::Instant,
 };
 
-/// Length of the bar.
+/// The width of the progress bar, in characters.
 const PARTS: u64 = 20;
 
-/// Reports the progress.
+/// A progress bar for a fixed number of steps.
 #[derive(Debug)]
 pub(super) struct Steps {
     began: Instant,
     /// The number of steps.
     all: u64,
-    /// The number of started steps.
+    /// The number of the current step, counted from 1.
     begun: u64,
 }
 
@@ -27,18 +27,18 @@ impl Steps {
         }
     }
 
-    /// Starts another step.
+    /// Starts the next step.
     pub(super) fn next(&mut self, what: &str) {
         self.begun += 1;
         self.tell(what, 0);
     }
 
-    /// Reports the end.
+    /// Reports that the build has finished.
     pub(super) fn done(&self) {
         self.tell("done", 100);
     }
 
-    /// Reports that the step is done to so many hundredths.
+    /// Reports the current step's progress.
     pub(super) fn tell(&self, what: &str, hundredths: u64) {
         say(&format!(
             "[{}] {:>4} s  {what}",
@@ -57,12 +57,12 @@ impl Steps {
     }
 }
 
-/// Prints a line. A build goes on when standard error is closed.
+/// Prints a line to standard error. Ignores errors, so that the build continues if the stream is closed.
 pub(super) fn say(line: &str) {
     _ = writeln!(io::stderr(), "{line}");
 }
 
-/// The bar when step number `begun` of `all` is done to so many hundredths: full at the end.
+/// Renders the bar for step `current` of `total`, which is `percent` complete.
 fn bar(begun: u64, hundredths: u64, all: u64) -> String {
     let done = (begun.saturating_sub(1) * 100 + hundredths) * PARTS / (all * 100);
     (0..PARTS)
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bar_is_full_when_nothing_is_left_to_do() {
+    fn progress_bar_is_full_only_after_the_last_step() {
         let filled = |begun, hundredths| bar(begun, hundredths, 5).matches('█').count();
         assert_eq!((filled(1, 0), filled(2, 0), filled(5, 0)), (0, 4, 16));
         assert_eq!((filled(5, 50), filled(5, 99), filled(5, 100)), (18, 19, 20));

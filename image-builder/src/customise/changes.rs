@@ -1,4 +1,4 @@
-//! Applies the command line's options to the settings on an image. Invalid ones are refused, with the cure.
+//! Applies command-line options to an image's settings. Invalid options are rejected with a suggested fix.
 
 use std::{fs, io::Read, path::Path};
 
@@ -11,18 +11,18 @@ use super::{NetworkChanges, Settings, secret::secret};
 /// How the first user signs in to the portal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AdminSignIn {
-    /// With this code the first visitor chooses the admin password.
+    /// A first-visit code, which lets the first visitor choose the admin password.
     Code(String),
-    /// The admin password was set beforehand: its hash.
+    /// The hash of a preset admin password.
     Password(String),
 }
 
-/// The requested changes. `None` and empty keep the present value.
+/// The requested changes. `None` and empty lists keep the current value.
 #[derive(Clone, Debug, Default)]
 pub struct Changes {
     /// Name of the bramble.
     pub bramble: Option<String>,
-    /// Shared by all cards; any node that has it may join.
+    /// The join key, shared by all cards. Any node that has it may join.
     pub join_key: Option<String>,
     /// A join key from the environment, which may have been left there by accident.
     pub left_join_key: Option<String>,
@@ -30,23 +30,23 @@ pub struct Changes {
     pub way_in: Option<AdminSignIn>,
     /// Another name for the portal.
     pub portal: Option<String>,
-    /// Lights, as docs/operating/lights names them.
+    /// The status lights, as named in docs/operating/lights.
     pub lights: Vec<String>,
-    /// Network to join instead of the present ones.
+    /// The Wi-Fi network to join, replacing the current ones.
     pub wifi: Option<String>,
-    /// Its password; empty for an open network.
+    /// The Wi-Fi password; empty for an open network.
     pub wifi_password: Option<String>,
-    /// Network to create.
+    /// The name of the Wi-Fi network to create.
     pub access_point: Option<String>,
-    /// Its password.
+    /// The access point's password.
     pub access_point_password: Option<String>,
-    /// Whether no network is joined or created.
+    /// Whether to remove all Wi-Fi networks and the access point.
     pub no_wifi: bool,
-    /// Two letters.
+    /// A two-letter country code.
     pub country: Option<String>,
-    /// As in `Europe/London`.
+    /// The time zone, such as `Europe/London`.
     pub time_zone: Option<String>,
-    /// A file with public keys, as bytes.
+    /// The contents of a file of SSH public keys.
     pub ssh_keys: Option<Vec<u8>>,
     /// The contents of the public key file that verifies updates.
     pub update_key: Option<Vec<u8>>,
@@ -55,18 +55,18 @@ pub struct Changes {
 }
 
 impl Changes {
-    /// Applies these changes to the settings in `there`; returns the text of `bramble.toml` and its settings. A bramble
-    /// without a join key or a way to sign in is given new ones.
+    /// Applies these changes to `existing`, and returns the text of `bramble.toml` with the new settings. Generates a
+    /// join key if there is none, and a first-visit code if there is no way to sign in.
     ///
     /// # Errors
-    /// The mistake, in words.
+    /// If a value is invalid.
     pub fn to(&self, there: Settings, zones: &Path) -> Result<(String, Settings)> {
         let Settings { mut node, mut card } = there;
         let or = |given: &Option<String>, there: Option<String>| given.clone().or(there);
         node.bramble = or(&self.bramble, node.bramble).or_else(|| Some(DEFAULT_NAME.to_owned()));
         node.portal = or(&self.portal, node.portal);
         node.join_key = Some(self.join_key(node.join_key)?);
-        // Only one way to sign in: beside a password a code would have no effect.
+        // Keep only one sign-in method, because a code has no effect once a password is set.
         match &self.way_in {
             Some(AdminSignIn::Code(code)) => {
                 (node.first_visit_code, node.admin_password_hash) = (Some(code.clone()), None);
@@ -109,7 +109,7 @@ impl Changes {
         if made.as_ref().is_some_and(|made| made.password.is_none()) {
             bail!("an access point needs a password: add --access-point-password");
         }
-        // A Pi joins a network or creates one.
+        // A Pi either joins a network or creates one, never both.
         if joined.is_some() || made.is_some() || self.no_wifi {
             (card.wifi, card.access_point) = (joined.into_iter().collect(), made);
         }
@@ -124,7 +124,7 @@ impl Changes {
         Ok((text, settings))
     }
 
-    /// The join key to use: the requested one, the present one, or a new one.
+    /// Returns the requested join key, or else the existing one, or else a new one.
     fn join_key(&self, there: Option<String>) -> Result<String> {
         match (&self.join_key, &self.left_join_key, there) {
             (Some(asked), _, _) => Ok(asked.clone()),
@@ -138,7 +138,7 @@ impl Changes {
         }
     }
 
-    /// Warnings about requested values that may be unintended, now that they are in the `settings`: a line each.
+    /// Returns one-line warnings about values in the resulting `settings` that may be unintended.
     pub(super) fn notes(&self, settings: &Settings) -> Vec<String> {
         let mut notes = Vec::new();
         if self.join_key.is_none() && self.left_join_key.is_some() {
@@ -170,7 +170,7 @@ impl Changes {
         notes
     }
 
-    /// Checks the values that a card's reader cannot recognize as invalid.
+    /// Rejects invalid values that the settings parser cannot detect.
     fn check(&self, settings: &Settings, zones: &Path) -> Result<()> {
         let names = [
             ("bramble", &settings.node.bramble),
@@ -199,7 +199,7 @@ impl Changes {
     }
 }
 
-/// The requested network. Without a password it keeps the known one of its name.
+/// Returns the requested network. If no password is given, reuses that of the known network with the same name.
 fn network(
     option: &str,
     name: Option<&String>,
@@ -234,17 +234,17 @@ fn keys(file: &[u8]) -> Result<Vec<String>> {
     Ok(good)
 }
 
-/// Whether a file describes a zone: tables and lists lie beside them.
+/// Returns whether `path` is a time zone file. The same folder also holds tables and lists.
 fn is_zone(path: &Path) -> bool {
     let mut magic = [0; 4];
     let read = fs::File::open(path).and_then(|mut file| file.read_exact(&mut magic));
     read.is_ok() && &magic == b"TZif"
 }
 
-/// The hash of the password in the first line of `file`, or of standard input where that is `-`.
+/// Hashes the password on the first line of `file`, or of standard input if `file` is `-`.
 ///
 /// # Errors
-/// When it cannot be read, or is no good password.
+/// If the password cannot be read or is not acceptable.
 pub fn hash_of_password(file: &Path) -> Result<String> {
     let bytes = if file == Path::new("-") {
         let mut bytes = Vec::new();
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_as_it_was_meant() {
+    fn settings_with_special_characters_round_trip() {
         let changes = Changes {
             bramble: Some("Class-4B".to_owned()),
             wifi: Some("Tom & \"Jerry\"".to_owned()),
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_password_only_its_hash_is_written() {
+    fn admin_password_is_stored_only_as_a_hash() {
         let changes = Changes {
             way_in: Some(AdminSignIn::Password(password::hash("correct horse").unwrap())),
             ..Changes::default()
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pi_joins_a_network_or_makes_one() {
+    fn wifi_and_access_point_replace_each_other() {
         let wifi = |name: &str, password: &str| Changes {
             wifi: Some(name.to_owned()),
             wifi_password: Some(password.to_owned()),

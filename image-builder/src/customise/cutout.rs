@@ -1,6 +1,6 @@
-//! Draws the card to cut out, as SVG: address, its QR code, how to sign in, the Wi-Fi. Pure.
+//! Draws the printable card as SVG, with the address, its QR code, sign-in details and the Wi-Fi name. Does no I/O.
 //!
-//! 130 × 54 mm: as high as a bank card, and half as long again, for the code beside the text. Four units are a millimetre.
+//! The card is 130 × 54 mm, as high as a bank card but 50% wider to fit the QR code. One millimetre is four units.
 
 use anyhow::Result;
 use qrcode::{Color, QrCode};
@@ -10,15 +10,15 @@ use super::Settings;
 const WIDTH: f64 = 520.0;
 const HEIGHT: f64 = 216.0;
 const MARGIN: f64 = 8.0;
-/// Side of the code's square.
+/// The side length of the QR code.
 const CODE: f64 = 200.0;
 /// The left edge and the width of the text.
 const LEFT: f64 = MARGIN + CODE + 12.0;
 const ROOM: f64 = WIDTH - LEFT - 12.0;
-/// Light modules around the code, without which cameras do not find it.
+/// The blank border, in modules, that cameras need to detect the QR code.
 const QUIET: usize = 4;
 
-/// Identifies the drawing, to people as well.
+/// The SVG's title, which also identifies a file as a generated card.
 pub(super) const TITLE: &str = "<title>Card of a Bramble to cut out</title>";
 
 /// A line of text.
@@ -29,10 +29,10 @@ struct Line {
     text: String,
 }
 
-/// The card for these settings. Long text is written smaller, and continues in another line.
+/// Draws the card for these settings. Long text is shrunk and then wrapped.
 ///
 /// # Errors
-/// When the address is too long for a code.
+/// If the address is too long for a QR code.
 pub(super) fn draw(settings: &Settings) -> Result<String> {
     let (lines, height) = lines(settings);
     let text: String = lines
@@ -54,7 +54,7 @@ pub(super) fn draw(settings: &Settings) -> Result<String> {
     ))
 }
 
-/// The code in its square; one unit inside it is one module, whatever their number.
+/// Draws the QR code as a nested SVG of fixed size, in which one unit is one module.
 fn code(address: &str) -> Result<String> {
     let code = QrCode::new(address)?;
     let side = code.width() + 2 * QUIET;
@@ -78,7 +78,7 @@ fn code(address: &str) -> Result<String> {
 /// Where to look if the bramble had to choose another name.
 const NAME_TAKEN: &str = "Name taken? See bramble-status.txt";
 
-/// The lines of text, and the height of the card that they need.
+/// Returns the lines of text and the card height that they need.
 fn lines(settings: &Settings) -> (Vec<Line>, f64) {
     let wifi = settings.network().map(|name| format!("Wi-Fi: {name}"));
     let texts = [
@@ -127,8 +127,8 @@ fn ems(text: &str) -> f64 {
     text.chars().map(width).sum()
 }
 
-/// Upper limit of a character's width, in font sizes: the printer's font is unknown. Based on the widest common one,
-/// DejaVu Sans Bold.
+/// Returns an upper bound for a character's width, in ems. The printer's font is unknown, so this assumes the widest
+/// common one, DejaVu Sans Bold.
 fn width(letter: char) -> f64 {
     match letter {
         'i' | 'j' | 'l' | 'I' | '.' | ',' | ':' | ';' | '\'' | '|' | ' ' | '!' => 0.4,
@@ -140,7 +140,7 @@ fn width(letter: char) -> f64 {
     }
 }
 
-/// Escapes text for XML: control characters are not allowed there in any form.
+/// Escapes text for XML. Control characters are replaced, because XML forbids them even when escaped.
 fn escaped(text: &str) -> String {
     let mut escaped = String::new();
     for letter in text.chars() {

@@ -1,4 +1,4 @@
-//! Writes settings and card: in place, or as a copy that is complete or absent.
+//! Writes the printable card and the customised image, either in place or as an atomic copy.
 //!
 //! Both contain secrets, so only their owner may read them.
 
@@ -18,22 +18,22 @@ use crate::{
     names::{self, beside, folder, for_shell},
 };
 
-/// The kind of the image to write.
+/// Where the customised image is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WriteTarget {
-    /// The same image, a file.
+    /// The source image file, changed in place.
     Itself,
-    /// The same image, a card.
+    /// An SD card, changed in place.
     Card,
-    /// A copy; it may be allowed to replace a file.
+    /// A copy of the source image.
     Copy {
-        /// Whether it is.
+        /// Whether the copy may replace an existing file.
         force: bool,
     },
 }
 
 impl WriteTarget {
-    /// How to write `image` to `out`. Files are compared by identity: one may have many names.
+    /// Decides how to write `image` to `out`. Files are compared by identity, because a file can have several paths.
     pub(super) fn of(image: &Path, out: &Path, force: bool) -> Result<Self> {
         let from = fs::metadata(image).with_context(|| format!("cannot open {}", image.display()))?;
         let is_card = from.file_type().is_block_device();
@@ -83,7 +83,8 @@ impl WriteTarget {
         Ok(Self::Copy { force })
     }
 
-    /// Locks the image against other writers until the result is dropped. A copy is locked by its file.
+    /// Locks the image against other writers until the result is dropped. A copy is locked through its temporary file
+    /// instead.
     pub(super) fn hold(self, out: &Path) -> Result<Option<File>> {
         match self {
             Self::Itself | Self::Card => making::hold(out).map(Some),
@@ -91,18 +92,18 @@ impl WriteTarget {
         }
     }
 
-    /// The path of the card to cut out: beside the image, or for a card in a reader in the current folder.
+    /// Returns the path of the printable card, which is beside the image, or in the current folder for an SD card.
     pub(super) fn card(self, out: &Path, bramble: &str) -> PathBuf {
         match (self, out.extension().is_some_and(|end| end == "img")) {
             (Self::Card, _) => format!("{bramble}.svg").into(),
             (_, true) => out.with_extension("svg"),
-            // class.4a and class.4b have a card each.
+            // Append the suffix, so that class.4a and class.4b get separate cards.
             (_, false) => beside(out, "svg"),
         }
     }
 
-    /// Writes the image: `put` writes the settings into the file that it is given. Returns notes about other files that
-    /// had to change.
+    /// Writes the image, calling `write_settings` with the file to modify. Returns notes about other files that had to
+    /// change.
     pub(super) fn write(
         self,
         image: &Path,
@@ -125,7 +126,7 @@ impl WriteTarget {
                         out.display()
                     ));
                 }
-                // Before the image changes: a checksum that no longer fits must not survive a power cut.
+                // Remove checksums before changing the image, so that a power cut cannot leave a stale one.
                 notes.extend(stale::remove(out)?);
                 put(out)?;
                 Ok(notes)
@@ -166,7 +167,7 @@ fn is_same(one: &Metadata, other: &Metadata) -> bool {
     }
 }
 
-/// Whether an image may have this name.
+/// Rejects output names that belong to a compressed image or a printable card.
 fn may_be_called(out: &Path) -> Result<()> {
     if names::packed_by_its_name(out).is_some() {
         bail!(
@@ -185,7 +186,8 @@ fn may_be_called(out: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Whether the card to cut out may be written: it may replace one of ours, and nothing else; least of all the image.
+/// Checks that the printable card may be written. Without `force`, it may only replace a generated card. It never
+/// replaces the image.
 pub(super) fn may_draw(card: &Path, image: &Path, force: bool) -> Result<()> {
     let Ok(there) = fs::metadata(card) else {
         return Ok(());
@@ -210,8 +212,8 @@ pub(super) fn may_draw(card: &Path, image: &Path, force: bool) -> Result<()> {
     Ok(())
 }
 
-/// Writes the card to cut out to a temporary file beside its path. Its owner is that of the present card, or else that
-/// of the folder: cards in a reader are written by root, for another user.
+/// Writes the printable card to a temporary file beside its final path. The file gets the owner of the existing card,
+/// or else of the folder, because root customises SD cards on another user's behalf.
 pub(super) fn draw(card: &Path, drawing: &str) -> Result<NamedTempFile> {
     let words = || format!("cannot write {}", card.display());
     let mut drawn = making::file(card)?;
@@ -224,7 +226,7 @@ pub(super) fn draw(card: &Path, drawing: &str) -> Result<NamedTempFile> {
     Ok(drawn)
 }
 
-/// Moves it to its path.
+/// Moves the staged card to its final path.
 pub(super) fn show(drawn: NamedTempFile, card: &Path) -> Result<()> {
     drawn
         .persist(card)

@@ -5,10 +5,10 @@ use anyhow::Result;
 /// Characters that are not mistaken for others when they are read from a card and typed.
 const LETTERS: &[u8; 32] = b"abcdefghjkmnpqrstuvwxyz23456789-";
 
-/// A new secret of so many groups of five letters, 5 bits each.
+/// Generates a secret of `groups` groups of five characters, with about 5 bits per character.
 ///
 /// # Errors
-/// When the system has no randomness.
+/// If the system's random number generator fails.
 pub(super) fn secret(groups: usize) -> Result<String> {
     let mut byte = [0];
     let mut text = String::new();
@@ -20,7 +20,7 @@ pub(super) fn secret(groups: usize) -> Result<String> {
         while length < 5 {
             getrandom::fill(&mut byte)
                 .map_err(|error| anyhow::anyhow!("failed to generate a secret: {error}"))?;
-            // 31 characters: the hyphen only separates groups.
+            // Only 31 characters are used, because the hyphen separates groups.
             if let Some(letter) = LETTERS
                 .get(usize::from(byte[0] & 31))
                 .filter(|letter| **letter != b'-')
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_two_secrets_are_alike_and_both_are_easy_to_type() {
+    fn secrets_are_unique_and_avoid_ambiguous_characters() {
         let (one, other) = (secret(5).unwrap(), secret(5).unwrap());
         assert_ne!(one, other);
         assert_eq!(one.len(), 29);

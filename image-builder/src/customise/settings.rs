@@ -1,4 +1,4 @@
-//! The settings in an image's `bramble.toml`: reads them, and writes them again completely.
+//! Parses and serialises the settings in an image's `bramble.toml`.
 
 use anyhow::{Result, bail};
 use api::{
@@ -12,7 +12,7 @@ use appliance::{
 
 use crate::overlay;
 
-/// The first line of the files written here.
+/// The first line of a generated file.
 const HEADER: &str = "# Written by bramble-image customise. The same on all cards of this bramble.";
 
 /// The settings on all cards of a class.
@@ -25,13 +25,13 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Reads the `bramble.toml` of a card as a Pi does, and returns whether a user wrote comments into it, which are
-    /// not written again.
+    /// Parses a card's `bramble.toml` as a Pi does. Also returns whether the file has user comments, which rewriting
+    /// would lose.
     ///
     /// # Errors
-    /// The lines that cannot be understood: they would be lost.
+    /// Returns a message for each invalid line, because rewriting would lose those lines too.
     pub fn read(found: &Found) -> Result<(Self, bool), Vec<String>> {
-        // Oddities of the file disappear when it is rewritten.
+        // Ignore harmless quirks in the file, because rewriting removes them.
         let SettingsFile { text, doubts, .. } = apply::settings_file(found);
         let (settings, wrong) = Self::understood(&text);
         let wrong: Vec<String> = wrong.iter().map(ToString::to_string).chain(doubts).collect();
@@ -43,7 +43,7 @@ impl Settings {
             .lines()
             .map(str::trim)
             .any(|line| line.starts_with('#') && line != HEADER && !of_ours.lines().any(|ours| ours == line));
-        // Where nothing is set, the comments are the example's, perhaps of another version.
+        // If nothing is set, the comments come from the example file, possibly of another version.
         let loses_comments = comments && settings != Self::default();
         Ok((settings, loses_comments))
     }
@@ -56,14 +56,15 @@ impl Settings {
         (Self { node, card }, wrong)
     }
 
-    /// The text of `bramble.toml`, and the settings as its readers interpret them: names in lower case, for example.
+    /// Returns the text of `bramble.toml`, and the settings as parsed back from it, for example with names in lower
+    /// case.
     ///
     /// # Errors
-    /// The mistakes in the settings, in words.
+    /// If the settings are invalid or too large.
     pub fn toml(&self) -> Result<(String, Self)> {
         let text = self.written();
         let (understood, wrong) = Self::understood(&text);
-        // Without their lines: the mistake was made on the command line, not in a file.
+        // Omit line numbers, because the mistake was made on the command line.
         let mut wrong: Vec<String> = wrong.into_iter().map(|it| it.words).collect();
         if text.len() > apply::MOST_BYTES {
             wrong.push("the settings are larger than 64 KiB: use fewer certificates or keys".to_owned());
@@ -115,12 +116,12 @@ impl Settings {
         text + &list("ssh_keys", &card.ssh_keys)
     }
 
-    /// Name of the bramble.
+    /// Returns the name of the bramble.
     pub fn name(&self) -> &str {
         self.node.bramble.as_deref().unwrap_or(DEFAULT_NAME)
     }
 
-    /// The portal's address for browsers.
+    /// Returns the portal's URL.
     pub fn address(&self) -> String {
         format!(
             "http://{}.local/",
@@ -128,7 +129,7 @@ impl Settings {
         )
     }
 
-    /// Instructions for the first user to sign in.
+    /// Returns sign-in instructions for the first user.
     pub fn how_to_sign_in(&self) -> String {
         match (&self.node.admin_password_hash, &self.node.first_visit_code) {
             (None, Some(code)) => format!("first-visit code: {code}"),
@@ -136,7 +137,8 @@ impl Settings {
         }
     }
 
-    /// The network for tablets: the one that this card creates, or else the one that it joins.
+    /// Returns the Wi-Fi network that users should join: the card's access point, or else the first network that it
+    /// joins.
     pub fn network(&self) -> Option<String> {
         let wifi = self.card.access_point.as_ref().or(self.card.wifi.first())?;
         Some(String::from_utf8_lossy(&wifi.ssid).into_owned())
@@ -193,12 +195,12 @@ pub(super) fn quoted(text: &str) -> String {
     quoted + "\""
 }
 
-/// The line of a value; empty where there is none.
+/// Formats a `key = "value"` line, or returns an empty string for `None`.
 pub(super) fn line(key: &str, value: Option<&str>) -> String {
     value.map_or_else(String::new, |value| format!("{key} = {}\n", quoted(value)))
 }
 
-/// The line of a list; empty where the list is.
+/// Formats a `key = [...]` line, or returns an empty string for an empty list.
 pub(super) fn list(key: &str, texts: &[String]) -> String {
     let quoted: Vec<String> = texts.iter().map(|text| quoted(text)).collect();
     if texts.is_empty() {
@@ -212,7 +214,7 @@ pub(super) fn list(key: &str, texts: &[String]) -> String {
 mod tests {
     use super::*;
 
-    /// The settings of a card with this file alone on it.
+    /// Reads the settings of a card that holds only this file.
     fn read(name: &str, bytes: &[u8]) -> Result<(Settings, bool), Vec<String>> {
         Settings::read(&Found {
             files: [(name.to_owned(), bytes.to_vec())].into(),
@@ -228,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_that_a_file_can_say_is_written_again() {
+    fn every_setting_round_trips() {
         let used: String = overlay::settings()
             .lines()
             .map(|line| line.strip_prefix("#: ").unwrap_or(line).to_owned() + "\n")
@@ -253,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_comment_is_lost_only_where_somebody_wrote_one() {
+    fn only_user_comments_are_reported_as_lost() {
         for (text, lost) in [
             ("# mine\nbramble = \"a\"\n", true),
             ("# of another version\n", false),
@@ -267,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_as_notepad_saves_it_is_read() {
+    fn utf16_file_with_crlf_is_accepted() {
         let text = "bramble = \"class-4b\"\r\n[card]\r\ncountry = \"GB\"\r\n";
         let utf16: Vec<u8> = [0xff, 0xfe]
             .into_iter()
@@ -279,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_as_a_pi_takes_it_is_read() {
+    fn curly_quotes_and_misnamed_files_are_accepted() {
         let text = "bramble = ‘class-4b’\n".as_bytes();
         for name in [node::FILE_NAME, apply::MISNAMED] {
             let (settings, _) = read(name, text).unwrap();
@@ -292,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_be_lost_or_is_guessed_is_refused() {
+    fn oversized_and_wrongly_encoded_files_are_rejected() {
         for name in [node::FILE_NAME, apply::MISNAMED] {
             let long = "#".repeat(apply::MOST_BYTES + 1);
             let wrong = read(name, long.as_bytes()).unwrap_err();

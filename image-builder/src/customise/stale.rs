@@ -1,4 +1,4 @@
-//! Removes the files beside an image that no longer fit when it changes, and reports them.
+//! Removes companion files that no longer match a changed image.
 
 use std::{
     fs, io,
@@ -16,14 +16,14 @@ use crate::{
 /// Suffixes of files that depend on the bytes of an image.
 const TOLD_BY_ITS_BYTES: [&str; 2] = ["sha256", "bmap"];
 
-/// Manifests, which do not fit either where they offer the image itself and not a compressed one.
+/// Suffixes of manifests, which become stale only if they list the uncompressed image.
 const MANIFESTS: [&str; 2] = ["rpi-imager-manifest", "json"];
 
 /// Removes files that describe the image as it was before, and returns a note about them.
 pub(super) fn remove(image: &Path) -> Result<Vec<String>> {
     let mut stale: Vec<PathBuf> = TOLD_BY_ITS_BYTES.iter().map(|end| beside(image, end)).collect();
     let manifests = MANIFESTS.iter().map(|end| beside(image, end));
-    // That of a compressed one stays valid.
+    // A compressed image's manifest stays valid.
     stale
         .extend(manifests.filter(|path| read(path).is_some_and(|manifest| release::is_of(&manifest, image))));
     let mut notes = Vec::new();
@@ -44,7 +44,7 @@ pub(super) fn remove(image: &Path) -> Result<Vec<String>> {
     Ok(notes)
 }
 
-/// Removes the image from the manifest of all images of its folder.
+/// Removes the image from its folder's combined manifest.
 fn no_longer_offer(image: &Path) -> Result<()> {
     let path = folder(image).join(together::NAME);
     let Some(left) = read(&path).and_then(|all| together::without(all, image)) else {

@@ -3,13 +3,13 @@
 /// A file or a folder within a folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
-    /// Its name: the long one where there is one.
+    /// The long name if there is one, or else the short name.
     pub name: String,
-    /// Whether it is a folder.
+    /// Whether the entry is a folder.
     pub is_folder: bool,
-    /// Its first cluster; 0 when it is empty.
+    /// The first cluster, or 0 for an empty file.
     pub first: u32,
-    /// Its size in bytes; 0 for folders.
+    /// The size in bytes, or 0 for a folder.
     pub size: u32,
 }
 
@@ -20,10 +20,10 @@ const IS_LABEL: u8 = 0x08;
 /// Marks a part of a long name.
 const IS_LONG_NAME: u8 = 0x0f;
 
-/// The entries of a folder, without those for itself and its parent.
+/// Parses a folder's entries, skipping `.` and `..`.
 pub(super) fn entries(bytes: &[u8]) -> Vec<Entry> {
     let mut found = Vec::new();
-    // A long name precedes its short one, its last part first; each part holds the short one's checksum.
+    // The parts of a long name precede the short name in reverse order, and each holds the short name's checksum.
     let mut long: (u8, Vec<u16>) = (0, Vec::new());
     for slot in bytes.chunks_exact(SLOT) {
         match (slot[0], slot[11]) {
@@ -64,16 +64,16 @@ pub(super) fn entries(bytes: &[u8]) -> Vec<Entry> {
     found
 }
 
-/// Whether all entries have a form that systems write. The code that writes here trusts them.
+/// Returns whether all entries are well formed. fatfs does not check this before writing.
 pub(super) fn is_sound(bytes: &[u8]) -> bool {
     bytes
         .chunks_exact(SLOT)
         .take_while(|slot| slot[0] != 0)
         .filter(|slot| slot[0] != 0xe5)
         .all(|slot| match slot[11] {
-            // 20 parts of 13 characters, counted from 1.
+            // A long name has up to 20 parts of 13 characters, numbered from 1.
             IS_LONG_NAME => (1..=20).contains(&(slot[0] & !0x40)) && slot[12] == 0 && slot[26..28] == [0, 0],
-            // 5 replaces a first character that would mark a removed file.
+            // A first byte of 5 stands for 0xe5, which would otherwise mark a deleted file.
             kind => kind & 0xc0 == 0 && (slot[0] == 5 || slot[..11].iter().all(|letter| *letter >= b' ')),
         })
 }
@@ -83,7 +83,7 @@ fn short_sum(name: &[u8]) -> u8 {
         .fold(0_u8, |sum, letter| sum.rotate_right(1).wrapping_add(*letter))
 }
 
-/// A name of 8 and 3 characters; bits show which of both is in lower case.
+/// Decodes an 8.3 name. Flag bits mark the stem and the extension as lower case.
 fn short_name(slot: &[u8]) -> String {
     let part = |letters: &[u8], small: bool| -> String {
         let letters = letters.trim_ascii_end().iter();
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn short_names_are_read_with_the_size_of_their_letters() {
+    fn short_names_respect_the_case_flags() {
         let bytes = [
             slot(b"BRAMBLE    ", IS_LABEL, 0),
             slot(b".          ", IS_FOLDER, 0),
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_name_counts_only_before_the_short_one_that_it_was_written_for() {
+    fn long_name_is_used_only_if_its_checksum_matches() {
         let short = slot(b"BRAMBL~1TOM", 0x20, 0);
         let mut long = vec![0xff; SLOT];
         let letters: Vec<u8> = "bramble.toml\0"

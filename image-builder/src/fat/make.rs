@@ -1,8 +1,7 @@
-//! Makes a FAT partition from a folder, by mkfs.vfat and mtools: the tools whose results were tested with computers and
-//! Pis.
+//! Creates a FAT partition from a folder with mkfs.vfat and mtools, whose output is known to work on computers and Pis.
 //!
-//! Both tools take the time of all files from `SOURCE_DATE_EPOCH`, and are given each file by its name, so that the
-//! same files give the same bytes.
+//! The result is reproducible, because both tools take timestamps from `SOURCE_DATE_EPOCH` and files are passed in
+//! sorted order.
 
 use std::{
     collections::BTreeSet,
@@ -26,7 +25,7 @@ use crate::{
 pub fn make(image: &Path, part: Part, folder: &Path) -> Result<()> {
     let mut format = dated("mkfs.vfat");
     format
-        // FAT32 needs more clusters than 256 MiB have in the usual size; 512 MiB would be wasted.
+        // Use small clusters, because 256 MiB has too few for FAT32 at the usual size and 512 MiB would waste space.
         .args(["--invariant", "-F", "32", "-S", "512", "-s", "2", "-n", "BRAMBLE"])
         .args(["-i", &format!("{LABEL_ID:08x}")])
         .args(["-h", &(part.start / SECTOR).to_string()])
@@ -60,7 +59,7 @@ fn fill(at: &str, folder: &Path, below: &str) -> Result<()> {
             files.push(entry.path())
         }
     }
-    // The tools cannot ask anyone.
+    // `-D s` stops the tools from prompting about name clashes.
     if !files.is_empty() {
         let mut copy = dated("mcopy");
         copy.args(["-D", "s", "-i", at])
@@ -75,7 +74,7 @@ fn fill(at: &str, folder: &Path, below: &str) -> Result<()> {
     Ok(())
 }
 
-/// A tool with a fixed time, and without any user's settings.
+/// Returns a command that uses a fixed timestamp and ignores user configuration.
 fn dated(name: &str) -> Command {
     let mut command = tools::command(name);
     command

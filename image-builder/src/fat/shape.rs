@@ -1,20 +1,20 @@
-//! Decodes the layout of a FAT32 file system from its first sector, and the chains of its clusters from its table.
-//! Pure.
+//! Decodes a FAT32 file system's geometry from its first sector, and its cluster chains from its allocation table. Does
+//! no I/O.
 //!
-//! Invalid data never causes a panic or an endless loop: cards come back from schools damaged.
+//! Cards often come back from schools damaged, so invalid data must never cause a panic or an endless loop.
 
 use std::{io, ops::Range};
 
-/// The layout of a FAT32 file system. All in bytes from its beginning, and within it.
+/// The layout of a FAT32 file system. All offsets are in bytes from its start, and lie within it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Shape {
-    /// The first table of clusters.
+    /// The offset of the first allocation table.
     pub table: u64,
     /// Whether that table is the active one. Linux always reads the first; fatfs writes the one that the first sector names.
     pub is_table_active: bool,
-    /// The sector with the amount of free space.
+    /// The offset of the FSInfo sector, which holds the free cluster count.
     pub summary: u64,
-    /// The first cluster, which is number 2.
+    /// The offset of the first cluster, which is number 2.
     data: u64,
     /// Size of a cluster in bytes.
     pub cluster: u64,
@@ -26,14 +26,14 @@ pub(super) struct Shape {
 
 /// The number of the first cluster.
 const FIRST: u32 = 2;
-/// From this value on, an entry of the table ends a chain.
+/// Table entries at or above this value end a chain.
 const END: u32 = 0x0fff_fff8;
 
 impl Shape {
-    /// Reads the first sector of a file system of `length` bytes.
+    /// Parses the first sector of a file system of `length` bytes.
     ///
     /// # Errors
-    /// When it is none of FAT32, or says what cannot be.
+    /// If the sector is not FAT32 or has impossible values.
     pub(super) fn read(sector: &[u8; 512], length: u64) -> io::Result<Self> {
         let short = |at: usize| u64::from(u16::from_le_bytes([sector[at], sector[at + 1]]));
         let long = |at: usize| short(at) | short(at + 2) << 16;
@@ -73,12 +73,12 @@ impl Shape {
         Ok(shape)
     }
 
-    /// Size of a table in bytes.
+    /// Returns the size of an allocation table in bytes.
     pub(super) fn table_bytes(&self) -> usize {
         (self.clusters as usize + FIRST as usize) * 4
     }
 
-    /// Offset of a cluster.
+    /// Returns a cluster's byte offset.
     pub(super) fn place(&self, cluster: u32) -> u64 {
         self.data + u64::from(cluster.saturating_sub(FIRST)) * self.cluster
     }
@@ -88,7 +88,7 @@ impl Shape {
     }
 }
 
-/// The table of clusters: for each, the next one.
+/// The allocation table, which maps each cluster to the next in its chain.
 #[derive(Clone, Debug)]
 pub(super) struct Table {
     shape: Shape,
@@ -106,10 +106,10 @@ impl Table {
         Self { shape, next }
     }
 
-    /// The chain of clusters that begins at `first`, in order.
+    /// Returns the chain of clusters that starts at `first`.
     ///
     /// # Errors
-    /// When they lead nowhere, or around in a circle.
+    /// If the chain contains an invalid cluster or a loop.
     pub(super) fn chain(&self, first: u32) -> io::Result<Vec<u32>> {
         let (mut chain, mut at) = (Vec::new(), first);
         while at < END {
@@ -127,18 +127,18 @@ impl Table {
         Ok(chain)
     }
 
-    /// Every cluster that follows another one, as often as it does.
+    /// Returns the target of every link in the table, including duplicates.
     pub(super) fn links(&self) -> impl Iterator<Item = u32> {
         self.clusters().map(|(_, next)| next).filter(|next| *next != 0)
     }
 
-    /// The number of free clusters.
+    /// Returns the number of free clusters.
     pub(super) fn free(&self) -> u32 {
         let free = self.clusters().filter(|(_, next)| *next == 0).count();
         u32::try_from(free).unwrap_or(u32::MAX)
     }
 
-    /// Bytes of the file system that belong to no file.
+    /// Returns the byte ranges that belong to no file.
     pub(super) fn free_ranges(&self) -> Vec<Range<u64>> {
         let mut ranges: Vec<Range<u64>> = Vec::new();
         for (cluster, _) in self.clusters().filter(|(_, next)| *next == 0) {
@@ -166,7 +166,7 @@ pub(super) fn damaged(what: &str) -> io::Error {
 mod tests {
     use super::*;
 
-    /// 16 clusters of 512 bytes after one table of one sector.
+    /// Returns a boot sector for a one-sector table followed by 16 clusters of 512 bytes.
     fn sector() -> [u8; 512] {
         let mut sector = [0; 512];
         for (at, value) in [
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_is_followed_to_its_end_and_the_rest_is_free() {
+    fn table_yields_cluster_chains_and_free_ranges() {
         let table = table(&[0, 0, 4, 0, END]);
         assert_eq!(table.chain(2).unwrap(), [2, 4]);
         assert_eq!(table.free(), 14);
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn circles_and_ways_out_of_the_file_system_are_damage() {
+    fn looping_and_out_of_range_chains_are_rejected() {
         let table = table(&[0, 0, 3, 2, 18, 0x0fff_fff7]);
         for (first, what) in [
             (2, "loop"),
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn no_first_sector_however_wrong_makes_it_stumble() {
+    fn corrupt_boot_sector_does_not_panic() {
         let good = sector();
         Shape::read(&good, 19 * 512).unwrap();
         Shape::read(&good, 18 * 512).unwrap_err();

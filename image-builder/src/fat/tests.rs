@@ -1,11 +1,11 @@
-//! Tests a partition that is made, read, written and damaged.
+//! Tests creating, reading and writing FAT partitions, including damaged ones.
 
 use std::fs;
 
 use super::*;
 use crate::{layout, tools};
 
-/// A card whose first partition has `config.txt` and a folder.
+/// Creates a card whose first partition has `config.txt` and a folder.
 fn card() -> (tempfile::TempDir, File, Part) {
     let bench = tempfile::tempdir().unwrap();
     let [part, root, ..] = layout::plan(layout::MIB, layout::MIB);
@@ -36,7 +36,7 @@ fn complaints(file: &File, part: Part) -> String {
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
-fn what_is_written_is_read_and_the_rest_of_the_card_is_left_alone() {
+fn files_round_trip_without_writes_outside_the_partition() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     let before = fat.free().unwrap();
@@ -65,7 +65,7 @@ fn what_is_written_is_read_and_the_rest_of_the_card_is_left_alone() {
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
-fn a_file_that_cannot_be_written_is_as_it_was_and_leaves_nothing_beside_it() {
+fn failed_write_keeps_the_old_file_and_leaves_no_temporary_file() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     fat.write("bramble.toml", b"old").unwrap();
@@ -86,7 +86,7 @@ fn a_file_that_cannot_be_written_is_as_it_was_and_leaves_nothing_beside_it() {
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
-fn what_was_left_when_the_power_failed_is_written_over() {
+fn leftover_temporary_file_is_overwritten() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     fat.write("bramble.toml.new", &[b'#'; 5000]).unwrap();
@@ -98,7 +98,7 @@ fn what_was_left_when_the_power_failed_is_written_over() {
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
-fn what_is_removed_gives_its_room_back() {
+fn removing_a_file_frees_its_space() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     let before = (fat.files().unwrap(), fat.free().unwrap());
@@ -112,7 +112,7 @@ fn what_is_removed_gives_its_room_back() {
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
-fn names_of_which_fat_keeps_only_one_are_named() {
+fn names_that_differ_only_in_case_are_rejected() {
     let bench = tempfile::tempdir().unwrap();
     let image = bench.path().join("card.img");
     let [part, root, ..] = layout::plan(layout::MIB, layout::MIB);
@@ -140,7 +140,7 @@ fn a_root_folder_that_is_full_grows() {
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
-fn a_folder_that_leads_back_to_itself_is_damage_and_no_endless_way() {
+fn folder_cycle_is_reported_as_damage() {
     let (_bench, file, part) = card();
     let mut tables = Fat { file: &file, part }.tables().unwrap();
     let place = tables.shape.place(tables.shape.root);
@@ -165,7 +165,7 @@ fn a_file_that_shares_clusters_with_another_is_not_changed() {
     let root = tables.folder_bytes(tables.shape.root).unwrap();
     let at = root.windows(11).position(|name| name == b"A       TXT").unwrap() as u64;
     let field = tables.shape.place(tables.shape.root) + at + 26;
-    // A file beside it, a folder, a file in that folder, and the root folder.
+    // Try the clusters of a sibling file, a folder, a file in that folder, and the root folder.
     let others = tables
         .walk()
         .unwrap()
@@ -184,7 +184,7 @@ fn a_file_that_shares_clusters_with_another_is_not_changed() {
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
-fn nothing_is_written_if_the_first_sector_names_another_table() {
+fn write_fails_if_the_first_allocation_table_is_inactive() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     for flags in [0x81, 0xff] {
@@ -199,7 +199,7 @@ fn nothing_is_written_if_the_first_sector_names_another_table() {
 
 #[test]
 #[ignore = "needs dosfstools and mtools; `make test` runs it"]
-fn noise_in_the_root_folder_is_no_reason_to_panic() {
+fn random_data_in_the_root_folder_does_not_panic() {
     let (_bench, file, part) = card();
     let fat = Fat::open(&file, part).unwrap();
     let mut tables = fat.tables().unwrap();

@@ -16,7 +16,7 @@ pub struct Window<'a> {
 }
 
 impl<'a> Window<'a> {
-    /// The bytes of `part` in `file`.
+    /// Creates a window onto `part` in `file`.
     pub fn new(file: &'a File, part: Part) -> Self {
         Self { file, part, at: 0 }
     }

@@ -27,7 +27,7 @@ pub(super) fn loaded(config: &str) -> Vec<&str> {
             let one = line
                 .strip_prefix("kernel=")
                 .or_else(|| line.strip_prefix("device_tree="));
-            // One or more, followed by their address in memory.
+            // `initramfs` takes a comma-separated list of files, followed by a load address.
             let several = line
                 .strip_prefix("initramfs ")
                 .and_then(|rest| rest.split_whitespace().next());
@@ -40,7 +40,7 @@ pub(super) fn loaded(config: &str) -> Vec<&str> {
         .collect()
 }
 
-/// The root partition in `cmdline.txt`, where it is named by its PARTUUID: in lower case.
+/// Returns the root partition's PARTUUID in lower case, if the kernel command line has one.
 pub(super) fn root(line: &str) -> Option<String> {
     let mut words = line.split_whitespace();
     words.find_map(|word| Some(word.strip_prefix("root=PARTUUID=")?.to_ascii_lowercase()))
@@ -51,14 +51,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_firmware_loads_what_is_named_and_not_remarked() {
+    fn loaded_files_exclude_comments_and_empty_values() {
         let config = "# kernel=old\nkernel=vmlinuz\ninitramfs a,b followkernel\n[pi2]\r\ndevice_tree=2.dtb\r\n[all]\ndevice_tree=\n\
                       kernel_address=0x8\ngpu_mem=16\n";
         assert_eq!(loaded(config), ["vmlinuz", "a", "b", "2.dtb"]);
     }
 
     #[test]
-    fn a_root_is_known_by_the_table_or_not_at_all() {
+    fn root_partition_is_recognised_only_by_partuuid() {
         let named = "quiet root=PARTUUID=5049434C-02 ro\n";
         assert_eq!(root(named).as_deref(), Some("5049434c-02"));
         assert_eq!(root("root=/dev/mmcblk0p2"), None);

@@ -16,10 +16,10 @@ use crate::{
     names, squashfs, tools,
 };
 
-/// The files that the first partition needs so that a board starts.
+/// The files that must be on the boot partition.
 const BOOT_FILES: &[&str] = &["bramble.toml", "config.txt"];
 
-/// The files that the root needs.
+/// The files that must be on the system partition.
 const ROOT_FILES: &[&str] = &[
     "/etc/fstab",
     "/usr/bin/bramble-firstboot",
@@ -29,7 +29,7 @@ const ROOT_FILES: &[&str] = &[
     "/usr/lib/systemd/system/bramble.service",
 ];
 
-/// Lines of fsck.vfat that report no damage: its first and last ones, and the trace of a Pi that lost its power.
+/// Lines from fsck.vfat that do not indicate damage: its header and footer, and the effects of a power cut.
 const HARMLESS: &[&str] = &[
     "fsck.fat ",
     "Leaving filesystem unchanged",
@@ -43,13 +43,13 @@ const HARMLESS: &[&str] = &[
     "Auto-correcting",
 ];
 
-/// Most lines of a tool that are passed on.
+/// The maximum number of lines quoted from a tool's output.
 const MOST_LINES: usize = 6;
 
-/// The faults of an image or a card; empty when it is intact.
+/// Returns the faults of an image or a card, or an empty list if it is intact.
 ///
 /// # Errors
-/// When it cannot be looked at.
+/// If the image cannot be opened, or a tool is missing.
 pub fn check(path: &Path) -> Result<Vec<String>> {
     names::tools_can_take(path)?;
     tools::check(&[
@@ -61,7 +61,7 @@ pub fn check(path: &Path) -> Result<Vec<String>> {
     let image = Image::open(path, false)?;
     let mut faults = Vec::new();
     faults.extend(fat_damage(&image.file, image.parts[0])?);
-    // Counted from 0, as in `parts`.
+    // The index of the active system partition in `parts`.
     let mut system = 1;
     match image.fat() {
         Ok(fat) => {
@@ -80,9 +80,9 @@ pub fn check(path: &Path) -> Result<Vec<String>> {
         }
         Err(error) => faults.push(format!("partition 1: {error:#}")),
     }
-    // The last partition is written: /var, or the root where there is no other, as with Raspberry Pi OS. After a power
-    // cut, the journal contains the writes that the Pi had begun; e2fsck, which changes nothing here, ignores it, and
-    // the Pi repairs the file system at its next start.
+    // The last partition is writable. It holds /var, or the root on Raspberry Pi OS. After a power cut, its journal
+    // holds unfinished writes, which a read-only e2fsck ignores. The Pi replays them at its next boot, so they are not
+    // a fault.
     let written = image.parts.len() - 1;
     let first_ext4 = if image.has_slots() { written } else { 1 };
     for (number, part) in image.parts.iter().enumerate().skip(first_ext4) {
@@ -121,7 +121,7 @@ fn is_altered(path: &Path, image: &Image, fat: &Fat<'_>) -> bool {
     sum.ok() != Some(stamp.system)
 }
 
-/// Returns those of [`ROOT_FILES`] that the partition `system` lacks.
+/// Returns the [`ROOT_FILES`] that are missing from the partition `system`.
 fn missing_files(path: &Path, image: &Image, system: Part) -> Result<Vec<&'static str>> {
     let mut missing = ROOT_FILES.to_vec();
     if image.has_slots() {
@@ -137,7 +137,7 @@ fn missing_files(path: &Path, image: &Image, system: Part) -> Result<Vec<&'stati
     Ok(missing)
 }
 
-/// The faults in the boot files and the settings. The system is on the partition called `root`.
+/// Adds any faults in the boot files and settings to `faults`. `root` is the system partition's PARTUUID.
 fn boot_faults(fat: &Fat<'_>, config: &str, root: &str, faults: &mut Vec<String>) {
     let files = match fat.files() {
         Ok(files) => files,
@@ -191,7 +191,7 @@ fn boot_faults(fat: &Fat<'_>, config: &str, root: &str, faults: &mut Vec<String>
     faults.extend(complaints.iter().map(|complaint| printable(complaint)));
 }
 
-/// fsck.vfat's report on the partition. It does not support partitions within files, so it is given a copy.
+/// Returns the damage that fsck.vfat finds. It runs on a copy, because it does not support partitions within files.
 fn fat_damage(file: &File, part: Part) -> Result<Option<String>> {
     let mut alone = tempfile::NamedTempFile::new().context("cannot write a file for fsck.vfat")?;
     holes::copy(&mut Window::new(file, part), alone.as_file_mut()).context(
@@ -209,7 +209,7 @@ fn fat_damage(file: &File, part: Part) -> Result<Option<String>> {
     Ok(damage(&said, &alone.path().to_string_lossy()))
 }
 
-/// The lines in fsck.vfat's output about real damage to the file that it calls `name`.
+/// Extracts real damage from fsck.vfat's output for the file `name`.
 fn damage(said: &str, name: &str) -> Option<String> {
     let mut lines = said
         .lines()
@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_card_that_lost_its_power_is_whole_and_a_damaged_one_is_not() {
+    fn unclean_shutdown_is_not_reported_as_damage() {
         let unplugged = "fsck.fat 4.2 (2021-01-31)\n\
             There are differences between boot sector and its backup.\n\
             This is mostly harmless. Differences: (offset:original/backup)\n  65:01/00\n  Not automatically fixing this.\n\

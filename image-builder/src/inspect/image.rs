@@ -19,19 +19,20 @@ use crate::{
 /// An opened image or card.
 #[derive(Debug)]
 pub struct Image {
-    /// The file.
+    /// The image file or block device.
     pub file: File,
-    /// Its partitions.
+    /// The partitions, in table order.
     pub parts: Vec<Part>,
     /// The first sector.
     table: [u8; 512],
 }
 
 impl Image {
-    /// Opens an image or a card, for writing as well if `write`.
+    /// Opens an image or a card, read-only unless `write` is set.
     ///
     /// # Errors
-    /// When it cannot be opened, or is none of ours, or not the whole of it; when a card that is to be written is mounted.
+    /// If the file cannot be opened, is not an SD card image or is truncated, or if `write` is set and the card is
+    /// mounted.
     pub fn open(path: &Path, write: bool) -> Result<Self> {
         if path.is_dir() {
             bail!("{} is a folder: specify the image in it", path.display());
@@ -89,20 +90,20 @@ impl Image {
         layout::name(&self.table, index + 1)
     }
 
-    /// The first partition.
+    /// Opens the boot partition.
     ///
     /// # Errors
-    /// When its file system is damaged.
+    /// If its file system is damaged.
     pub fn fat(&self) -> Result<Fat<'_>> {
         Fat::open(&self.file, self.parts[0])
             .context("the first partition cannot be read: flash the card again")
     }
 }
 
-/// The flags for opening a file. A card that is written must be this program's alone: a system that has mounted it
-/// would overwrite it with its cached data.
+/// Returns the flags for `open`. Writing to a card needs exclusive access, because a system that has it mounted would
+/// overwrite the changes with cached data.
 fn flags(is_card: bool, write: bool) -> i32 {
-    // Without O_CREAT, the kernel takes it for "exclusive", and checks the card's partitions too.
+    // Without O_CREAT, O_EXCL requests exclusive access to the device and all its partitions.
     let flags = if is_card && write {
         OFlags::EXCL
     } else {
@@ -111,7 +112,7 @@ fn flags(is_card: bool, write: bool) -> i32 {
     flags.bits().cast_signed()
 }
 
-/// Why a file or a card was not opened, with the cure.
+/// Explains a failure to open a file or card, with the fix if it is mounted.
 fn not_opened(path: &Path, error: io::Error) -> anyhow::Error {
     match error.kind() {
         io::ErrorKind::ResourceBusy => anyhow!(
@@ -127,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_card_that_is_written_is_nobody_elses_meanwhile() {
+    fn card_is_opened_exclusively_for_writing() {
         assert_eq!(flags(true, true), OFlags::EXCL.bits().cast_signed());
         // Reading disturbs no other program, and the kernel does not track this for files.
         for (is_card, write) in [(true, false), (false, true), (false, false)] {
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_card_that_is_mounted_it_is_said_how_to_unmount_it() {
+    fn error_for_mounted_card_suggests_umount() {
         let busy = io::Error::from_raw_os_error(rustix::io::Errno::BUSY.raw_os_error());
         let said = format!("{:#}", not_opened(Path::new("/dev/sdb"), busy));
         assert!(

@@ -14,10 +14,10 @@ const LOCK: &str = include_str!("../../../Cargo.lock");
 /// Our crates whose programs are on a card (`scripts/dist`).
 const ON_THE_CARD: &[&str] = &["appliance", "bramble", "functions", "watchdog"];
 
-/// The bill of an image, from dpkg's list of installed packages and `os-release`, which names their distribution.
+/// Builds an image's bill of materials from dpkg's status file and `os-release`.
 ///
 /// # Errors
-/// When the list of crates that this was built with cannot be read.
+/// If the embedded `Cargo.lock` cannot be parsed.
 pub fn bill(facts: &Facts, dpkg_status: &str, os_release: &str) -> Result<Value> {
     let mut packages = Vec::new();
     let mut relationships = vec![json!({
@@ -47,7 +47,7 @@ pub fn bill(facts: &Facts, dpkg_status: &str, os_release: &str) -> Result<Value>
         None,
     );
     let encoded = |text: &str| utf8_percent_encode(text, PLAIN).to_string();
-    // Without it, scanners do not find the right list of vulnerabilities.
+    // Scanners need the distribution to find the right list of vulnerabilities.
     let distribution = distribution(os_release).map_or_else(String::new, |name| format!("&distro={name}"));
     for (name, version) in installed(dpkg_status) {
         let arch = facts.arch.name();
@@ -81,7 +81,7 @@ pub fn bill(facts: &Facts, dpkg_status: &str, os_release: &str) -> Result<Value>
     }))
 }
 
-/// A distribution and its version: `debian-13`.
+/// Returns the distribution and its version, such as `debian-13`.
 fn distribution(os_release: &str) -> Option<String> {
     let field = |name: &str| {
         let value = os_release.lines().find_map(|line| line.strip_prefix(name))?;
@@ -90,14 +90,15 @@ fn distribution(os_release: &str) -> Option<String> {
     Some(format!("{}-{}", field("ID=")?, field("VERSION_ID=")?))
 }
 
-/// An identifier within the bill, which may have letters, digits, `.` and `-`.
+/// Builds an SPDX identifier, which may contain only letters, digits, `.` and `-`.
 fn id(kind: &str, parts: &[&str]) -> String {
     let allowed = |letter: char| letter.is_ascii_alphanumeric() || letter == '.' || letter == '-';
     let parts = parts.join("-").replace('+', "-plus");
     format!("SPDXRef-{kind}-{}", parts.replace(|letter| !allowed(letter), "-"))
 }
 
-/// The installed packages with their versions, from dpkg's status file. Removed packages may still have settings there.
+/// Parses the installed packages and their versions from dpkg's status file. Skips removed packages whose configuration
+/// remains.
 pub fn installed(dpkg_status: &str) -> Vec<(&str, &str)> {
     let mut found: Vec<(&str, &str)> = dpkg_status
         .split("\n\n")
@@ -111,8 +112,8 @@ pub fn installed(dpkg_status: &str) -> Vec<(&str, &str)> {
     found
 }
 
-/// The third-party crates, with their versions, that the crates `roots` are built from. Some may be for tests alone:
-/// the list does not show that.
+/// Returns the third-party crates and versions that `roots` depend on. This includes dev-dependencies, because the lock
+/// file does not mark them.
 fn crates(lock: &str, roots: &[&str]) -> Result<BTreeSet<(String, String)>> {
     let lock: toml::Table = lock.parse().context("Cargo.lock cannot be read")?;
     let packages = lock.get("package").and_then(toml::Value::as_array);
@@ -129,14 +130,14 @@ fn crates(lock: &str, roots: &[&str]) -> Result<BTreeSet<(String, String)>> {
         if !seen.insert(wanted) {
             continue;
         }
-        // "name", or "name version" where there are several.
+        // A dependency is "name", or "name version" if there are several versions.
         let (name, version) = wanted.split_once(' ').unwrap_or((wanted, ""));
         for package in known.get(name).into_iter().flatten() {
             let its_version = text(package, "version").unwrap_or_default();
             if !version.is_empty() && !version.split(' ').any(|word| word == its_version) {
                 continue;
             }
-            // Our own come from no registry.
+            // Workspace crates have no source.
             if package.get("source").is_some() {
                 found.insert((name.to_owned(), its_version.to_owned()));
             }
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bill_names_every_package_with_its_version_and_none_that_is_gone() {
+    fn sbom_lists_only_installed_packages() {
         assert_eq!(installed(STATUS), [("g++", "4"), ("zlib", "1:1.3+dfsg~1")]);
         let bill = bill_of_a_small_system();
         assert_eq!(bill["packages"][1]["SPDXID"], "SPDXRef-deb-g-plus-plus");
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_in_the_bill_is_told_apart_and_belongs_to_what_it_describes() {
+    fn sbom_ids_are_unique_valid_and_referenced() {
         let bill = bill_of_a_small_system();
         let packages = bill["packages"].as_array().unwrap();
         let ids: BTreeSet<&str> = packages
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn the_crates_of_our_programs_are_in_the_bill_and_those_of_other_programs_are_not() {
+    fn sbom_lists_only_dependencies_of_shipped_programs() {
         let lock = "[[package]]\nname = \"ours\"\nversion = \"1.0.0\"\ndependencies = [\"a\", \"b 2.0.0\"]\n\
             [[package]]\nname = \"a\"\nversion = \"1.0.0\"\nsource = \"x\"\ndependencies = [\"a-sys\"]\n\
             [[package]]\nname = \"a-sys\"\nversion = \"0.1.0+up\"\nsource = \"x\"\n\

@@ -1,8 +1,7 @@
-//! Writes a block map for bmaptool: the parts of an image that a card needs. Half of an image is free space, which need
-//! not be written.
+//! Generates a block map, which lets bmaptool skip the half of an image that is free space.
 //!
-//! Omitted blocks keep the card's earlier content, so only those are omitted that a file system marks as free, or that
-//! lie between partitions. A block of zeros may be a journal, or an empty table: it is written.
+//! Skipped blocks keep the card's old contents, so a block is skipped only if its file system marks it as free or it
+//! lies between partitions. Other blocks of zeros are written, because they may be a journal or an empty table.
 
 use std::{
     fs::File,
@@ -23,20 +22,20 @@ use crate::{
     squashfs,
 };
 
-/// Bytes of a block of the map.
+/// The map's block size in bytes.
 const BLOCK: u64 = 4096;
 
-/// The block map of an image.
+/// Returns an image's block map as XML.
 ///
 /// # Errors
-/// When the image cannot be read.
+/// If the image cannot be read.
 pub fn block_map(path: &Path) -> Result<String> {
     let mut file = File::open(path)?;
     let size = file.metadata()?.len();
     Ok(map(&mut file, size, &needless(path)?)?)
 }
 
-/// Bytes of an image that may have any value on a card, in order.
+/// Returns the sorted byte ranges that need not be written to a card.
 fn needless(path: &Path) -> Result<Vec<Range<u64>>> {
     let image = Image::open(path, false)?;
     let mut ranges = between(&image.parts);
@@ -57,7 +56,7 @@ fn needless(path: &Path) -> Result<Vec<Range<u64>>> {
     Ok(ranges)
 }
 
-/// The space between partitions. Without the places where older partition tables may lie: they are to be overwritten.
+/// Returns the gaps between partitions. Excludes the first MiB, so that old partition tables are overwritten.
 fn between(parts: &[Part]) -> Vec<Range<u64>> {
     let mut parts = parts.to_vec();
     parts.sort_by_key(|part| part.start);
@@ -68,7 +67,7 @@ fn between(parts: &[Part]) -> Vec<Range<u64>> {
         .collect()
 }
 
-/// The map of `size` bytes without the blocks that lie completely in `needless`.
+/// Renders the map for `size` bytes, omitting blocks that lie entirely within `unused`.
 fn map(image: &mut impl Read, size: u64, needless: &[Range<u64>]) -> io::Result<String> {
     let count = size.div_ceil(BLOCK);
     let mut needed = vec![true; usize::try_from(count).map_err(io::Error::other)?];
@@ -120,7 +119,7 @@ mod tests {
     use crate::layout;
 
     #[test]
-    fn zeros_are_in_the_map_and_what_is_free_is_not() {
+    fn block_map_includes_zero_blocks_but_not_free_blocks() {
         let image = vec![0; 6 * 4096];
         let needless = [0..4096, 3 * 4096 - 1..4 * 4096 + 1];
         let map = map(&mut image.as_slice(), 6 * 4096, &needless).unwrap();
@@ -132,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_before_and_between_partitions_is_not_needed_but_the_first_mebibyte_is() {
+    fn partition_gaps_exclude_the_first_mebibyte() {
         let [fat, mut root, var, _] = layout::plan(2 * MIB, MIB);
         root.length = MIB;
         assert_eq!(

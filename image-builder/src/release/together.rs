@@ -1,4 +1,5 @@
-//! One manifest for all images of a folder, with which Raspberry Pi Imager offers each board the right one. Pure.
+//! Combines the manifests of all images in a folder, so that Raspberry Pi Imager offers the right image for each board.
+//! Does no I/O.
 
 use std::path::Path;
 
@@ -6,16 +7,16 @@ use serde_json::{Value, json};
 
 use super::offers;
 
-/// Its name.
+/// The combined manifest's file name.
 pub const NAME: &str = "bramble.rpi-imager-manifest";
 
-/// The combined offers of these manifests, for all their boards.
+/// Merges manifests, listing each board once.
 pub fn merge(manifests: &[Value]) -> Value {
     let (mut devices, mut images) = (Vec::new(), Vec::new());
     for manifest in manifests {
         let of = |value: &Value| value.as_array().cloned().unwrap_or_default();
         for device in of(&manifest["imager"]["devices"]) {
-            // The same board has an icon beside each image.
+            // Compare tags only, because a board's icon URL differs between images.
             if !devices
                 .iter()
                 .any(|known: &Value| known["tags"] == device["tags"])
@@ -28,7 +29,7 @@ pub fn merge(manifests: &[Value]) -> Value {
     json!({ "imager": { "devices": devices }, "os_list": images })
 }
 
-/// The manifest without the entry for `file`.
+/// Removes the entry for `file`, or returns `None` if there is no such entry.
 pub fn without(mut manifest: Value, file: &Path) -> Option<Value> {
     let images = manifest["os_list"].as_array_mut()?;
     let before = images.len();
@@ -36,7 +37,7 @@ pub fn without(mut manifest: Value, file: &Path) -> Option<Value> {
     (images.len() < before).then_some(manifest)
 }
 
-/// Whether it offers no image.
+/// Returns whether the manifest lists no images.
 pub fn is_empty(manifest: &Value) -> bool {
     manifest["os_list"].as_array().is_none_or(Vec::is_empty)
 }
@@ -52,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn every_board_is_known_once_and_every_image_is_offered() {
+    fn merge_deduplicates_boards_and_keeps_every_image() {
         let all = merge(&[
             manifest("a.img", &["pi4", "pi3"]),
             manifest("b.img", &["pi2"]),
@@ -63,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_that_is_no_longer_offered_leaves_the_others() {
+    fn removing_an_image_from_the_manifest_keeps_the_others() {
         let all = merge(&[manifest("a.img", &["pi4"]), manifest("b.img", &["pi2"])]);
         assert_eq!(without(all.clone(), Path::new("c.img")), None);
         let one = without(all, Path::new("a.img")).unwrap();

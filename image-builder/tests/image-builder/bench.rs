@@ -10,12 +10,12 @@ use std::{
 use image_builder::{ext4, inspect::Image, layout};
 use tempfile::TempDir;
 
-/// Programs and a system that are little more than their names.
+/// Creates a temporary folder with stub programs and a minimal system.
 pub(crate) fn bench() -> TempDir {
     bench_with(|_| ())
 }
 
-/// The same with additions to the system, whose root is passed to `more`.
+/// Like [`bench`], but first calls `add_files` with the system's root.
 pub(crate) fn bench_with(more: impl FnOnce(&Path)) -> TempDir {
     let bench = tempfile::tempdir().unwrap();
     let root = bench.path().join("system");
@@ -55,7 +55,7 @@ pub(crate) fn bench_with(more: impl FnOnce(&Path)) -> TempDir {
     bench
 }
 
-/// Runs `bramble-image` to its end.
+/// Runs `bramble-image` and returns its output.
 pub(crate) fn bramble_image(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_bramble-image"))
         .args(arguments)
@@ -63,12 +63,12 @@ pub(crate) fn bramble_image(arguments: &[&str]) -> Output {
         .unwrap()
 }
 
-/// A path as an argument.
+/// Converts a path to a command-line argument.
 pub(crate) fn text(path: &Path) -> &str {
     path.to_str().unwrap()
 }
 
-/// The command line that builds an image of `bench`. Its files belong to root, so other users need fakeroot.
+/// Returns the command line that builds an image of `bench`. Its files belong to root, so other users need fakeroot.
 pub(crate) fn build_command(bench: &TempDir, out: &Path, more: &[&str]) -> Vec<String> {
     let (base, dist) = (bench.path().join("system.tar"), bench.path().join("dist"));
     let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
@@ -151,14 +151,14 @@ pub(crate) fn copy(from: &Path, to: &Path) {
     assert!(copied.unwrap().success());
 }
 
-/// The complete output of `check`, and whether it succeeded.
+/// Runs `bramble-image check`, and returns whether it passed along with its output.
 pub(crate) fn check(image: &Path) -> (bool, String) {
     let done = bramble_image(&["check", text(image)]);
     let said = [done.stdout, done.stderr].concat();
     (done.status.success(), String::from_utf8(said).unwrap())
 }
 
-/// Checks that the image is refused with these words.
+/// Asserts that checking the image fails with a message containing `expected`.
 pub(crate) fn assert_refused(image: &Path, words: &str) {
     let (content, said) = check(image);
     assert!(!content && said.contains(words), "no `{words}` in:\n{said}");

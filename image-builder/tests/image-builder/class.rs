@@ -11,19 +11,19 @@ use std::{
 use image_builder::{fat, inspect::Image, layout, overlay};
 use tempfile::TempDir;
 
-/// A folder with `bramble.img`, as the builder leaves it.
+/// Creates a folder with an uncustomised `bramble.img`.
 pub(crate) fn folder() -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     image(&folder.path().join("bramble.img"), &overlay::settings());
     folder
 }
 
-/// An image whose only file is `bramble.toml`.
+/// Creates an image whose only file is `bramble.toml`.
 pub(crate) fn image(path: &Path, settings: &str) {
     image_with(path, &[("bramble.toml", settings)]);
 }
 
-/// An image with these files.
+/// Creates an image with these files.
 pub(crate) fn image_with(path: &Path, files: &[(&str, &str)]) {
     let mut file = File::options()
         .read(true)
@@ -42,7 +42,7 @@ pub(crate) fn image_with(path: &Path, files: &[(&str, &str)]) {
     fat::make(path, parts[0], card.path()).unwrap();
 }
 
-/// Runs `bramble-image customise` in the folder, with these arguments, which contain no spaces.
+/// Runs `bramble-image customise` in the folder, splitting `args` at spaces.
 pub(crate) fn customise(folder: &TempDir, words: &str) -> Output {
     command(folder, words).output().unwrap()
 }
@@ -59,7 +59,7 @@ pub(crate) fn command(folder: &TempDir, words: &str) -> Command {
     command
 }
 
-/// Its output after a success.
+/// Asserts that the command succeeded, and returns its standard error.
 #[track_caller]
 pub(crate) fn done(output: &Output) -> String {
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -67,7 +67,7 @@ pub(crate) fn done(output: &Output) -> String {
     said
 }
 
-/// Its output after a refusal.
+/// Asserts that the command failed, and returns its standard error.
 #[track_caller]
 pub(crate) fn refused(output: &Output) -> String {
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -75,7 +75,7 @@ pub(crate) fn refused(output: &Output) -> String {
     said
 }
 
-/// `bramble.toml` on an image of the folder.
+/// Reads `bramble.toml` from an image in the folder.
 #[track_caller]
 pub(crate) fn on(folder: &TempDir, name: &str) -> String {
     let opened = Image::open(&folder.path().join(name), false).unwrap();
@@ -83,14 +83,14 @@ pub(crate) fn on(folder: &TempDir, name: &str) -> String {
     String::from_utf8(fat.read("bramble.toml").unwrap()).unwrap()
 }
 
-/// The names of the files on an image of the folder.
+/// Lists the boot files of an image in the folder.
 pub(crate) fn files(folder: &TempDir, name: &str) -> Vec<String> {
     let opened = Image::open(&folder.path().join(name), false).unwrap();
     let files = opened.fat().unwrap().files().unwrap();
     files.into_iter().map(|(name, _)| name).collect()
 }
 
-/// Fills the first partition of an image except for this many bytes.
+/// Fills an image's boot partition, leaving `left` bytes free.
 pub(crate) fn fill(folder: &TempDir, name: &str, left: usize) {
     let opened = Image::open(&folder.path().join(name), true).unwrap();
     let fat = opened.fat().unwrap();
@@ -99,7 +99,7 @@ pub(crate) fn fill(folder: &TempDir, name: &str, left: usize) {
     fat.close().unwrap();
 }
 
-/// The line of `bramble.toml` that sets `key`, or nothing.
+/// Returns the line of `bramble.toml` that sets `key`, or an empty string.
 pub(crate) fn line(text: &str, key: &str) -> String {
     text.lines()
         .find(|line| line.starts_with(&format!("{key} =")))

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use crate::class::{customise, done, files, fill, folder, image, image_with, line, names, on, refused};
 
 #[test]
-fn the_same_image_under_another_name_is_changed_in_place_and_stays_intact() {
+fn output_path_that_aliases_the_input_is_changed_in_place() {
     for other in ["./bramble.img", "../FOLDER/bramble.img", "link.img", "hard.img"] {
         let folder = folder();
         symlink("bramble.img", folder.path().join("link.img")).unwrap();
@@ -97,7 +97,7 @@ fn invalid_settings_on_the_image_are_not_discarded_silently() {
     let said = done(&customise(&folder, "good.img --out good.img"));
     assert!(said.contains("comments"), "{said}");
     assert_eq!(line(&on(&folder, "good.img"), "light"), "light = [\"gpio:17\"]");
-    // The builder's own comments are no loss.
+    // Losing the builder's own comments needs no warning.
     assert!(!done(&customise(&folder, "bramble.img --out bramble.img")).contains("comments"));
 }
 
@@ -133,7 +133,7 @@ fn a_second_image_copies_the_settings_of_the_first() {
 }
 
 #[test]
-fn secrets_are_readable_by_their_owner_alone() {
+fn files_with_secrets_are_readable_only_by_their_owner() {
     let folder = folder();
     let mode = |name: &str| fs::metadata(folder.path().join(name)).unwrap().mode() & 0o777;
     fs::set_permissions(folder.path().join("bramble.img"), Permissions::from_mode(0o444)).unwrap();
@@ -146,7 +146,7 @@ fn secrets_are_readable_by_their_owner_alone() {
 }
 
 #[test]
-fn a_copy_keeps_its_holes() {
+fn customised_copy_is_sparse() {
     let folder = folder();
     done(&customise(&folder, "bramble.img --out class.img"));
     let (from, to) = ("bramble.img", "class.img");
@@ -195,9 +195,9 @@ fn invalid_file_names_are_refused_before_anything_is_copied() {
 }
 
 #[test]
-fn an_image_that_cannot_be_finished_leaves_nothing_behind() {
+fn failed_customisation_leaves_no_files_behind() {
     let folder = folder();
-    // There is no room for settings: the first partition is full.
+    // Fill the boot partition, so that there is no room for settings.
     fill(&folder, "bramble.img", 0);
     let before = names(&folder);
     refused(&customise(&folder, "bramble.img --out class.img"));
@@ -207,7 +207,7 @@ fn an_image_that_cannot_be_finished_leaves_nothing_behind() {
 #[test]
 fn a_full_partition_keeps_its_existing_settings() {
     let mine = "bramble = \"class-4b\"\njoin_key = \"otter paper violet engine soup\"\n";
-    // Room for nothing, and room for the example alone.
+    // Try with no free space, then with just enough for the example file.
     for left in [0, overlay::settings().len().next_multiple_of(1024)] {
         let folder = folder();
         image(&folder.path().join("mine.img"), mine);
@@ -258,13 +258,13 @@ fn settings_saved_with_a_txt_extension_keep_their_join_key() {
         line(&after, "join_key"),
         "join_key = \"otter paper violet engine soup\""
     );
-    // The source of the copied settings is removed, so that nothing contradicts them.
+    // The misnamed file is removed, so that it cannot contradict the new settings.
     assert_eq!(
         files(&folder, "txt.img"),
         ["bramble-example.toml", "bramble.toml"]
     );
 
-    // A Pi does not read it beside the one with the right name, so it is left to its author.
+    // A Pi ignores the misnamed file if bramble.toml exists, so it is left alone.
     image_with(
         &folder.path().join("both.img"),
         &[
@@ -283,7 +283,7 @@ fn settings_saved_with_a_txt_extension_keep_their_join_key() {
 }
 
 #[test]
-fn a_network_that_is_known_needs_its_password_only_once() {
+fn password_of_a_known_network_is_reused() {
     let folder = folder();
     done(&customise(
         &folder,
@@ -306,7 +306,7 @@ fn a_network_that_is_known_needs_its_password_only_once() {
     assert_eq!(line(&on(&folder, "second.img"), "access_point"), made);
 }
 
-/// The manifest that `build` writes for Imager about the image of this name in the folder.
+/// Returns the Imager manifest that `build` would write for the image `name`.
 fn manifest(folder: &TempDir, base: Option<&str>, name: &str) -> String {
     let facts = Facts {
         date: api::Timestamp::default(),

@@ -17,7 +17,7 @@ const MMDEBSTRAP: &str = "#!/bin/sh\ncd \"$(dirname \"$0\")/..\" && echo >>calls
     [ -z \"$OUT\" ] || exec tar --create --file \"$OUT\" --files-from /dev/null\n\
     while [ \"$1\" != trixie ]; do shift; done\ncat system.tar >\"$2\"\n";
 
-/// A bench with tools, of which `arch-test` is this script.
+/// Creates a bench with stub tools, using the given script for `arch-test`.
 fn tools(arch_test: &str) -> TempDir {
     let bench = bench();
     for (name, script) in [
@@ -34,7 +34,7 @@ fn tools(arch_test: &str) -> TempDir {
     bench
 }
 
-/// Builds an image for which Debian is made, or taken from the cache.
+/// Builds an image without `--base`, so Debian is built or taken from the cache.
 fn build(bench: &TempDir, out: &Path, more: &[&str]) -> Output {
     let cache = bench.path().join("cache");
     let mut words = build_command(bench, out, &["--cache", text(&cache)]);

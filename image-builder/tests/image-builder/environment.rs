@@ -20,7 +20,7 @@ fn secrets_may_come_from_the_environment() {
     );
     assert!(line(&text, "access_point").contains("otter-paper"));
 
-    // Left over from the last time, they belong to no network that is requested now.
+    // Leftover password variables are ignored when no network is requested.
     let output = command(&folder, "bramble.img --out other.img --like class.img")
         .env("BRAMBLE_WIFI_PASSWORD", "violet-engine")
         .env("BRAMBLE_ACCESS_POINT_PASSWORD", "violet-engine")
@@ -31,7 +31,7 @@ fn secrets_may_come_from_the_environment() {
 }
 
 #[test]
-fn a_leftover_join_key_in_the_environment_does_not_replace_the_existing_one() {
+fn join_key_variable_does_not_replace_an_existing_key() {
     let folder = folder();
     done(&customise(&folder, "bramble.img --out class.img"));
     let before = on(&folder, "class.img");
@@ -49,7 +49,7 @@ fn a_leftover_join_key_in_the_environment_does_not_replace_the_existing_one() {
         assert!(said.contains("unset BRAMBLE_JOIN_KEY"), "{said}");
         assert_eq!(on(&folder, "class.img"), before);
     }
-    // Where there is none yet, it is used, and reported.
+    // If the image has no key yet, the variable is used and this is reported.
     let said = done(&with_key("bramble.img --out mine.img"));
     assert!(said.contains("join key: from BRAMBLE_JOIN_KEY\n"), "{said}");
     done(&with_key("mine.img --out mine.img"));

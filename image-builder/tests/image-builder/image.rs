@@ -19,10 +19,10 @@ fn assert_identical(one: &Path, other: &Path) {
 }
 
 #[test]
-fn the_same_inputs_give_the_same_bytes() {
+fn build_is_reproducible() {
     let bench = bench();
     let one = build(&bench, "one.img");
-    // Another second (FAT has steps of two), other times on all files, and files that other users cannot read.
+    // Build again at a later time (FAT timestamps have a two-second resolution) and with a stricter umask.
     std::thread::sleep(std::time::Duration::from_millis(2100));
     let other = bench.path().join("other.img");
     let done = Command::new("sh")
@@ -35,7 +35,7 @@ fn the_same_inputs_give_the_same_bytes() {
 }
 
 #[test]
-fn the_same_inputs_give_the_same_bytes_on_another_file_system() {
+fn build_is_reproducible_across_file_systems() {
     let elsewhere = tempfile::tempdir_in("/dev/shm").unwrap();
     let bench = bench::bench_with(|root| {
         for number in 0..700 {
@@ -50,7 +50,7 @@ fn the_same_inputs_give_the_same_bytes_on_another_file_system() {
 }
 
 #[test]
-fn an_image_comes_with_checksums_a_manifest_a_bill_of_materials_and_a_block_map() {
+fn build_writes_checksums_manifest_sbom_and_block_map() {
     let bench = bench();
     let packed = build(&bench, "bramble.img.xz");
     let image = bench.path().join("bramble.img");
@@ -85,7 +85,7 @@ fn an_image_comes_with_checksums_a_manifest_a_bill_of_materials_and_a_block_map(
 }
 
 #[test]
-fn a_customised_image_is_whole_and_says_what_it_was_told() {
+fn customised_image_is_intact_and_has_the_requested_settings() {
     let (bench, image) = bench::image();
     let class = bench.path().join("class.img");
     let done = bramble_image(&[
@@ -131,7 +131,7 @@ fn a_customised_image_is_whole_and_says_what_it_was_told() {
     // The source image is unchanged.
     let before = String::from_utf8(bramble_image(&["inspect", text(&image)]).stdout).unwrap();
     assert!(before.contains("join key      none") && before.contains("system (read only)\n"));
-    // With only two partitions it is like those of pi-gen.
+    // With only two partitions, the image looks like one from pi-gen.
     let file = fs::File::options().write(true).open(&image).unwrap();
     file.write_all_at(&[0; 32], 446 + 2 * 16).unwrap();
     let written = String::from_utf8(bramble_image(&["inspect", text(&image)]).stdout).unwrap();
@@ -139,7 +139,7 @@ fn a_customised_image_is_whole_and_says_what_it_was_told() {
 }
 
 #[test]
-fn a_password_is_read_from_standard_input_and_not_written() {
+fn password_from_stdin_is_stored_only_as_a_hash() {
     let (_bench, image) = bench::image();
     let customise = |password: &str| {
         let mut child = Command::new(env!("CARGO_BIN_EXE_bramble-image"))
@@ -149,7 +149,7 @@ fn a_password_is_read_from_standard_input_and_not_written() {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        // Dropped here, which ends the program's input.
+        // Dropping the handle closes the program's standard input.
         child
             .stdin
             .take()
@@ -194,7 +194,7 @@ fn wrong_settings_are_refused_before_anything_is_written() {
 }
 
 #[test]
-fn the_manifest_for_imager_has_the_url_of_the_image() {
+fn imager_manifest_uses_the_given_url() {
     let bench = bench();
     let out = bench.path().join("bramble.img");
     let done = try_build(&bench, &out, &["--url", "https://school.example/pi"]);
@@ -208,7 +208,7 @@ fn the_manifest_for_imager_has_the_url_of_the_image() {
 }
 
 #[test]
-fn imager_is_offered_all_images_of_a_folder_at_once() {
+fn combined_manifest_lists_every_image_in_the_folder() {
     let bench = bench();
     let together = bench.path().join("bramble.rpi-imager-manifest");
     let offered = || -> Vec<String> {
@@ -230,7 +230,7 @@ fn imager_is_offered_all_images_of_a_folder_at_once() {
     build(&bench, "one.img");
     build(&bench, "two.img");
     assert_eq!(offered(), ["one.img", "two.img"]);
-    // A customised image is no longer the one that was offered.
+    // Customising an image removes it from the manifest.
     let one = bench.path().join("one.img");
     for left in [1, 0] {
         let image = if left == 1 {

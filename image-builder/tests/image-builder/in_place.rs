@@ -1,4 +1,4 @@
-//! Existing images and drawings are changed atomically, and keep their owner.
+//! Existing images and printable cards are changed atomically, and keep their owner.
 
 use std::{
     fs::{self, File},
@@ -11,7 +11,7 @@ use crate::class::{self, command, customise, done, files, folder, image_with, li
 const KEY: &str = "join_key = \"otter paper violet engine soup\"";
 
 #[test]
-fn settings_from_an_interrupted_write_are_found_under_their_temporary_name() {
+fn settings_from_an_interrupted_write_are_recovered() {
     let folder = folder();
     image_with(
         &folder.path().join("cut.img"),
@@ -60,13 +60,13 @@ fn an_image_is_changed_by_one_program_at_a_time() {
         "{said}"
     );
     assert_eq!(on(&folder, "bramble.img"), before);
-    // Closing it is not enough: a process that another test is starting may still share it.
+    // Unlock explicitly, because a process that another test is spawning may have inherited the descriptor.
     image.unlock().unwrap();
     done(&customise(&folder, "bramble.img --out bramble.img"));
 }
 
 #[test]
-fn an_image_whose_card_cannot_be_drawn_is_not_changed() {
+fn image_is_unchanged_if_the_printable_card_cannot_be_written() {
     let folder = folder();
     let before = on(&folder, "bramble.img");
     fs::create_dir_all(folder.path().join(".bramble.svg.part/in the way")).unwrap();
@@ -75,7 +75,7 @@ fn an_image_whose_card_cannot_be_drawn_is_not_changed() {
 }
 
 #[test]
-fn a_drawing_keeps_its_owner_or_gets_that_of_the_folder() {
+fn printable_card_is_owned_by_its_previous_owner_or_the_folder_owner() {
     let folder = folder();
     if fs::metadata("/proc/self").unwrap().uid() != 0 {
         _ = std::io::stderr().write_all(b"\nnot run: the owner of a drawing, which only root can change\n");
@@ -95,7 +95,7 @@ fn a_drawing_keeps_its_owner_or_gets_that_of_the_folder() {
 }
 
 #[test]
-fn an_unrelated_drawing_is_overwritten_only_with_force() {
+fn unrelated_svg_is_overwritten_only_with_force() {
     let folder = folder();
     let mine = "<svg xmlns=\"http://www.w3.org/2000/svg\"><title>My cat</title></svg>";
     fs::write(folder.path().join("bramble.svg"), mine).unwrap();

@@ -11,7 +11,7 @@ use std::{
 
 use appliance::files;
 
-/// The target of a link; `None` where there is none.
+/// Returns a symlink's target, or `None` if `path` is not a symlink.
 fn link(root: &Path, path: &str) -> Option<PathBuf> {
     fs::read_link(root.join(path)).ok()
 }
@@ -20,9 +20,9 @@ fn link(root: &Path, path: &str) -> Option<PathBuf> {
 const NOT_THERE: &str = "bramble-grow.service";
 
 #[test]
-fn the_stage_for_pi_gen_makes_the_same_appliance() {
+fn pi_gen_stage_installs_the_same_files_as_the_builder() {
     if fs::metadata("/proc/self").unwrap().uid() != 0 {
-        // Not by `eprintln!`, which is only shown of tests that fail.
+        // The test harness would hide `eprintln!` output, because this test passes.
         _ = std::io::stderr()
             .write_all(b"\nnot run: the scripts of the stage for pi-gen, which change their root, as root\n");
         return;
@@ -57,7 +57,7 @@ fn the_stage_for_pi_gen_makes_the_same_appliance() {
     }
     for (path, target) in files::LINKS {
         if *path == "etc/resolv.conf" {
-            // pi-gen overwrites it after the stage; each start creates the link.
+            // pi-gen overwrites this file after the stage, so the link is created at each boot.
             let made = fs::read_to_string(root.join("etc/tmpfiles.d/bramble-resolver.conf")).unwrap();
             assert_eq!(made, format!("L+ /{path} - - - - {target}\n"));
             continue;

@@ -58,7 +58,7 @@ fn the_boot_partition_passes_fsck_before_and_after_customising() {
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     assert_fat_is_whole(&class);
     assert_eq!(check(&class), (true, format!("{} is intact\n", class.display())));
-    // Its files have the image's date, and it knows its free space.
+    // Files have the image's fixed date, and the free cluster count is set.
     let at = Image::open(&class, false).unwrap().parts[0].start;
     let told = Command::new("mdir")
         .args(["-i", &format!("{}@@{at}", class.display()), "::"])
@@ -183,7 +183,7 @@ fn upper_case_names_and_utf_16_text_are_read_as_a_pi_reads_them() {
         .flat_map(u16::to_le_bytes)
         .collect();
     write(&image, "bramble.toml", &settings);
-    // As a system writes names that only knows capitals: without the long one, and without a mark for lower case.
+    // Imitate a system that writes only upper-case names, with no long name or lower-case flag.
     let opened = Image::open(&image, true).unwrap();
     let start = opened.parts[0].start;
     let mut head = vec![0; 4 << 20];
@@ -204,7 +204,7 @@ fn upper_case_names_and_utf_16_text_are_read_as_a_pi_reads_them() {
     assert!(shown.contains("bramble       class-4b\n"), "{shown}");
 }
 
-/// Lets debugfs change a partition, counted from 0.
+/// Runs a debugfs request on the partition at index `part`.
 fn debugfs(image: &Path, part: usize, request: &str) {
     let at = Image::open(image, false).unwrap().parts[part].start;
     let done = Command::new("/usr/sbin/debugfs")
@@ -216,7 +216,7 @@ fn debugfs(image: &Path, part: usize, request: &str) {
 
 #[test]
 fn a_card_is_intact_after_a_power_cut_but_not_with_a_damaged_root() {
-    // The partitions are counted from 0. Only the last one is written.
+    // Partitions are counted from 0. Only the last one is writable.
     for ((_bench, card), part, is_written) in [
         (image(), 3, true),
         (image_without_slots(3), 1, false),
@@ -224,12 +224,12 @@ fn a_card_is_intact_after_a_power_cut_but_not_with_a_damaged_root() {
         (image_without_slots(2), 1, true),
     ] {
         let fault = format!("partition {}: ", part + 1);
-        // Number 11 is lost+found: without it e2fsck reports an error.
+        // Inode 11 is lost+found, so clearing it makes e2fsck report an error.
         debugfs(&card, part, "clri <11>");
         assert_refused(&card, &fault);
         debugfs(&card, part, "feature +needs_recovery");
         if is_written {
-            // Half of the writes that a Pi had begun are in the journal.
+            // The error is tolerated, because the journal may hold the rest of an unfinished write.
             assert_eq!(check(&card), (true, format!("{} is intact\n", card.display())))
         } else {
             assert_refused(&card, &fault)
@@ -253,7 +253,7 @@ fn the_data_partition_has_a_journal_for_a_full_size_card() {
 #[test]
 fn unreadable_settings_are_not_shown_as_empty() {
     let (_bench, image) = image();
-    // Its chain is broken from the first part on, in both tables.
+    // Break the file's chain at its first cluster, in both allocation tables.
     let at = Image::open(&image, false).unwrap().parts[0].start;
     let told = Command::new("mshowfat")
         .args(["-i", &format!("{}@@{at}", image.display()), "::bramble.toml"])
@@ -363,7 +363,7 @@ fn a_file_that_is_not_a_complete_image_gets_a_specific_error() {
     let short = bench.path().join("short.img");
     fs::write(&short, "x").unwrap();
     assert_refused(&short, "too short");
-    // By its content, not by its name.
+    // Compression is detected from the contents, not the name.
     fs::write(&short, b"\xfd7zXZ\0 and so on").unwrap();
     assert_refused(&short, "is compressed; unpack it first: xz --decompress --keep");
 }

@@ -1,4 +1,4 @@
-//! Tests that people and cameras can read the card to cut out, whatever is on it.
+//! Tests that people and cameras can read the printable card, whatever it contains.
 
 use appliance::card::Wifi;
 
@@ -15,7 +15,7 @@ fn settings(name: &str, wifi: &str) -> Settings {
     settings
 }
 
-/// The value of an attribute in an element.
+/// Returns the value of an element's attribute.
 fn attribute(element: &str, name: &str) -> String {
     let (_, rest) = element.split_once(&format!(" {name}=\"")).unwrap();
     rest.split_once('"').unwrap().0.to_owned()
@@ -25,7 +25,7 @@ fn number(element: &str, name: &str) -> f64 {
     attribute(element, name).parse().unwrap()
 }
 
-/// The code as a camera sees it: a grid of grey, cut off where its square ends.
+/// Returns the QR code's side length and which of its modules are dark.
 fn seen(card: &str) -> (usize, Vec<bool>) {
     let (_, code) = card.split_once("<svg x=").unwrap();
     let view = attribute(code, "viewBox");
@@ -50,7 +50,7 @@ fn seen(card: &str) -> (usize, Vec<bool>) {
 }
 
 #[test]
-fn a_camera_reads_the_address_whatever_its_length() {
+fn qr_code_decodes_for_any_address_length() {
     for length in [1, 8, 17, 33, 50, 63] {
         let settings = settings(&"m".repeat(length), "School");
         let (side, dark) = seen(&draw(&settings).unwrap());
@@ -64,7 +64,7 @@ fn a_camera_reads_the_address_whatever_its_length() {
 }
 
 #[test]
-fn everything_lies_within_the_card() {
+fn text_and_qr_code_fit_on_the_card() {
     let long = "a-very-long-code-that-somebody-chose-".repeat(8);
     for (name, wifi, code) in [
         ("class-4b", "School", "tall-lamp-42"),
@@ -98,7 +98,7 @@ fn everything_lies_within_the_card() {
 }
 
 #[test]
-fn an_ordinary_card_is_as_high_as_a_bank_card() {
+fn typical_card_measures_130_by_54_mm() {
     let card = draw(&settings("class-4b", "School")).unwrap();
     assert!(
         card.contains("width=\"130mm\" height=\"54mm\" viewBox=\"0 0 520 216\""),
@@ -107,7 +107,7 @@ fn an_ordinary_card_is_as_high_as_a_bank_card() {
 }
 
 #[test]
-fn it_holds_address_and_code_but_no_secret_of_the_cards() {
+fn card_shows_address_and_code_but_not_join_key_or_hash() {
     let mut settings = settings("class-4b", "Tom & \"Jerry\"");
     let card = draw(&settings).unwrap();
     assert!(card.contains(">http://class-4b.local/<") && card.contains("tall-lamp-42"));
@@ -121,7 +121,7 @@ fn it_holds_address_and_code_but_no_secret_of_the_cards() {
 }
 
 #[test]
-fn no_name_of_a_network_breaks_it() {
+fn special_characters_in_wifi_name_are_escaped() {
     let card = draw(&settings("class-4b", "a\u{7}\u{1b}[2J<b>\u{ffff}")).unwrap();
     assert!(card.chars().all(|letter| letter == '\n' || !letter.is_control()));
     assert!(card.contains("a\u{fffd}\u{fffd}[2J&lt;b&gt;\u{fffd}"), "{card}");
