@@ -5,17 +5,17 @@ use std::str::FromStr;
 
 use crate::tools::Failure;
 
-/// A parser for the arguments after a tool's name.
+/// Returns a parser for the arguments after a tool's name.
 pub(crate) fn parser(arguments: Vec<OsString>) -> lexopt::Parser {
     lexopt::Parser::from_args(arguments)
 }
 
-/// The value of the option just read, as text.
+/// Returns the current option's value as text.
 pub(crate) fn text(parser: &mut lexopt::Parser) -> Result<String, Failure> {
     utf8(parser.value()?)
 }
 
-/// The value of the option just read, as a number or another type `T`.
+/// Parses the current option's value.
 pub(crate) fn value<T: FromStr>(parser: &mut lexopt::Parser) -> Result<T, Failure> {
     parse(&text(parser)?)
 }
@@ -30,7 +30,7 @@ pub(crate) fn utf8(word: OsString) -> Result<String, Failure> {
         .map_err(|word| Failure::Usage(format!("`{}` is not valid UTF-8", word.to_string_lossy())))
 }
 
-/// All arguments as text.
+/// Converts all arguments to strings.
 pub(crate) fn all_utf8(words: Vec<OsString>) -> Result<Vec<String>, Failure> {
     words.into_iter().map(utf8).collect()
 }

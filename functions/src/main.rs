@@ -1,19 +1,20 @@
-//! `functions`: the built-in functions and the small tools an `fprocess` may use, in one file for empty images.
+//! `functions`: one executable with the built-in functions and the small tools that an `fprocess` may use, for
+//! otherwise empty images.
 //!
 //! ```text
-//!   functions run NAME        a built-in function (builtin/), once from standard input to standard output
-//!   functions serve NAME      the same as an HTTP server
-//!   functions runtime …       a language for functions that users write (runtime/)
-//!   functions list [--json]   the catalogue (catalogue/), which images and the store are made from
-//!   functions tool NAME …     a tool, its arguments taken as they are
-//!   functions NAME … , NAME … a tool (tools/); NAME is the file's own name when it is a link
+//!   functions run NAME        runs a built-in function (builtin/) once on standard input and output
+//!   functions serve NAME      serves a built-in function over HTTP
+//!   functions runtime …       starts a language runtime for users' functions (runtime/)
+//!   functions list [--json]   prints the catalogue (catalogue/), the source of the images and the store
+//!   functions tool NAME …     runs a tool with its arguments taken literally
+//!   functions NAME … , NAME … runs a tool (tools/), directly or through a link called NAME
 //! ```
 //!
-//! In the last form an argument that is exactly `|` starts the next stage of a pipeline (`pipeline`): the watchdog
-//! splits `fprocess` at spaces and runs it without a shell, so `cat | rev | tr a-z A-Z` arrives as arguments of `cat`.
+//! In the last form, a `|` argument starts the next stage of a pipeline (`pipeline`). The watchdog splits `fprocess` at
+//! spaces and runs it without a shell, so `cat | rev | tr a-z A-Z` arrives as arguments to `cat`.
 //!
-//! The tools are our own, lean and common options only. uutils' coreutils were measured first: sixteen of these tools
-//! made 6.8 MB and 219 packages (messages and collation in every language), against 2.3 MB for all of this.
+//! The tools are implemented here and support only common options. Sixteen of them from uutils' coreutils, with its
+//! translations and collation, took 6.8 MB and 219 packages, compared with 2.3 MB for this whole program.
 
 mod args;
 mod builtin;
@@ -46,7 +47,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Called by its own name: the first argument selects the command.
+/// Runs the subcommand named by the first argument.
 fn as_functions(arguments: Vec<OsString>) -> ExitCode {
     let mut rest = arguments.into_iter();
     let Some(first) = rest.next() else {
@@ -66,9 +67,9 @@ fn as_functions(arguments: Vec<OsString>) -> ExitCode {
     }
 }
 
-/// A tool whose arguments may contain a pipeline.
+/// Runs a tool whose arguments may contain a pipeline.
 fn as_stages(name: OsString, arguments: Vec<OsString>) -> ExitCode {
-    // A shell's arguments are a program text, in which the shell itself handles `|`.
+    // The arguments of `sh` are a script, and the shell handles `|` itself.
     if name != "sh" && arguments.iter().any(|argument| argument == "|") {
         let words = std::iter::once(name).chain(arguments).collect();
         return end("functions", pipeline::from_arguments(words));
@@ -76,7 +77,7 @@ fn as_stages(name: OsString, arguments: Vec<OsString>) -> ExitCode {
     as_tool(std::iter::once(name).chain(arguments).collect())
 }
 
-/// A tool without a pipeline.
+/// Runs a single tool.
 fn as_tool(words: Vec<OsString>) -> ExitCode {
     let mut words = words.into_iter();
     let name = words.next().unwrap_or_default();
@@ -97,7 +98,7 @@ fn end(name: &str, outcome: Result<u8, Failure>) -> ExitCode {
     match outcome {
         Ok(status) => ExitCode::from(status),
         Err(failure) => {
-            // Pipelines end when their reader closes the pipe; this is no error to report.
+            // A broken pipe is a normal way for a pipeline to stop, so do not report it.
             if !failure.is_broken_pipe() {
                 _ = writeln!(io::stderr(), "{name}: {failure}");
             }

@@ -1,8 +1,8 @@
-//! Processes connected by pipes: `cat | rev | tr a-z A-Z`.
+//! Runs pipelines such as `cat | rev | tr a-z A-Z`.
 //!
-//! A stage whose name is one of our tools runs this very file again, so a pipeline needs no links and no shell; any
-//! other stage is looked up in `PATH`. Every stage is a process of its own, as in a shell: they run at the same time,
-//! and a stage that stops reading ends those before it.
+//! A stage that names a built-in tool runs this executable again, so no links or shell are needed. Other stages are
+//! looked up in `PATH`. As in a shell, stages run concurrently in separate processes, and a stage that stops reading
+//! ends the earlier ones.
 
 use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
@@ -10,13 +10,13 @@ use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 
 use crate::tools::{self, Failure};
 
-/// This program. A path and not a link's target, so that it works in an image whatever the file's name is there.
+/// The path of this executable, whatever it is called in an image.
 pub(crate) const THIS_PROGRAM: &str = "/proc/self/exe";
 
-/// Runs the stages that are separated by words that are exactly `|`. The status is the last stage's.
+/// Splits `words` into stages at each `|`, runs them and returns the last stage's exit status.
 ///
 /// # Errors
-/// When a stage is empty or cannot be started; those already started are ended.
+/// If a stage is empty or cannot be started. Stages that are already running are killed.
 pub(crate) fn from_arguments(words: Vec<OsString>) -> Result<u8, Failure> {
     run(words
         .split(|word| word == "|")
@@ -24,10 +24,10 @@ pub(crate) fn from_arguments(words: Vec<OsString>) -> Result<u8, Failure> {
         .collect())
 }
 
-/// Runs `stages`, each a name and its arguments. The status is the last stage's.
+/// Runs `stages`, each a program name and its arguments, and returns the last stage's exit status.
 ///
 /// # Errors
-/// As [`from_arguments`].
+/// See [`from_arguments`].
 pub(crate) fn run(stages: Vec<Vec<OsString>>) -> Result<u8, Failure> {
     let mut running = Running(Vec::with_capacity(stages.len()));
     let mut previous: Option<ChildStdout> = None;
@@ -65,11 +65,11 @@ fn command(stage: Vec<OsString>) -> Result<Command, Failure> {
     Ok(command)
 }
 
-/// The running stages. Dropped early, they are ended.
+/// The running stages, which are killed on drop.
 struct Running(Vec<Child>);
 
 impl Running {
-    /// Waits for all; the status is the last one's.
+    /// Waits for every stage, and returns the last one's exit status.
     fn wait(mut self) -> Result<u8, Failure> {
         let mut status = 0;
         for mut child in self.0.drain(..) {
@@ -82,14 +82,14 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         for child in &mut self.0 {
-            // It may already have ended.
+            // The process may already have exited.
             _ = child.kill();
             _ = child.wait();
         }
     }
 }
 
-/// The exit status as a shell gives it: 128 and the signal for a process that a signal ended.
+/// Converts an exit status as a shell does, using 128 plus the signal number for a killed process.
 fn shell_status(status: ExitStatus) -> u8 {
     let code = status
         .code()

@@ -1,9 +1,9 @@
-//! `sh -c`: the subset of a shell that one line needs.
+//! `sh -c`: a minimal shell for one-liners.
 //!
-//! Words, single and double quotes, `\`, `$NAME` and `${NAME}`, pipes, `;`, newlines, `&&` and `||`. Unsupported syntax
-//! (redirections, substitutions, globs, control structures) is refused by name rather than misread.
+//! Supports words, single and double quotes, `\`, `$NAME`, `${NAME}`, pipes, `;`, newlines, `&&` and `||`. Unsupported
+//! syntax (redirections, substitutions, globs, control structures) is rejected with an error that names it.
 //!
-//! Parsing is pure; [`sh`] runs the result through [`crate::pipeline`].
+//! Parsing does no I/O. [`sh`] runs the result through [`crate::pipeline`].
 
 use std::ffi::OsString;
 
@@ -19,7 +19,7 @@ enum When {
     AfterFailure,
 }
 
-/// Stages, each a list of words.
+/// A parsed pipeline, in which each stage is a list of words.
 #[derive(Debug, PartialEq, Eq)]
 struct Pipeline {
     when: When,
@@ -52,8 +52,8 @@ pub(crate) fn sh(arguments: Vec<OsString>, _: Streams) -> Result<u8, Failure> {
     Ok(status)
 }
 
-/// The text to run. A watchdog splits `fprocess` at spaces without regard to quotes, so `sh -c 'cat | rev'` arrives as
-/// `'cat`, `|`, `rev'`: then the words are joined again and the quotes around them removed.
+/// Returns the command line to run. The watchdog splits `fprocess` at spaces and ignores quotes, so `sh -c 'cat | rev'`
+/// arrives as `'cat`, `|`, `rev'`. Such words are rejoined and unquoted.
 fn command_line(words: Vec<String>) -> String {
     let joined = words.join(" ");
     for quote in ['\'', '"'] {
@@ -67,7 +67,7 @@ fn command_line(words: Vec<String>) -> String {
     words.into_iter().next().unwrap_or_default()
 }
 
-/// Splits a line into pipelines of stages of words. `variable` looks up `$NAME`; unset ones are empty.
+/// Parses a line into pipelines. `variable` looks up `$NAME`, and unset variables expand to nothing.
 fn parse(line: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Vec<Pipeline>, Failure> {
     let mut parser = Parser {
         done: Vec::new(),
@@ -132,7 +132,6 @@ fn parse(line: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Vec<Pi
     Ok(parser.done)
 }
 
-/// The state of the parser.
 struct Parser {
     done: Vec<Pipeline>,
     /// The condition of the pipeline that is being read.
@@ -176,7 +175,7 @@ impl Parser {
         Ok(())
     }
 
-    /// An unquoted value is split at blanks.
+    /// Adds the value of an unquoted variable, splitting it at whitespace.
     fn add_split(&mut self, value: &str) {
         let mut pieces = value.split_whitespace().peekable();
         if value.starts_with(char::is_whitespace) {
@@ -221,7 +220,7 @@ fn double_quoted<'a>(
     Err(unfinished("\""))
 }
 
-/// The value of the variable whose name begins `text`, and the text after the name.
+/// Expands the variable at the start of `text`, and returns its value and the remaining text.
 fn expanded<'a>(
     text: &'a str,
     variable: &dyn Fn(&str) -> Option<String>,
@@ -267,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn words_are_split_at_blanks_and_kept_by_quotes() {
+    fn words_are_split_at_unquoted_whitespace() {
         assert_eq!(words("echo a  b"), ["echo", "a", "b"]);
         assert_eq!(words(r#"echo 'a  b' "c d" e\ f"#), ["echo", "a  b", "c d", "e f"]);
         assert_eq!(words(r#"echo "" ''"#), ["echo", "", ""]);
@@ -276,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_are_filled_in_except_in_single_quotes() {
+    fn variables_are_expanded_except_in_single_quotes() {
         assert_eq!(
             words(r#"echo $NAME-1 ${NAME}x "$NAME" '$NAME' $"#),
             ["echo", "pi-1", "pix", "pi", "$NAME", "$"]
@@ -288,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn pipes_and_conditions_are_told_apart() {
+    fn pipes_and_conditional_operators_are_parsed() {
         let pipeline = |when, stages: &[&str]| Pipeline {
             when,
             stages: stages.iter().map(|word| vec![(*word).to_owned()]).collect(),
@@ -305,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn unsupported_syntax_is_refused_by_name() {
+    fn error_names_the_unsupported_syntax() {
         for (line, part) in [
             ("cat > /etc/passwd", ">"),
             ("echo $(date)", "$(…)"),

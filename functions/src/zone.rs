@@ -1,4 +1,4 @@
-//! Time zones, from the data that the runtimes' images copy from the node.
+//! Loads time zones from the data that runtime images copy from the node.
 
 use std::{env, fs};
 

@@ -1,4 +1,4 @@
-//! Tests functions with requests that are too large, or mistaken.
+//! Tests how functions handle oversized and invalid requests.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -39,7 +39,7 @@ fn invalid_input_is_a_client_error_with_a_message() {
 }
 
 #[test]
-fn an_endless_filter_is_ended_and_the_next_one_answered() {
+fn jq_stops_a_runaway_filter_and_keeps_serving() {
     let programs = Programs::find();
     let jq = programs.start_named("jq");
     let answer = jq.post("?filter=%5Brange(1e15)%5D%7Clength", b"1");
@@ -48,9 +48,9 @@ fn an_endless_filter_is_ended_and_the_next_one_answered() {
 }
 
 #[test]
-fn a_picture_of_twenty_million_pixels_fits_into_the_memory_asked_for() {
+fn memory_is_released_after_processing_a_20_megapixel_image() {
     let programs = Programs::find();
-    // Noise, which compresses worst.
+    // Use noise, because it is the worst case for compression.
     let mut seed = 1_u32;
     let picture = RgbImage::from_fn(5000, 4000, |_, _| {
         seed = seed.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
@@ -78,13 +78,13 @@ fn a_picture_of_twenty_million_pixels_fits_into_the_memory_asked_for() {
         );
         let made = image::load_from_memory(&answer.body).unwrap();
         assert_eq!((made.width(), made.height()), size);
-        // The process that did the work is gone with its memory.
+        // The worker process has exited and released its memory.
         assert!(running.memory_kib() < 32 * 1024, "{} KiB", running.memory_kib());
     }
 }
 
 #[test]
-fn a_guestbook_is_signed_and_read() {
+fn guestbook_stores_and_escapes_entries() {
     let programs = Programs::find();
     let book = programs.start_named("guestbook");
     let form = [("Content-Type", "application/x-www-form-urlencoded")];
@@ -100,7 +100,7 @@ fn a_guestbook_is_signed_and_read() {
 }
 
 #[test]
-fn work_for_the_load_page_may_be_fetched_from_every_origin() {
+fn load_page_work_endpoint_allows_any_origin() {
     let programs = Programs::find();
     let answer = programs.start_named("load-page").get("/?work=100");
     assert_eq!(answer.headers["access-control-allow-origin"], "*");
@@ -108,7 +108,7 @@ fn work_for_the_load_page_may_be_fetched_from_every_origin() {
 }
 
 #[test]
-fn a_client_that_sends_far_too_much_receives_the_reason_for_the_refusal() {
+fn client_still_receives_413_for_a_very_large_body() {
     let programs = Programs::find();
     for function in ["figlet", "resize"] {
         let answer = programs.start_named(function).post("", &vec![b'x'; 40 << 20]);

@@ -1,7 +1,7 @@
-//! Runs work that takes much memory or time in a process of its own: this very file again, once per call.
+//! Runs each expensive call in a child process of this executable.
 //!
-//! Whatever the call does, it ends: the process has a limit of memory and of processor time, is killed when its time is
-//! over or the caller disconnects, and its memory goes back to the system.
+//! The child has memory and CPU time limits, and is killed when it times out or the caller disconnects. Its memory is
+//! then returned to the system.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -20,20 +20,20 @@ use crate::pipeline::THIS_PROGRAM;
 /// The limits of one call.
 #[derive(Debug)]
 pub(super) struct Bounds {
-    /// Of address space, in bytes.
+    /// The address space limit in bytes.
     pub(super) memory: u64,
     pub(super) time: Duration,
     /// The number of concurrent calls; further calls wait.
     pub(super) at_once: &'static Semaphore,
 }
 
-/// The longest answer that a process may return.
+/// The most output that is read from a child process.
 const LONGEST_ANSWER: u64 = 32 * 1024 * 1024;
 
-/// The longest first line, which has status and content type.
+/// The maximum length of the first line, which holds the status and content type.
 const LONGEST_HEAD: usize = 200;
 
-/// Answers a call in a process of its own.
+/// Handles a call in a child process.
 pub(super) async fn answer(
     builtin: &Builtin,
     bounds: &Bounds,
@@ -62,7 +62,7 @@ pub(super) async fn answer(
         output
     };
     let output = timeout(bounds.time, work).await;
-    // No longer needed, or out of time. Waited for, so that the next one finds its memory free.
+    // The child has finished or timed out. Wait for it to exit, so that its memory is free for the next call.
     _ = child.kill().await;
     drop(turn);
     let too_long = |_| {
@@ -83,7 +83,7 @@ pub(super) async fn answer(
 
 async fn feed(stdin: Option<ChildStdin>, body: &[u8]) {
     if let Some(mut stdin) = stdin {
-        // A process that has ended reports the reason itself.
+        // If the child exits early, its output gives the reason.
         _ = stdin.write_all(body).await;
     }
 }
@@ -91,13 +91,14 @@ async fn feed(stdin: Option<ChildStdin>, body: &[u8]) {
 async fn read(stdout: Option<ChildStdout>) -> Vec<u8> {
     let mut output = Vec::new();
     if let Some(stdout) = stdout {
-        // The output up to a read error is judged like any other.
+        // After a read error, use whatever output has arrived.
         _ = stdout.take(LONGEST_ANSWER).read_to_end(&mut output).await;
     }
     output
 }
 
-/// Status and content type in the first line, then the body. `None` when the process ended before it wrote them.
+/// Parses a line with the status and content type, followed by the body. Returns `None` if the child exited before
+/// writing that line.
 fn parse(output: &[u8]) -> Option<Answer> {
     let end = output.iter().take(LONGEST_HEAD).position(|byte| *byte == b'\n')?;
     let (status, content_type) = str::from_utf8(&output[..end]).ok()?.split_once(' ')?;
@@ -122,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_line_says_status_and_type() {
+    fn status_and_content_type_are_parsed_from_the_first_line() {
         let answer = parse(b"400 text/plain\nno\nand why").unwrap();
         assert_eq!(
             (

@@ -1,4 +1,4 @@
-//! A function's request and answer, independent of their transport.
+//! A function's request and response, independent of the transport.
 
 use std::env;
 use std::fmt::Display;
@@ -13,10 +13,10 @@ use hyper::http::request::Parts;
 #[derive(Debug, Default)]
 pub(crate) struct Call {
     pub(crate) method: String,
-    /// The part after the function's own address.
+    /// The path after the function's own URL.
     pub(crate) path: String,
     query: Vec<(String, String)>,
-    /// Names in lower case.
+    /// Header names are in lower case.
     headers: Vec<(String, String)>,
     pub(crate) body: Vec<u8>,
 }
@@ -24,17 +24,17 @@ pub(crate) struct Call {
 /// The result of a function's call.
 pub(crate) type Reply = Result<Answer, Refusal>;
 
-/// An answer.
+/// A function's response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
     pub(crate) content_type: String,
-    /// Further headers.
+    /// Headers other than `Content-Type`.
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) body: Vec<u8>,
 }
 
-/// Why there is no answer, in words for the caller.
+/// A failed call's HTTP status and its message for the caller.
 #[derive(Debug, thiserror::Error)]
 #[error("{sentence}")]
 pub(crate) struct Refusal {
@@ -46,7 +46,7 @@ pub(crate) struct Refusal {
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 
 impl Call {
-    /// The call in a request to an HTTP server.
+    /// Builds a call from an HTTP request.
     pub(crate) fn from_http(head: &Parts, body: Vec<u8>) -> Self {
         Self {
             method: head.method.as_str().to_owned(),
@@ -57,11 +57,11 @@ impl Call {
         }
     }
 
-    /// The call from a watchdog: `Http_*` variables, and the body on standard input, of which at most `limit` bytes are
-    /// read.
+    /// Reads a call as the watchdog passes it, in `Http_*` variables and on standard input. Rejects a body larger than
+    /// `limit` bytes.
     ///
     /// # Errors
-    /// When standard input cannot be read.
+    /// If standard input cannot be read.
     pub(crate) fn from_process(limit: usize) -> io::Result<Result<Self, Refusal>> {
         let mut call = Self::default();
         for (name, value) in env::vars() {
@@ -84,7 +84,7 @@ impl Call {
         Ok(Ok(call))
     }
 
-    /// The variables from which [`Self::from_process`] reads the data of `head`.
+    /// Encodes `head` as the variables that [`Self::from_process`] reads.
     pub(crate) fn variables(head: &Parts) -> Vec<(String, String)> {
         let mut variables = vec![
             ("Http_Method".to_owned(), head.method.as_str().to_owned()),
@@ -99,7 +99,7 @@ impl Call {
         variables
     }
 
-    /// An option of the call: `?name=…`, or the header `X-Name`.
+    /// Returns an option from `?name=…`, or else from the header `X-Name`.
     pub(crate) fn option(&self, name: &str) -> Option<&str> {
         let in_query = self.query.iter().find(|(known, _)| known == name);
         let found = in_query.or_else(|| {
@@ -114,14 +114,14 @@ impl Call {
         found.map(|(_, value)| value.as_str())
     }
 
-    /// Adds the fields of a submitted form as options; those in the address take precedence.
+    /// Adds the fields of a submitted form as options. Query parameters take precedence.
     pub(crate) fn with_form(mut self) -> Self {
         let fields = self.form();
         self.query.extend(fields);
         self
     }
 
-    /// An option that is a number within `range`.
+    /// Parses an option as a number within `range`.
     pub(crate) fn number<T>(&self, name: &str, range: RangeInclusive<T>, otherwise: T) -> Result<T, Refusal>
     where
         T: FromStr + PartialOrd + Display,
@@ -139,7 +139,7 @@ impl Call {
         }
     }
 
-    /// An option that is one of a few words.
+    /// Parses an option as one of `choices`, ignoring case.
     pub(crate) fn choice<T: Copy>(
         &self,
         name: &str,
@@ -159,8 +159,8 @@ impl Call {
         })
     }
 
-    /// The text in the body, or `?text=…` of a call without a body, so that a browser's address line is enough.
-    /// `wanted` describes the expected text for the refusal.
+    /// Returns the body as text, falling back to `?text=…` so that a browser's address bar is enough. `expected`
+    /// describes the input in the error message.
     pub(crate) fn text(&self, wanted: &str) -> Result<&str, Refusal> {
         let text = if self.body.is_empty() {
             self.option("text").unwrap_or_default()
@@ -177,12 +177,12 @@ impl Call {
         Ok(text)
     }
 
-    /// The text in the body, without the final newline that `echo` and editors add.
+    /// Returns the call's text without the final newline that `echo` and editors add.
     pub(crate) fn line(&self, wanted: &str) -> Result<&str, Refusal> {
         Ok(self.text(wanted)?.trim_end_matches(['\n', '\r']))
     }
 
-    /// The fields of a submitted form.
+    /// Parses the body as form fields.
     pub(crate) fn form(&self) -> Vec<(String, String)> {
         form_urlencoded::parse(&self.body).into_owned().collect()
     }
@@ -215,7 +215,7 @@ impl Answer {
         }
     }
 
-    /// Plain text.
+    /// Creates a plain-text response.
     pub(crate) fn text(body: impl Into<Vec<u8>>) -> Self {
         Self::new(TEXT, body)
     }
@@ -240,14 +240,14 @@ impl From<Refusal> for Answer {
 }
 
 impl Refusal {
-    /// For an error that the caller can correct.
+    /// Creates a 400 error, for a mistake that the caller can correct.
     pub(crate) fn new(sentence: String) -> Self {
         Self::with_status(400, sentence)
     }
 
     pub(crate) fn with_status(status: u16, sentence: impl Into<String>) -> Self {
         let mut sentence = sentence.into();
-        // Messages of libraries may already end with punctuation.
+        // Messages from libraries may already end with punctuation.
         if ["..", "?.", "!."].iter().any(|twice| sentence.ends_with(twice)) {
             sentence.pop();
         }
@@ -268,7 +268,7 @@ impl Refusal {
 
 #[cfg(test)]
 impl Call {
-    /// A body, and options as in an address: `a=1&b=2`.
+    /// Creates a POST call with a body and a query such as `a=1&b=2`.
     pub(crate) fn of(body: &[u8], query: &str) -> Self {
         Self {
             method: "POST".to_owned(),
@@ -285,7 +285,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_come_from_the_address_or_from_a_header() {
+    fn options_come_from_the_query_or_a_header() {
         let mut call = Call::of(b"", "width=20&name=a%20b");
         call.headers.push(("x-height".to_owned(), "30".to_owned()));
         assert_eq!(call.number("width", 1..=100, 5).unwrap(), 20);
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_body_the_address_may_hold_the_text() {
+    fn text_parameter_is_used_if_the_body_is_empty() {
         assert_eq!(Call::of(b"", "text=hi").text("a text").unwrap(), "hi");
         assert_eq!(Call::of(b"ho\n", "text=hi").line("a text").unwrap(), "ho");
         assert!(

@@ -1,7 +1,7 @@
-//! The HTTP server of functions that need no watchdog.
+//! The HTTP server for functions that run without a watchdog.
 //!
-//! It does what is expected of a function without a watchdog (docs/reference/openfaas.md): listens on `$port` (8080), answers
-//! `/_/health`, finishes the requests under way at SIGTERM. Like the watchdog it ends with its standard input if
+//! As docs/reference/openfaas.md requires, it listens on `$port` (default 8080), serves `/_/health` and finishes
+//! in-flight requests on SIGTERM. Like the watchdog, it exits when standard input closes if
 //! `bramble_exit_with_stdin=true`, and listens only on `bramble_listen_address` if that is set.
 
 use std::convert::Infallible;
@@ -30,20 +30,20 @@ use tokio::time::{sleep, timeout};
 use crate::args;
 use crate::tools::Failure;
 
-/// The watchdog's limit, and the headers that it adds.
+/// The watchdog's header limit, plus room for the headers that it adds.
 const MAX_HEADER_BYTES: usize = (1 << 20) + (16 << 10);
 const MAX_HEADERS: usize = 1100;
 
-/// How long shutdown waits for responses in progress: the watchdog's default.
+/// How long shutdown waits for in-flight responses. Matches the watchdog's default.
 const DRAIN: Duration = Duration::from_secs(30);
 
-/// Pause after a failed accept: retrying at once does not help when file descriptors run out.
+/// The delay after a failed accept. Retrying at once does not help when file descriptors run out.
 const ACCEPT_REST: Duration = Duration::from_millis(50);
 
-/// Serves until it is asked to stop.
+/// Serves requests until shutdown.
 ///
 /// # Errors
-/// When it cannot listen.
+/// If the port cannot be bound.
 pub(crate) fn until_asked_to_stop<S, F, B>(service: S) -> Result<u8, Failure>
 where
     S: Fn(Request<Incoming>) -> F + Copy + 'static,
@@ -57,7 +57,7 @@ where
     runtime.block_on(serve(service))
 }
 
-/// Whether this is a health check; it is answered without the function.
+/// Returns whether the request is a health check, which bypasses the function.
 pub(crate) fn asks_for_health<B>(request: &Request<B>) -> bool {
     matches!(request.uri().path(), "/_/health" | "/_/ready")
 }
@@ -97,7 +97,7 @@ where
     }
     drop(listener);
     closing.send_replace(true);
-    // After this time, remaining connections are cut.
+    // Connections still open after the timeout are dropped.
     _ = timeout(DRAIN, closing.closed()).await;
     Ok(0)
 }
@@ -140,8 +140,8 @@ where
     }
 }
 
-/// Resolves at the end of standard input, if that is to end us. A thread reads it, because it may be of any kind and
-/// must not be made non-blocking: the process that gave it to us shares that flag.
+/// Resolves when standard input closes, or never if not `enabled`. A thread does the reading, because the stream may be
+/// of any kind, and making it non-blocking would also affect the parent process.
 fn stdin_ends(wanted: bool) -> io::Result<impl Future<Output = ()>> {
     let (ended, when_ended) = oneshot::channel();
     if wanted {

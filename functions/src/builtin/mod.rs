@@ -1,13 +1,13 @@
-//! The built-in functions' code, except for functions that are simply a tool. The `catalogue` lists them all.
+//! The built-in functions, except those that just run a tool. The `catalogue` lists them all.
 //!
 //! ```text
-//!   functions serve NAME   answers HTTP (serve, listen)
-//!   functions run NAME     answers once, from standard input to standard output (once)
-//!   functions apart NAME   answers once for `serve`, within bounds of memory and time (apart)
+//!   functions serve NAME   serves HTTP (serve, listen)
+//!   functions run NAME     handles one call on standard input and output (once)
+//!   functions apart NAME   handles one call for `serve`, with memory and time limits (isolated)
 //! ```
 //!
-//! A function is a plain function from a [`call::Call`] to a [`call::Reply`], in the folder of its category; only the
-//! oldest (`machine`) read their streams and variables themselves.
+//! Each is a plain function from a [`call::Call`] to a [`call::Reply`], in its category's folder. Only the oldest, in
+//! `machine`, read their streams and variables directly.
 
 mod apart;
 mod call;
@@ -32,33 +32,33 @@ use self::call::{Call, Reply};
 use crate::args;
 use crate::tools::Failure;
 
-/// A function.
+/// A built-in function.
 struct Builtin {
     name: &'static str,
-    /// The longest body it takes, in bytes.
+    /// The maximum request body size in bytes.
     limit: usize,
     work: Work,
 }
 
-/// The way in which a function runs.
+/// A function's code and how it is run.
 enum Work {
-    /// Within microseconds, or a few milliseconds at the most.
+    /// Runs inline, and takes at most a few milliseconds.
     Quick(fn(&Call) -> Reply),
-    /// With much memory or time, in a process of its own.
+    /// Runs in a child process, because it needs a lot of memory or time.
     Apart {
         function: fn(&Call) -> Reply,
         bounds: Bounds,
     },
-    /// Waits for other servers.
+    /// Runs asynchronously, because it waits for other servers.
     Waiting(fn(Call) -> Pin<Box<dyn Future<Output = Reply>>>),
 }
 
 const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 
-/// One at a time, for work that takes much memory.
+/// Runs memory-intensive calls one at a time.
 static ONE: Semaphore = Semaphore::const_new(1);
-/// As many as the smallest Pi of today has processors, for work that takes time.
+/// Limits CPU-intensive calls to the core count of the smallest current Pi.
 static FOUR: Semaphore = Semaphore::const_new(4);
 
 const fn quick(name: &'static str, limit: usize, function: fn(&Call) -> Reply) -> Builtin {
@@ -129,10 +129,10 @@ static BUILTINS: &[Builtin] = &[
     waiting!("load-page", KIB, pages::load::answer),
 ];
 
-/// `functions run NAME`.
+/// Implements `functions run NAME`.
 ///
 /// # Errors
-/// When there is no such function, or it fails.
+/// If the function is unknown or fails.
 pub(crate) fn run(arguments: Vec<OsString>) -> Result<u8, Failure> {
     let name = name(arguments)?;
     match name.as_str() {
@@ -142,10 +142,10 @@ pub(crate) fn run(arguments: Vec<OsString>) -> Result<u8, Failure> {
     }
 }
 
-/// `functions serve NAME`.
+/// Implements `functions serve NAME`.
 ///
 /// # Errors
-/// When there is no such function, or it cannot listen.
+/// If the function is unknown, or the port cannot be bound.
 pub(crate) fn serve(arguments: Vec<OsString>) -> Result<u8, Failure> {
     let name = name(arguments)?;
     match name.as_str() {
@@ -154,10 +154,10 @@ pub(crate) fn serve(arguments: Vec<OsString>) -> Result<u8, Failure> {
     }
 }
 
-/// `functions apart NAME`, which only [`mod@serve`] calls.
+/// Implements `functions apart NAME`, which only [`mod@serve`] calls.
 ///
 /// # Errors
-/// When there is no such function, or its streams fail.
+/// If the function is unknown, or standard input or output fails.
 pub(crate) fn run_apart(arguments: Vec<OsString>) -> Result<u8, Failure> {
     once::run_apart(find(&name(arguments)?)?)
 }

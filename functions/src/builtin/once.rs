@@ -1,5 +1,4 @@
-//! `functions run NAME`: a function as a process that reads standard input and writes standard output, for a watchdog,
-//! a pipeline, or a person at a terminal.
+//! `functions run NAME`: runs a function once on standard input and output, for a watchdog, a pipeline or a terminal.
 
 use std::io::{self, Write};
 
@@ -9,20 +8,21 @@ use super::call::{Answer, Call, Refusal, Reply};
 use super::{Builtin, Work, apart};
 use crate::tools::Failure;
 
-/// Answers one call.
+/// Handles one call.
 ///
 /// # Errors
-/// When the function refuses, or the streams fail.
+/// If the function returns an error, or standard input or output fails.
 pub(super) fn run(builtin: &Builtin) -> Result<u8, Failure> {
     let answer = reply(builtin)?.map_err(|refusal| Failure::Usage(refusal.sentence))?;
     io::stdout().lock().write_all(&answer.body)?;
     Ok(0)
 }
 
-/// As [`run`] within the function's bounds, with the status and the content type in a first line; also for refusals.
+/// Like [`run`], but applies the function's limits and first prints a line with the status and content type. A
+/// function's error is printed as a response.
 ///
 /// # Errors
-/// When the streams fail.
+/// If standard input or output fails.
 pub(super) fn run_apart(builtin: &Builtin) -> Result<u8, Failure> {
     if let Work::Apart { bounds, .. } = &builtin.work {
         apart::keep_within(bounds);

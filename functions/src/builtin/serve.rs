@@ -1,4 +1,4 @@
-//! `functions serve NAME`: a function as an HTTP server, with one line in the log per request, as the watchdog writes it.
+//! `functions serve NAME`: serves a function over HTTP, and logs one line per request in the watchdog's format.
 
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
@@ -14,13 +14,13 @@ use super::call::{Answer, Call, Refusal};
 use super::{Builtin, Work, apart, listen};
 use crate::tools::Failure;
 
-/// The longest that a body may take to arrive.
+/// The time limit for receiving a request body.
 const BODY_TIME: Duration = Duration::from_secs(60);
 
-/// Serves until it is asked to stop.
+/// Serves requests until shutdown.
 ///
 /// # Errors
-/// When it cannot listen.
+/// If the port cannot be bound.
 pub(super) fn serve(builtin: &'static Builtin) -> Result<u8, Failure> {
     listen::until_asked_to_stop(move |request| respond(builtin, request))
 }
@@ -31,7 +31,7 @@ async fn respond(builtin: &'static Builtin, request: Request<Incoming>) -> Respo
     }
     let started = Instant::now();
     let what = format!("{} {}", request.method(), request.uri().path());
-    // Logs are written to the card, which a job must not do for each item.
+    // Job items are not logged, to avoid a write to the card for each one.
     let is_item = request.headers().contains_key("x-bramble-job");
     let answer = answer(builtin, request).await.unwrap_or_else(Answer::from);
     if !is_item {
@@ -50,7 +50,7 @@ async fn answer(builtin: &'static Builtin, request: Request<Incoming>) -> Result
     }
 }
 
-/// The whole body. Work begins only then: a slow upload does not keep other callers waiting.
+/// Reads the whole body before any work starts, so that a slow upload does not block other callers.
 async fn collect(mut body: Incoming, limit: usize) -> Result<Vec<u8>, Refusal> {
     let announced = body.size_hint().exact().unwrap_or(0);
     if announced > u64::try_from(limit).unwrap_or(u64::MAX) {
@@ -83,8 +83,8 @@ async fn collect(mut body: Incoming, limit: usize) -> Result<Vec<u8>, Refusal> {
     }
 }
 
-/// Reads the rest of a refused body, and discards it: a caller that still sends when its connection closes never reads
-/// the answer.
+/// Drains a rejected body. If the connection closed while the caller was still sending, the caller would never read the
+/// response.
 fn discard(mut body: Incoming) {
     tokio::spawn(timeout(BODY_TIME, async move {
         while let Some(Ok(_)) = body.frame().await {}
@@ -105,7 +105,8 @@ fn into_response(answer: Answer) -> Response<Full<Bytes>> {
 
 fn log(what: &str, answer: &Answer, took: Duration) {
     let status = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::BAD_GATEWAY);
-    // Formatted first: one write per line. A function whose log is gone still has work to do.
+    // Format first, so that each line is a single write. Ignore errors, because the function must keep working without
+    // its log.
     let line = format!(
         "{} {what} - {status} - ContentLength: {}B ({:.4}s)\n",
         Timestamp::now().strftime("%Y/%m/%d %H:%M:%S"),

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::example::{Example, get};
 use super::options::Parameter;
 
-/// How requests reach a function, in the watchdog's terms; `direct` ones have an entry point of their own.
+/// How requests reach a function, in the watchdog's terms. A `direct` function has its own entry point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Mode {
@@ -29,7 +29,7 @@ pub(super) enum Category {
 }
 
 impl Category {
-    /// Its display name.
+    /// Returns the category's display name.
     pub(super) fn title(self) -> &'static str {
         match self {
             Self::Text => "Text",
@@ -56,28 +56,28 @@ pub(super) struct Function {
     /// The command that an image runs; for `direct` only.
     #[serde(skip_serializing_if = "Option::is_none")]
     entrypoint: Option<Vec<&'static str>>,
-    /// Additional environment variables of its image.
+    /// Extra environment variables for the function's image.
     env: BTreeMap<&'static str, &'static str>,
-    /// Annotations that it is deployed with.
+    /// The annotations to deploy the function with.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     annotations: BTreeMap<&'static str, &'static str>,
-    /// The environment variable that sets its port. The default is 8080.
+    /// The environment variable that sets the port, which defaults to 8080.
     port_env: &'static str,
     /// The suggested memory limit of a replica.
     memory: &'static str,
-    /// Whether it writes no files, so that its root may be read-only.
+    /// Whether the function works with a read-only root file system.
     read_only_root: bool,
-    /// Whether it is hidden from the store and from `functions list`.
+    /// Whether the function is hidden from the store and from `functions list`.
     #[serde(skip_serializing_if = "Not::not")]
     pub(super) hidden: bool,
-    /// The host program that its image needs: `python3` with its standard library, or `sh`.
+    /// What the image needs from the host: `python3` with its standard library, `sh` or `zoneinfo`.
     #[serde(skip_serializing_if = "Option::is_none")]
     needs: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     example: Option<Example>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     options: Vec<Parameter>,
-    /// SVG.
+    /// The icon's SVG source.
     icon: &'static str,
 }
 
@@ -89,16 +89,16 @@ macro_rules! icon {
 }
 pub(super) use icon;
 
-/// A replica is taken out of the routes before it is asked to stop, so the watchdog's quiet time (30 s by default)
-/// would only delay stopping it.
+/// Shortens the watchdog's 30-second wait before shutdown, which is unnecessary because a replica is removed from the
+/// routes before it is stopped.
 const QUIET: (&str, &str) = ("healthcheck_interval", "1s");
 
-/// Enough for a function that computes little: several times its actual use.
+/// The default memory limit, which is several times what a simple function uses.
 const LITTLE: &str = "16Mi";
 
 impl Function {
-    /// A function for which the watchdog starts `fprocess` at every request. It keeps a lock file, so the root is
-    /// writable.
+    /// Describes a function whose `fprocess` the watchdog starts for each request. The root is writable for the
+    /// watchdog's lock file.
     pub(super) fn process(
         name: &'static str,
         words: [&'static str; 2],
@@ -127,7 +127,7 @@ impl Function {
         }
     }
 
-    /// A function with its own HTTP server.
+    /// Describes a function with its own HTTP server.
     pub(super) fn server(
         name: &'static str,
         words: [&'static str; 2],
@@ -164,37 +164,37 @@ impl Function {
             .env("fprocess", fprocess)
             // Output is logged without a prefix.
             .env("prefix_logs", "false")
-            // One variable decides how long a call may take.
+            // A long write timeout leaves `exec_timeout` as the only limit on a call's duration.
             .env("exec_timeout", "10s")
             .env("write_timeout", "10m")
             .memory("128Mi")
     }
 
-    /// Declares a query parameter that it accepts.
+    /// Declares a query parameter that the function accepts.
     pub(super) fn option(mut self, parameter: Parameter) -> Self {
         self.options.push(parameter);
         self
     }
 
-    /// Declares that its image needs this program from the host.
+    /// Declares that the image needs this program from the host.
     pub(super) fn needs(mut self, program: &'static str) -> Self {
         self.needs = Some(program);
         self
     }
 
-    /// Adds a variable to its image.
+    /// Adds an environment variable to the image.
     pub(super) fn env(mut self, name: &'static str, value: &'static str) -> Self {
         self.env.insert(name, value);
         self
     }
 
-    /// Requests devices of its node: names separated by commas.
+    /// Requests a comma-separated list of devices from the node.
     pub(super) fn asks_for(mut self, devices: &'static str) -> Self {
         self.annotations.insert("bramble.devices", devices);
         self
     }
 
-    /// Declares that it responds with plain text.
+    /// Declares that the function responds with plain text.
     pub(super) fn text(self) -> Self {
         self.env("content_type", super::example::TEXT)
     }
@@ -216,6 +216,6 @@ impl Function {
 pub(super) struct Table {
     pub(super) v: u32,
     pub(super) functions: Vec<Function>,
-    /// Names under which an image links this file, so that every `fprocess` finds them.
+    /// The tool names that an image links to this executable, so that any `fprocess` can use them.
     pub(super) tools: Vec<&'static str>,
 }

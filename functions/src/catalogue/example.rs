@@ -1,4 +1,4 @@
-//! An example request, and its answer.
+//! Example requests and their expected responses.
 
 use std::collections::BTreeMap;
 
@@ -7,18 +7,18 @@ use serde::Serialize;
 /// The content type of plain text.
 pub(super) const TEXT: &str = "text/plain; charset=utf-8";
 
-/// A request and its answer.
+/// A request and its expected response.
 #[derive(Debug, Serialize)]
 pub(super) struct Example {
     method: &'static str,
-    /// After the function's own address: empty, or beginning with `/`.
+    /// The path after the function's URL, which is empty or starts with `/`.
     path: &'static str,
-    /// Without `?`.
+    /// The query string, without `?`.
     query: &'static str,
     headers: BTreeMap<&'static str, &'static str>,
     #[serde(flatten)]
     body: Body,
-    /// Of the body; empty without one.
+    /// The body's content type, or empty if there is no body.
     content_type: &'static str,
     answer: Answer,
 }
@@ -39,21 +39,21 @@ struct Answer {
     expected: Expected,
 }
 
-/// The check for an answer.
+/// How a response body is checked.
 #[derive(Debug, Serialize)]
 pub(super) enum Expected {
-    /// It is exactly this.
+    /// The body equals this text.
     #[serde(rename = "body")]
     Exactly(&'static str),
-    /// It has this SHA-256 checksum, in hexadecimal digits.
+    /// The body has this hexadecimal SHA-256 checksum.
     #[serde(rename = "body_sha256")]
     Sha256(&'static str),
-    /// It contains this; the rest differs from time to time or from node to node.
+    /// The body contains this text. The rest varies between calls or nodes.
     #[serde(rename = "contains")]
     Contains(&'static str),
 }
 
-/// A request without a body. Its expected answer is still to be set.
+/// Starts an example with a GET request.
 pub(super) fn get(query: &'static str) -> Example {
     Example {
         method: "GET",
@@ -70,7 +70,7 @@ pub(super) fn get(query: &'static str) -> Example {
     }
 }
 
-/// A request with a text. Its expected answer is still to be set.
+/// Starts an example that posts `text`.
 pub(super) fn post(text: &'static str) -> Example {
     Example {
         method: "POST",
@@ -91,7 +91,7 @@ impl Example {
         self
     }
 
-    /// Sets the body's content type, where it is no plain text.
+    /// Sets the body's content type, which defaults to plain text.
     pub(super) fn of_type(mut self, content_type: &'static str) -> Self {
         self.content_type = content_type;
         self
@@ -103,12 +103,12 @@ impl Example {
         self
     }
 
-    /// Expects plain text, exactly this.
+    /// Expects exactly this plain text.
     pub(super) fn says(self, text: &'static str) -> Self {
         self.answers(TEXT, Expected::Exactly(text))
     }
 
-    /// Expects plain text that contains this.
+    /// Expects plain text that contains `part`.
     pub(super) fn tells(self, part: &'static str) -> Self {
         self.answers(TEXT, Expected::Contains(part))
     }

@@ -8,10 +8,10 @@ use super::functions;
 use crate::args;
 use crate::tools::{Failure, TOOLS};
 
-/// `functions list [--json]`.
+/// Implements `functions list [--json]`.
 ///
 /// # Errors
-/// When standard output is closed.
+/// If an argument is unknown, or standard output is closed.
 pub(crate) fn list(arguments: Vec<OsString>) -> Result<u8, Failure> {
     let mut out = io::stdout().lock();
     match args::all_utf8(arguments)?.first().map(String::as_str) {
@@ -37,10 +37,10 @@ fn table() -> Table {
     }
 }
 
-/// `functions --help`.
+/// Implements `functions --help`.
 ///
 /// # Errors
-/// When standard output is closed.
+/// If standard output is closed.
 pub(crate) fn help() -> Result<u8, Failure> {
     Ok(io::stdout().lock().write_all(HELP.as_bytes()).map(|()| 0)?)
 }

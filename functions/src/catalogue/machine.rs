@@ -71,7 +71,7 @@ pub(super) fn functions() -> Vec<Function> {
                 "Blinks an LED on a GPIO pin. An admin must first allow GPIO access on the Pi.",
             ],
             icon!("blink"),
-            // Without access to the pins, it explains how to allow it.
+            // This also matches the response that explains how to allow GPIO access.
             get("pin=17&times=3").tells("GPIO 17 "),
         )
         .option(integer("pin", "GPIO pin", 2, 27).or("17"))

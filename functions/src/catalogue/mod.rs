@@ -1,9 +1,9 @@
-//! The catalogue: every built-in function with its texts, icon, options, image settings and an example.
+//! The catalogue describes every built-in function with its texts, icon, options, image settings and an example. The
+//! functions' code is in `builtin`.
 //!
-//! One file per category. Other programs read this as `functions list --json`, so its format has a version and a golden
-//! file (`tests/list.json`); `tests/binary/examples.rs` tries the examples and options on the real programs.
-//!
-//! Not here: the functions' code (`builtin`).
+//! Each category has its own file. Other programs read the catalogue through `functions list --json`, so that format is
+//! versioned and has a golden file (`tests/list.json`). `tests/binary/examples.rs` runs the examples and options
+//! against the real programs.
 
 mod entry;
 mod example;

@@ -1,4 +1,4 @@
-//! Functions that compute.
+//! Functions that work with numbers.
 
 use super::entry::{Function, icon};
 use super::example::{Expected, get, post};

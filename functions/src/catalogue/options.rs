@@ -51,7 +51,7 @@ impl Parameter {
     }
 }
 
-/// One of a few words.
+/// A parameter with a fixed list of choices.
 pub(super) fn select(name: &'static str, label: &'static str, choices: &'static [&'static str]) -> Parameter {
     Parameter {
         choices,
@@ -59,7 +59,7 @@ pub(super) fn select(name: &'static str, label: &'static str, choices: &'static 
     }
 }
 
-/// One of two words. The first means off, and is the default.
+/// A parameter with two choices. The first means off, and is the default.
 pub(super) fn checkbox(
     name: &'static str,
     label: &'static str,

@@ -1,4 +1,4 @@
-//! Functions that are pages.
+//! Functions that serve web pages.
 
 use super::entry::{Function, icon};
 use super::example::{Expected, get};

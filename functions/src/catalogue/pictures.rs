@@ -4,7 +4,7 @@ use super::entry::{Function, icon};
 use super::example::{Expected, post};
 use super::options::{integer, select};
 
-/// Eight by eight pixels, PNG, from black to all colours.
+/// An 8 × 8 pixel PNG with a colour gradient, in base64.
 const COLOURS: &str = "iVBORw0KGgoAAAANSUhEUgAAAAgAAAAICAIAAABLbSncAAAAbElEQVR42g3JQQEAMAgDMcQgBjEVcRIQUzEVw2PLN1VFF1Oo2MJFiiuqmm6mUbONmzTXP4YeZtCwg4cMNz9EixESKywiTj+WXmbRsouXLLc/TJsxMmtsYs4/QocJChscEi4/jj7m0LGHjxx3PPMZXwHXVs66AAAAAElFTkSuQmCC";
 
 pub(super) fn functions() -> Vec<Function> {

@@ -1,4 +1,5 @@
-//! The runtimes of functions that users write as source code (`crate::runtime`). They are images like the others, but in no store.
+//! The runtimes for functions that users write as source code (`crate::runtime`). They have ordinary images, but are
+//! hidden from the store.
 
 use super::entry::{Function, icon};
 

@@ -1,4 +1,4 @@
-//! Functions from text to text.
+//! Functions that transform text.
 
 use super::entry::{Function, icon};
 use super::example::{Expected, post};

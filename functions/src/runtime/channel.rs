@@ -1,4 +1,5 @@
-//! The runtimes' end of the frames in which the watchdog sends calls (functions/watchdog/src/mode/source/frame.rs has their form).
+//! The runtime's side of the framed channel to the watchdog. functions/watchdog/src/mode/source/frame.rs defines the
+//! format.
 
 use parking_lot::Mutex;
 use std::fs::File;
@@ -6,23 +7,23 @@ use std::io::{self, BufReader, Read, Write};
 use std::os::fd::AsFd;
 use std::process;
 
-/// The watchdog wants the code to be loaded; the answer has no content.
+/// Requests that the code be loaded. The response is empty.
 pub(super) const LOAD: u32 = 0;
-/// A call: method, address and headers in the head, a line each.
+/// A call. The head has the method, URL and headers, one per line.
 pub(super) const CALL: u32 = 1;
-/// A call takes too long: it is to be answered at once. The body says how long it took.
+/// A call has timed out and needs an immediate response. The body holds the time limit.
 pub(super) const STOP: u32 = 2;
 /// The watchdog has another call and is waiting for the runtime to report that it is free.
 pub(super) const ASK: u32 = 3;
 
 /// The runtime can take another call.
 const FREE: u32 = 0;
-/// An answer: status and headers in the head, a line each.
+/// A response. The head has the status and headers, one per line.
 const ANSWER: u32 = 1;
 /// A call has started (`+`) or ended (`-`) a job.
 const JOB: u32 = 2;
 
-/// A message of the watchdog.
+/// A message from the watchdog.
 #[derive(Debug)]
 pub(super) struct Frame {
     pub(super) kind: u32,
@@ -31,16 +32,16 @@ pub(super) struct Frame {
     pub(super) body: Vec<u8>,
 }
 
-/// The messages of the watchdog.
+/// Receives messages from the watchdog.
 pub(super) struct Inbox(BufReader<File>);
 
 /// Sends messages to the watchdog from any thread.
 pub(super) struct Outbox(Mutex<File>);
 
-/// Takes over standard input. Programs that the function starts find an empty one.
+/// Takes over standard input as the channel, and leaves /dev/null in its place for child processes.
 ///
 /// # Errors
-/// When there is no standard input.
+/// If standard input is closed.
 pub(super) fn open() -> io::Result<(Inbox, Outbox)> {
     let socket = io::stdin().as_fd().try_clone_to_owned()?;
     let inbox = Inbox(BufReader::new(File::from(socket.try_clone()?)));
@@ -49,7 +50,7 @@ pub(super) fn open() -> io::Result<(Inbox, Outbox)> {
 }
 
 impl Inbox {
-    /// The next message. Without a watchdog this process ends.
+    /// Waits for the next message. Exits the process if the watchdog is gone.
     pub(super) fn receive(&mut self) -> Frame {
         self.read().unwrap_or_else(|_| process::exit(0))
     }
@@ -85,12 +86,12 @@ impl Outbox {
         Ok(Self(Mutex::new(File::options().write(true).open("/dev/null")?)))
     }
 
-    /// Answers a call.
+    /// Sends the response to a call.
     pub(super) fn answer(&self, call: u32, head: &str, body: &[u8]) {
         self.send(ANSWER, call, head, body);
     }
 
-    /// Answers [`ASK`]: the next call can come, while others are under way.
+    /// Replies to [`ASK`] that the runtime can take another call while others are in progress.
     pub(super) fn say_free(&self) {
         self.send(FREE, 0, "", b"");
     }
@@ -110,7 +111,7 @@ impl Outbox {
     }
 }
 
-/// The head and body of an answer that says what failed and, where that is known, in which line of which file.
+/// Builds the head and body of an error response, including the file and line if they are known.
 pub(super) fn failure(status: u16, place: Option<(&str, &str)>, sentence: &str) -> (String, Vec<u8>) {
     let head = format!("{status}\ncontent-type: {}", super::TEXT);
     match place {

@@ -7,7 +7,7 @@ use std::os::unix::net::UnixStream;
 
 use serde_json::{Map, json};
 
-/// The most characters of an explanation that are sent, which keeps the event within its size limit.
+/// Explanations are truncated to this length, to keep the event within its size limit.
 const LONGEST_BODY: usize = 8000;
 
 /// The console that this process runs in.

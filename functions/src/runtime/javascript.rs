@@ -1,14 +1,14 @@
-//! The runtime for JavaScript: QuickJS, a small engine within this program.
+//! The JavaScript runtime, which embeds the QuickJS engine.
 //!
 //! ```text
 //!   watchdog ──► listen (a thread) ──► serve (the engine's thread) ──► calls.js, node/*.js, the function's code
 //!                                        ▲                                 │ host: the log, files, timers, requests
-//!                                        └────── what the code waits for ◄─┘
+//!                                        └─ finished timers and requests ◄─┘
 //! ```
 //!
 //! Each call of a script gets a separate engine ([`isolated`]).
 //!
-//! The listening thread can interrupt code that never ends. Whatever else takes too long is the watchdog's affair.
+//! The listener thread can interrupt endless loops. The watchdog handles any other kind of hang.
 
 mod host;
 mod isolated;
@@ -39,19 +39,19 @@ enum Event {
     Finished(Finished),
 }
 
-/// The calls that the two threads are handling; 0 means none.
+/// State shared between the listener and the engine, for interrupting calls. Call id 0 means none.
 #[derive(Default)]
 struct Halt {
-    /// The call whose code runs; also 0 while it is not known whose it is.
+    /// The call whose code is running, or 0 if that is unknown.
     running: AtomicU32,
-    /// The call that takes too long.
+    /// The call that has timed out.
     wanted: AtomicU32,
     /// Set when an engine that serves a single call has responded.
     is_over: AtomicBool,
 }
 
 impl Halt {
-    /// Whether the engine is to interrupt what it runs.
+    /// Returns whether the engine should interrupt the running code.
     fn is_due(&self) -> bool {
         let (running, wanted) = (self.running.load(Relaxed), self.wanted.load(Relaxed));
         self.is_over.load(Relaxed) || (wanted != 0 && (running == 0 || running == wanted))
@@ -60,10 +60,10 @@ impl Halt {
 
 type Rejections = Rc<RefCell<Option<Persistent<Function<'static>>>>>;
 
-/// Answers calls until the watchdog ends.
+/// Serves calls until the watchdog exits.
 ///
 /// # Errors
-/// When standard input cannot be used, or there is too little memory for the engine.
+/// If standard input cannot be used, or there is too little memory for the engine.
 pub(super) fn run() -> Result<u8, Failure> {
     let (inbox, outbox) = channel::open()?;
     super::working_folder::remove_abandoned();
@@ -97,7 +97,8 @@ pub(super) fn run_in_console() -> Result<u8, Failure> {
     .map(|()| 1)
 }
 
-/// Runs an engine on this thread. With `isolated`, which is the kind of code for calls.js, it stops after one call.
+/// Runs an engine on this thread. If `isolated` is set, it gives calls.js the kind of code, and the engine stops after
+/// one call.
 fn engine(
     events: &UnboundedSender<Event>,
     coming: UnboundedReceiver<Event>,
@@ -128,12 +129,12 @@ fn engine(
         *rejections.borrow_mut() = Some(Persistent::save(&ctx, reject));
         tasks.block_on(serve(&calls, coming, halt, outbox))
     });
-    // Before the engine itself.
+    // The persistent handle must be dropped before the engine.
     drop(rejections.take());
     served.map_err(no_engine)
 }
 
-/// Reads what the watchdog sends, while the engine may be busy.
+/// Reads frames from the watchdog, even while the engine is busy.
 fn listen(mut inbox: Inbox, events: &UnboundedSender<Event>, halt: &Halt) {
     loop {
         let frame = inbox.receive();
@@ -146,7 +147,7 @@ fn listen(mut inbox: Inbox, events: &UnboundedSender<Event>, halt: &Halt) {
     }
 }
 
-/// Prepares the engine. The result has the functions that calls.js exports.
+/// Prepares the engine, and returns the exports of calls.js.
 fn start<'js>(
     ctx: &Ctx<'js>,
     events: &UnboundedSender<Event>,
@@ -182,7 +183,7 @@ fn start<'js>(
     modules::install(ctx, &host)?.call((main,))
 }
 
-/// Text where it is that, else bytes.
+/// Converts bytes to a JavaScript string if they are UTF-8, or else to a `Uint8Array`.
 fn content<'js>(ctx: &Ctx<'js>, bytes: Vec<u8>) -> Result<Value<'js>, Error> {
     match String::from_utf8(bytes) {
         Ok(text) => text.into_js(ctx),
@@ -202,7 +203,7 @@ async fn serve(
     while let Some(event) = coming.recv().await {
         let mut outcome = match event {
             Event::Asked(Frame { kind: LOAD, call, .. }) => {
-                // If it fails, the first call tries again, and reports the error.
+                // If loading fails, the first call retries it and reports the error.
                 if run_in(calls, "load", ()).is_err() {
                     ctx.catch();
                 }
@@ -239,12 +240,12 @@ async fn serve(
                 if !why.is_exception() {
                     return Err(why);
                 }
-                // Nothing in JavaScript can catch these: it was interrupted, or has no memory left.
+                // The code was interrupted or ran out of memory, and JavaScript can catch neither.
                 let reason = ctx.catch();
                 if halt.wanted.swap(0, Relaxed) == 0 {
                     run_in(calls, "broken", (halt.running.load(Relaxed), reason))?;
                 } else if let Some(error) = reason.as_object() {
-                    // Not empty, even if no line was running.
+                    // The newline keeps this non-empty even without a stack trace.
                     interrupted = error.get::<_, String>("stack").unwrap_or_default() + "\n";
                 }
             }
@@ -262,7 +263,7 @@ async fn serve(
     Ok(())
 }
 
-/// Calls a function of calls.js.
+/// Calls a function exported by calls.js.
 fn run_in<'js>(calls: &Object<'js>, function: &str, values: impl IntoArgs<'js>) -> Result<(), Error> {
     calls.get::<_, Function<'js>>(function)?.call(values)
 }

@@ -1,15 +1,15 @@
-//! The runtimes of functions that users write as source code (docs/functions/writing.md).
+//! The runtimes for functions that users write as source code (docs/functions/writing.md).
 //!
 //! ```text
-//!   functions runtime python FOLDER       becomes the interpreter `python3` (python/start.py)
-//!   functions runtime javascript FOLDER   a small engine within this program (javascript)
-//!   functions runtime shell FOLDER        a process for each call (shell)
+//!   functions runtime python FOLDER       executes `python3` (python/start.py)
+//!   functions runtime javascript FOLDER   runs a small embedded engine (javascript)
+//!   functions runtime shell FOLDER        starts a process for each call (shell)
 //!   functions runtime python-byte-code    prints the Python runtime's compiled modules, for its image
 //! ```
 //!
-//! The watchdog starts them in its mode `source`, one process for a version of the code, and sends them calls over their standard
-//! input ([`channel`]). It also decides which version counts, and ends runtimes that hang. For a run in the [`console`], it starts a
-//! separate process that has no channel.
+//! In `source` mode, the watchdog starts one runtime per version of the code, and sends it calls over standard input
+//! ([`channel`]). The watchdog also selects the current version and kills runtimes that hang. For a run in the
+//! [`console`], it starts a separate process that has no channel.
 
 mod channel;
 mod console;
@@ -25,13 +25,13 @@ use self::console::Console;
 use crate::args;
 use crate::tools::Failure;
 
-/// The content type of text, also of errors.
+/// The content type of text responses, including errors.
 const TEXT: &str = "text/plain; charset=utf-8";
 
-/// `functions runtime LANGUAGE FOLDER`.
+/// Implements `functions runtime LANGUAGE FOLDER`.
 ///
 /// # Errors
-/// When there is no such runtime, or no such folder.
+/// If the runtime is unknown or the folder does not exist.
 pub(crate) fn run(arguments: Vec<OsString>) -> Result<u8, Failure> {
     let words = args::all_utf8(arguments)?;
     if words == ["python-byte-code"] {
@@ -43,7 +43,7 @@ pub(crate) fn run(arguments: Vec<OsString>) -> Result<u8, Failure> {
                 .to_owned(),
         ));
     };
-    // The function's own files have short names then.
+    // This lets the function open its own files by relative path.
     env::set_current_dir(folder).map_err(|source| Failure::File {
         name: folder.clone(),
         source,

@@ -1,4 +1,4 @@
-//! The runtime for Python: `python3`, whichever version of 3.9 or later `PATH` has, running the package in `python/_bramble`.
+//! The Python runtime, which runs the package in `python/_bramble` with the `python3` in `PATH` (3.9 or later).
 
 use std::env;
 use std::fs::{self, File};
@@ -15,10 +15,10 @@ use crate::tools::Failure;
 /// The script that the interpreter is started with.
 const START: &str = include_str!("python/start.py");
 
-/// The part of starting that only runs without byte code.
+/// Startup code that runs only if there is no precompiled byte code.
 const FROM_SOURCE: &str = include_str!("python/from_source.py");
 
-/// Where the runtime image has the output of [`print_byte_code`]. Without it, each start compiles the modules that it needs.
+/// The path of [`print_byte_code`]'s output in the runtime image. If it is missing, modules are compiled at each start.
 const BYTE_CODE: &str = "/usr/lib/bramble-python.bin";
 
 /// Embeds the files in `python/`, given each folder and its modules, as pairs of a path without `.py` and the source.
@@ -45,13 +45,14 @@ const MODULES: &[(&str, &str)] = modules! {
     "turtle/": __init__ _colours _drawing _images _navigator _picture _screen _turtle _window;
 };
 
-/// Its own standard library alone, whatever the environment says; no compiled files, since the folder is read-only; texts in UTF-8.
+/// Makes Python ignore the environment and site packages, use UTF-8, and write no byte code, because the folder is
+/// read-only.
 const OPTIONS: [&str; 6] = ["-I", "-S", "-B", "-X", "utf8", "-c"];
 
-/// Becomes the interpreter. Without one, explains that to callers.
+/// Replaces this process with the interpreter. If that fails, responds to every call with the reason.
 ///
 /// # Errors
-/// When standard input cannot be used.
+/// If standard input cannot be used.
 pub(super) fn run(folder: &str) -> Result<u8, Failure> {
     let (sources, index) = sources()?;
     let is_console = env::var_os("BRAMBLE_CONSOLE").is_some();
@@ -86,10 +87,10 @@ pub(super) fn run(folder: &str) -> Result<u8, Failure> {
     }
 }
 
-/// Becomes the interpreter, which compiles all [`MODULES`] and writes them to standard output.
+/// Replaces this process with the interpreter, which compiles all [`MODULES`] to standard output.
 ///
 /// # Errors
-/// When Python cannot be started.
+/// If Python cannot be started.
 pub(super) fn print_byte_code() -> Result<u8, Failure> {
     let (sources, index) = sources()?;
     let error = Command::new("python3")
@@ -111,8 +112,9 @@ fn packages() -> Option<String> {
     Some(folders.join(":"))
 }
 
-/// Returns a file in memory with [`FROM_SOURCE`] and all [`MODULES`], and `NAME:START:LENGTH` for each. The interpreter inherits the
-/// file; it would keep several copies of an argument, at four bytes per character.
+/// Returns an in-memory file with [`FROM_SOURCE`] and all [`MODULES`], and an index of `NAME:START:LENGTH` entries. The
+/// interpreter inherits the file. An argument would waste memory, because Python keeps several copies at four bytes per
+/// character.
 fn sources() -> io::Result<(File, String)> {
     let mut file = File::from(memfd_create("modules", MemfdFlags::empty())?);
     let mut index = Vec::new();

@@ -30,16 +30,17 @@ use crate::tools::Failure;
 
 const SCRIPT: &str = "handler.sh";
 
-/// The machine's own shell; in the image of a machine without one, the built-in one.
+/// The host's shell, or the built-in one in images from a host that has none.
 const SHELL: &str = "/bin/sh";
 
-/// Most scripts at a time. Each takes some processes and threads, of which a replica may have some hundred.
+/// The maximum number of concurrent scripts. Each uses several processes and threads, and a replica is limited to a few
+/// hundred.
 const MOST_CALLS: usize = 16;
 
-/// The stack of a thread. The usual 2 MiB would count against the memory limit of a process.
+/// The stack size of each thread. The default 2 MiB would count against the process's memory limit.
 const STACK: usize = 256 << 10;
 
-/// Most bytes that are read of an answer: one more than it may have, which the watchdog explains.
+/// One byte more than the response limit, so that the watchdog detects and reports an oversized response.
 const MOST_OUTPUT: u64 = (16 << 20) + 1;
 
 /// The maximum number of bytes of a failed script's output that are logged.
@@ -55,7 +56,7 @@ const ELEMENTS: &str = "a article audio b blockquote body br button canvas cente
 const BASH_NOTICE: &str =
     "handler.sh asks for Bash, but functions run in a POSIX shell, which does not support Bash syntax.";
 
-/// The calls under way, and the way to answer them.
+/// The calls in progress, and the channel for their responses.
 struct Calls {
     outbox: Outbox,
     state: Mutex<State>,
@@ -74,7 +75,7 @@ impl Calls {
         self.state.lock()
     }
 
-    /// Answers a call, unless that has been done.
+    /// Sends a call's response, unless one has already been sent.
     fn end(&self, call: u32, answer: io::Result<Response>) {
         let open = self.state().open.remove(&call);
         if let Some((log, output)) = open {
@@ -100,10 +101,10 @@ impl Calls {
     }
 }
 
-/// Answers calls until the watchdog ends.
+/// Serves calls until the watchdog exits.
 ///
 /// # Errors
-/// When standard input cannot be used.
+/// If standard input cannot be used.
 pub(super) fn run() -> Result<u8, Failure> {
     let (mut inbox, outbox) = channel::open()?;
     super::working_folder::remove_abandoned();
@@ -135,7 +136,7 @@ pub(super) fn run() -> Result<u8, Failure> {
             }
             STOP => {
                 let limit = String::from_utf8_lossy(&frame.body);
-                // The watchdog ends this process next, and with it what the script has started.
+                // The watchdog then kills this process, along with everything that the script started.
                 calls.end(
                     call,
                     Ok(explain::failure(504, None, "timeout", &[("limit", &limit)])),
@@ -159,7 +160,7 @@ fn shell() -> Command {
     Command::new(if Path::new(SHELL).exists() { SHELL } else { "sh" })
 }
 
-/// Runs the script.
+/// Runs the script for one call and builds its response.
 fn answer(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) -> io::Result<Response> {
     let template = env::var("handler_template").unwrap_or_default();
     if !matches!(template.as_str(), "" | "bramble") {
@@ -203,7 +204,7 @@ fn answer(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) -> i
         }
     };
     let read = thread::scope(|scope| {
-        // A script may end before it has read everything.
+        // A script may exit without reading all its input.
         small_thread().spawn_scoped(scope, move || _ = stdin.write_all(&frame.body))?;
         small_thread().spawn_scoped(scope, || log.relay(stderr, note_error))?;
         io::copy(&mut stdout.take(MOST_OUTPUT), &mut output)
@@ -215,7 +216,7 @@ fn answer(frame: &Frame, folders: &Folders, log: &Log, mut output: &Output) -> i
     if let Some(Ok(folder)) = folder {
         folders.take_back(folder, &script);
     }
-    // One that prints without end was ended by that.
+    // A script that hit the output limit was killed by the closed pipe, so ignore its exit status.
     if read? == MOST_OUTPUT || status.success() && !explain::is_bash_condition(&error) {
         let output = output.take();
         let kind = if template.is_empty() {
@@ -267,7 +268,8 @@ fn detected(output: &[u8]) -> &'static str {
     }
 }
 
-/// The variables that a watchdog sets for a process: `Http_Method`, `Http_Path`, `Http_Query`, and `Http_Content_Type` for a header.
+/// Returns the variables that a watchdog would set: `Http_Method`, `Http_Path`, `Http_Query` and one per header, such
+/// as `Http_Content_Type`.
 fn variables(head: &str) -> Vec<(String, String)> {
     let mut lines = head.lines();
     let mut next = || lines.next().unwrap_or_default();
@@ -301,7 +303,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_script_finds_the_variables_that_a_watchdog_sets() {
+    fn request_is_converted_to_watchdog_variables() {
         let found = variables("POST\n/a%20b?c=d\ncontent-type: text/plain\nx-call-id: 7\nmethod: GET");
         let value = |name: &str| {
             let last = found.iter().rfind(|(known, _)| known == name);
@@ -315,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn pictures_and_fragments_are_only_detected_on_request() {
+    fn detection_of_images_and_html_fragments_is_opt_in() {
         let rows: [(&[u8], &str, &str); 9] = [
             (b"\n<!DOCTYPE html><p>", HTML, HTML),
             (b"<b>bold</b>", TEXT, HTML),

@@ -27,7 +27,7 @@ pub(super) fn md5sum(arguments: Vec<OsString>, streams: Streams) -> Result<u8, F
     checksums::<Md5>(arguments, streams)
 }
 
-/// One line per file: the checksum in hexadecimal, two spaces, the name (`-` for standard input).
+/// Prints one line per file, with the hexadecimal checksum, two spaces and the name (`-` for standard input).
 fn checksums<D: Digest>(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let mut parser = args::parser(arguments);
     let mut names = Vec::new();
@@ -111,7 +111,7 @@ impl<W: Write> Wrapped<W> {
 }
 
 impl<W: Write> Write for Wrapped<W> {
-    /// Writes everything or fails: the encoder treats a partial write as the end.
+    /// Writes everything or fails, because the encoder treats a partial write as the end.
     fn write(&mut self, text: &[u8]) -> io::Result<usize> {
         if self.width == 0 {
             self.inner.write_all(text)?;

@@ -10,7 +10,7 @@ use super::pattern::Dialect;
 use super::{Failure, Streams, next_line, without_end};
 use crate::args;
 
-/// The options for handling lines.
+/// The command-line options of `grep`.
 #[derive(Default)]
 struct Options {
     dialect: Dialect,

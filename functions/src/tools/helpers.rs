@@ -142,7 +142,7 @@ fn data_or_input(words: &[OsString], streams: &mut Streams) -> Result<Vec<u8>, F
     Ok(data)
 }
 
-/// Returns the headers of the current call that each request passes on.
+/// Returns the current call's headers that are forwarded with each request.
 fn passed_on() -> HeaderMap {
     let mut headers = HeaderMap::new();
     for (name, variable) in [
@@ -166,7 +166,7 @@ fn is_background() -> bool {
     let is_redirected = |stream| {
         fs::metadata(stream).is_ok_and(|target| target.is_file() || target.file_type().is_char_device())
     };
-    // A shell makes such commands ignore SIGINT, which is the second bit.
+    // Shells make background commands ignore SIGINT, which is the second bit of the mask.
     let ignores_interrupts = || {
         let status = fs::read_to_string("/proc/self/status").ok()?;
         let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;

@@ -31,7 +31,7 @@ pub(super) fn wc(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
     if wanted.is_empty() {
         wanted.push_str("lwc");
     }
-    // Like GNU's: a single number has no padding, several are aligned in columns.
+    // As in GNU wc, a single number has no padding and several are aligned in columns.
     let width = if wanted.len() == 1 && names.len() < 2 {
         0
     } else {
@@ -68,7 +68,7 @@ fn count(input: &mut impl BufRead) -> Result<Counts, Failure> {
         }
         for byte in read {
             counts.lines += u64::from(*byte == b'\n');
-            // Continuation bytes of a character begin with 10 in binary.
+            // Skip UTF-8 continuation bytes, which start with the bits 10.
             counts.characters += u64::from(byte & 0xc0 != 0x80);
             let is_space = matches!(byte, b' ' | b'\t'..=b'\r');
             counts.words += u64::from(!is_space && !in_word);
@@ -131,7 +131,7 @@ pub(super) fn nl(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
     Ok(0)
 }
 
-/// Positions from 1, such as `1,3-5,7-`.
+/// Inclusive, one-based ranges, such as `1,3-5,7-`.
 struct Ranges(Vec<(usize, usize)>);
 
 impl Ranges {
@@ -234,7 +234,7 @@ fn keep<T>(pieces: impl Iterator<Item = T>, ranges: &Ranges) -> Vec<T> {
         .collect()
 }
 
-/// The groups of equal lines that `uniq` prints, and their format.
+/// Selects which groups of equal lines `uniq` prints, and in what format.
 #[derive(Default)]
 struct Groups {
     count: bool,

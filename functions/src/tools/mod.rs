@@ -1,7 +1,7 @@
-//! The tools: one table, and their shared parts (streams, files named as operands, error messages).
+//! The table of tools and their shared code for streams, file operands and errors.
 //!
-//! Each tool is a function from its arguments and the standard streams to an exit status. They work on bytes unless
-//! they are about characters, and implement the common part of what POSIX and GNU document under the same name.
+//! Each tool takes its arguments and the standard streams, and returns an exit status. Tools work on bytes unless they
+//! specifically handle characters, and implement the common subset of their POSIX and GNU counterparts.
 
 mod dd;
 mod digest;
@@ -23,10 +23,10 @@ use std::io::{self, BufRead, BufReader, BufWriter, Read as _, Write as _};
 use std::os::fd::{AsFd, OwnedFd};
 use std::thread;
 
-/// Size of the buffers between a tool and its pipes: the capacity of a pipe.
+/// The size of a tool's I/O buffers, which matches the capacity of a pipe.
 const BUFFER: usize = 64 * 1024;
 
-/// One tool.
+/// A built-in command-line tool.
 pub(crate) struct Tool {
     pub(crate) name: &'static str,
     pub(crate) sentence: &'static str,
@@ -79,7 +79,7 @@ tools! {
     "yes" streams::yes, "Prints y, or its arguments, repeatedly.";
 }
 
-/// The tool of that name.
+/// Looks up a tool by name.
 pub(crate) fn find(name: &str) -> Option<&'static Tool> {
     TOOLS.iter().find(|tool| tool.name == name)
 }
@@ -103,7 +103,7 @@ pub(crate) enum Failure {
 }
 
 impl Failure {
-    /// Why `name` could not be started.
+    /// Returns the error for a program that could not be started.
     pub(crate) fn not_started(name: String, source: io::Error) -> Self {
         match source.kind() {
             io::ErrorKind::NotFound => Self::NotFound(name),
@@ -115,29 +115,29 @@ impl Failure {
         matches!(self, Self::Io(error) if error.kind() == io::ErrorKind::BrokenPipe)
     }
 
-    /// The exit status, as shells and POSIX tools choose it.
+    /// Returns the exit status, following shell and POSIX conventions.
     pub(crate) fn status(&self) -> u8 {
         match self {
             Self::Usage(_) | Self::Argument(_) => 2,
             Self::NotFound(_) => 127,
-            // The status that a shell reports for a process that SIGPIPE ended.
+            // Shells report this status for a process killed by SIGPIPE.
             _ if self.is_broken_pipe() => 141,
             Self::Request(_) | Self::File { .. } | Self::Io(_) => 1,
         }
     }
 }
 
-/// Standard input and output, with buffers of [`BUFFER`].
+/// Buffered standard input and output.
 pub(crate) struct Streams {
     pub(crate) input: BufReader<File>,
     pub(crate) output: BufWriter<File>,
 }
 
 impl Streams {
-    /// The streams of this process.
+    /// Opens this process's standard streams.
     ///
     /// # Errors
-    /// When they are closed.
+    /// If either is closed.
     pub(crate) fn standard() -> Result<Self, Failure> {
         let input = File::from(io::stdin().as_fd().try_clone_to_owned()?);
         let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
@@ -147,13 +147,13 @@ impl Streams {
         })
     }
 
-    /// Skips the byte order mark that editors put before a text: it is not part of the user's text, and would be
-    /// counted, reversed and hashed. UTF-16, which only its mark identifies, is converted to UTF-8.
+    /// Skips a byte order mark, which would otherwise be counted, reversed or hashed with the user's text. Input that
+    /// is marked as UTF-16 is converted to UTF-8.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// If the input cannot be read.
     pub(crate) fn skip_mark(&mut self) -> io::Result<()> {
-        // A program that writes a mark writes its bytes at once.
+        // One read is enough, because programs write the whole mark at once.
         let begin = self.input.fill_buf()?;
         if begin.starts_with("\u{feff}".as_bytes()) {
             self.input.consume('\u{feff}'.len_utf8());
@@ -162,18 +162,17 @@ impl Streams {
             self.input.read_to_end(&mut bytes)?;
             let text = text::marked(&bytes).map_or(bytes, String::into_bytes);
             let (reader, mut writer) = io::pipe()?;
-            // It ends when everything is read, or with the tool that stopped reading.
+            // The thread exits once everything is read, or when the tool exits.
             thread::spawn(move || writer.write_all(&text));
             self.input = BufReader::with_capacity(BUFFER, File::from(OwnedFd::from(reader)));
         }
         Ok(())
     }
 
-    /// Calls `each` with the name of every file in `names` and its content, or with standard input when there are
-    /// none. `-` is standard input, too.
+    /// Calls `each` with the name and contents of every file in `names`. An empty list or `-` means standard input.
     ///
     /// # Errors
-    /// At the first file that cannot be read, or the first error of `each`.
+    /// Stops at the first unreadable file or the first error from `each`.
     pub(crate) fn for_each_file(
         &mut self,
         names: &[OsString],
@@ -194,11 +193,11 @@ impl Streams {
         Ok(())
     }
 
-    /// As [`Self::for_each_file`], a line at a time, with its number counted over all files. `each` gets the line
-    /// without its end and returns whether to continue.
+    /// Like [`Self::for_each_file`], but line by line. `each` receives the line without its newline and its number
+    /// across all files, and returns whether to continue.
     ///
     /// # Errors
-    /// As [`Self::for_each_file`].
+    /// See [`Self::for_each_file`].
     pub(crate) fn for_each_line(
         &mut self,
         names: &[OsString],
@@ -232,7 +231,7 @@ pub(crate) fn next_line(input: &mut impl BufRead, line: &mut Vec<u8>) -> io::Res
     Ok(input.read_until(b'\n', line)? > 0)
 }
 
-/// The line without its final newline.
+/// Returns the line without its final newline.
 pub(crate) fn without_end(line: &[u8]) -> &[u8] {
     line.strip_suffix(b"\n").unwrap_or(line)
 }

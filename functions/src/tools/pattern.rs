@@ -1,8 +1,7 @@
-//! Converts patterns of `grep` and `sed` to the syntax of the regular expressions that match them.
+//! Converts `grep` and `sed` patterns to `regex-lite` syntax.
 //!
-//! POSIX has two dialects. In the basic one `+ ? | ( ) { }` are plain characters and get their special meaning by a
-//! backslash; in the extended one it is the other way round, as in `regex-lite`. Backreferences (`\1`) do not exist
-//! there: they are refused.
+//! In POSIX basic syntax, `+ ? | ( ) { }` are literal unless escaped with a backslash. Extended syntax and `regex-lite`
+//! do the opposite. Backreferences (`\1`) are rejected, because `regex-lite` does not support them.
 
 use regex_lite::{Regex, RegexBuilder};
 
@@ -59,7 +58,7 @@ fn from_basic(pattern: &str) -> String {
                 None => extended.push('\\'),
             },
             plain @ ('+' | '?' | '|' | '(' | ')' | '{' | '}') => extended.extend(['\\', plain]),
-            // Nothing to repeat yet, so a plain character.
+            // A leading `*` has nothing to repeat, so it is literal.
             '*' if begins => extended.push_str(r"\*"),
             '[' => {
                 extended.push('[');
@@ -72,7 +71,7 @@ fn from_basic(pattern: &str) -> String {
     extended
 }
 
-/// Copies a bracket expression to its end: inside it only `]` is special, and not as its first character.
+/// Copies the rest of a bracket expression, in which only `]` is special unless it comes first.
 fn bracket(letters: &mut std::iter::Peekable<std::str::Chars<'_>>, out: &mut String) {
     if let Some(not) = letters.next_if_eq(&'^') {
         out.push(not);
@@ -108,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn basic_patterns_mean_what_posix_says() {
+    fn basic_patterns_follow_posix_rules() {
         for (pattern, text, matches) in [
             ("a+b", "a+b", true),
             ("a+b", "aab", false),

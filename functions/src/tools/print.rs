@@ -1,4 +1,4 @@
-//! Tools that print their arguments: echo, printf, seq; and the escapes they share with `tr`.
+//! Tools that print their arguments (echo, printf and seq), and the escape parsing that they share with `tr`.
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -6,7 +6,8 @@ use std::io::Write;
 use super::{Failure, Streams};
 use crate::args;
 
-/// The byte that an escape stands for, and the text after it. `text` is the part after the backslash, not empty.
+/// Parses an escape sequence and returns its byte and the remaining text. `text` starts after the backslash and must
+/// not be empty.
 pub(super) fn escape(text: &[u8]) -> (u8, &[u8]) {
     let digits = text
         .iter()
@@ -32,7 +33,7 @@ pub(super) fn escape(text: &[u8]) -> (u8, &[u8]) {
     (byte, &text[1..])
 }
 
-/// Replaces the escapes in a text.
+/// Expands backslash escapes.
 fn unescaped(text: &str) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
@@ -89,7 +90,7 @@ pub(super) fn printf(arguments: Vec<OsString>, mut streams: Streams) -> Result<u
     loop {
         let before = operands.len();
         format_once(&format, &mut operands, &mut streams.output)?;
-        // The format is used again as long as it consumes further arguments.
+        // The format is reused until it consumes no more arguments.
         if operands.peek().is_none() || operands.len() == before {
             break;
         }
@@ -109,7 +110,7 @@ struct Conversion {
 }
 
 impl Conversion {
-    /// Reads the part between `%` and the letter.
+    /// Parses the flags, width and precision between `%` and the conversion letter.
     fn read(text: &[u8]) -> (Self, &[u8]) {
         let mut conversion = Self::default();
         let mut rest = text;
@@ -159,7 +160,7 @@ impl Conversion {
 
 fn number(text: &[u8]) -> (usize, &[u8]) {
     let digits = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
-    // A width beyond any line is a mistake; 0 is then as good as any value.
+    // A number too large for a `u16` must be a mistake, so it is treated as 0.
     let value = std::str::from_utf8(&text[..digits])
         .ok()
         .and_then(|text| text.parse::<u16>().ok());
@@ -252,7 +253,7 @@ fn convert(
 pub(super) fn seq(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, Failure> {
     let mut words = args::all_utf8(arguments)?.into_iter().peekable();
     let (mut separator, mut equal_width) = ("\n".to_owned(), false);
-    // By hand, because `-1` is a number here.
+    // Options are parsed manually, because `-1` is a number here.
     while let Some(option) = words.next_if(|word| word == "-w" || word.starts_with("-s")) {
         match option.strip_prefix("-s") {
             None => equal_width = true,

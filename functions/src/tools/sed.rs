@@ -1,5 +1,5 @@
-//! `sed`, the subset that people use in one line: `s/old/new/2gip`, `d`, `p`, `q`, each on all lines or on those
-//! selected by a number, a pattern, the last (`$`), or a range of these.
+//! The subset of `sed` that is common in one-liners: `s/old/new/2gip`, `d`, `p` and `q`. A command applies to all
+//! lines, or to those selected by a line number, a pattern, `$` (the last line) or a range of these.
 
 use std::ffi::OsString;
 use std::io::{BufRead, Write};
@@ -12,7 +12,7 @@ use super::pattern::Dialect;
 use super::{Failure, Streams, next_line, without_end};
 use crate::args;
 
-/// The address of a line.
+/// Selects the lines that a command applies to.
 enum Place {
     Number(u64),
     Last,
@@ -29,7 +29,7 @@ impl Place {
     }
 }
 
-/// The command for a line.
+/// The operation to apply to a selected line.
 enum Action {
     Substitute(Substitution),
     Delete,
@@ -41,17 +41,16 @@ enum Action {
 struct Substitution {
     pattern: Regex,
     replacement: Vec<Piece>,
-    /// The first match of a line that is replaced, from 1.
+    /// The 1-based index of the first match to replace in a line.
     first: usize,
-    /// Whether to replace the later ones, too.
+    /// Whether later matches are also replaced.
     all: bool,
     print: bool,
 }
 
-/// A part of a replacement.
 enum Piece {
     Text(String),
-    /// The whole match (0) or a group of it.
+    /// A capture group. Group 0 is the whole match.
     Group(usize),
 }
 
@@ -60,7 +59,7 @@ struct Command {
     to: Option<Place>,
     negate: bool,
     action: Action,
-    /// Whether the lines are inside the range now.
+    /// Whether the current line is within the address range.
     inside: bool,
 }
 
@@ -134,7 +133,7 @@ impl Command {
             (None, _) => true,
             (Some(place), None) => place.is(line, number, is_last),
             (Some(_), Some(to)) if self.inside => {
-                // An end line that has already passed ends the range with its first line.
+                // The range also ends if its last line number has already passed.
                 let ended =
                     to.is(line, number, is_last) || matches!(to, Place::Number(end) if *end <= number);
                 self.inside = !ended;
@@ -151,7 +150,7 @@ impl Command {
 }
 
 impl Substitution {
-    /// The line with its matches replaced, or `None` if there are none.
+    /// Returns the line with its matches replaced, or `None` if nothing matched.
     fn apply(&self, line: &str) -> Option<String> {
         let mut changed = String::with_capacity(line.len());
         let mut copied = 0;
@@ -176,7 +175,7 @@ impl Substitution {
     }
 }
 
-/// Reads a script from its beginning on.
+/// Parses a `sed` script into commands.
 struct Reader<'a> {
     rest: &'a str,
     extended: bool,
@@ -294,7 +293,7 @@ impl Reader<'_> {
         }))
     }
 
-    /// The next number.
+    /// Parses a decimal number.
     fn digits<T: FromStr>(&mut self) -> Result<T, Failure> {
         let length = self
             .rest
@@ -305,7 +304,7 @@ impl Reader<'_> {
         Ok(number)
     }
 
-    /// Reads to the next `delimiter` without a backslash before it; such backslashes are removed.
+    /// Reads up to the next unescaped `delimiter`, unescaping any escaped delimiters on the way.
     fn until(&mut self, delimiter: char) -> Result<String, Failure> {
         let mut text = String::new();
         while let Some(letter) = self.next() {
@@ -327,7 +326,7 @@ impl Reader<'_> {
     }
 }
 
-/// `&` is the match, `\1` its first group.
+/// Parses a replacement, in which `&` is the whole match and `\1` is the first group.
 fn pieces(replacement: &str) -> Vec<Piece> {
     let mut pieces = Vec::new();
     let mut text = String::new();

@@ -1,4 +1,4 @@
-//! `sort`: whole input in memory, one key.
+//! The `sort` tool. It holds the whole input in memory and supports one sort key.
 
 use std::cmp::Ordering;
 use std::ffi::OsString;
@@ -16,9 +16,9 @@ struct Order {
     reverse: bool,
     unique: bool,
     fold_case: bool,
-    /// Fields from 1, both included.
+    /// The first and last field of the sort key, 1-based and inclusive.
     key: Option<(usize, usize)>,
-    /// Blanks separate fields without one.
+    /// The field separator. Defaults to whitespace.
     separator: Option<u8>,
 }
 
@@ -66,7 +66,7 @@ pub(super) fn sort(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8,
 }
 
 impl Order {
-    /// Reads `2`, `2,3`, `2n` or `2,2nr`.
+    /// Parses a key such as `2`, `2,3`, `2n` or `2,2nr`.
     fn read_key(&mut self, text: &str) -> Result<(), Failure> {
         let options: String = text.chars().filter(char::is_ascii_alphabetic).collect();
         let digits: String = text.chars().filter(|c| !c.is_ascii_alphabetic()).collect();
@@ -86,7 +86,7 @@ impl Order {
 
     fn compare(&self, a: &[u8], b: &[u8]) -> Ordering {
         let ordering = self.compare_keys(a, b);
-        // Equal keys fall back to the whole line, so that the answer does not depend on the input's order.
+        // Ties are broken by the whole line, so that the output does not depend on the input order.
         let ordering = if self.unique {
             ordering
         } else {

@@ -31,7 +31,7 @@ pub(super) fn cat(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
         streams.output.flush()?;
         return Ok(0);
     }
-    // File to file, so that the kernel can move the bytes itself (splice).
+    // Bypass the buffers, so that the kernel can copy the bytes with splice.
     let mut output = streams.output.get_ref();
     if names.is_empty() {
         names.push("-".into());
@@ -51,12 +51,12 @@ pub(super) fn cat(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
 struct Amount {
     number: u64,
     of_bytes: bool,
-    /// `head -n -3`: all but the last; `tail -n +3`: from the third on.
+    /// Set for `head -n -3` (all but the last three lines) and `tail -n +3` (from the third line onwards).
     from_other_end: bool,
 }
 
-/// Reads the options of `head` and `tail`: `-n N`, `-c N`, `-N`. `other_end` is the sign that counts from the other
-/// end.
+/// Parses the options of `head` and `tail`: `-n N`, `-c N` and `-N`. A number prefixed with `other_end` counts from the
+/// opposite end.
 fn amount(arguments: Vec<OsString>, other_end: char) -> Result<(Amount, Vec<OsString>), Failure> {
     let mut parser = args::parser(arguments);
     let mut amount = Amount {
@@ -180,7 +180,7 @@ fn tail_lines(
     Ok(())
 }
 
-/// A count as an index: one that does not fit exceeds any input.
+/// Converts a count to an index. Saturating is safe, because no input is that long.
 fn index(number: u64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
@@ -210,8 +210,8 @@ pub(super) fn rev(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
     streams.for_each_file(&arguments, |_, input, output| {
         let mut line = Vec::new();
         while next_line(input, &mut line)? {
-            // On Windows a line ends in two characters, which stay in place; so does a leading \r, so that applying
-            // `rev` twice changes nothing.
+            // A Windows line ending stays in place. So does a leading \r, so that applying `rev` twice restores the
+            // input.
             let before = line.iter().take_while(|byte| **byte == b'\r').count();
             let text = &without_end(&line)[before..];
             let text = &text[..text
@@ -228,8 +228,8 @@ pub(super) fn rev(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
     Ok(0)
 }
 
-/// Reverses a line: by characters if it is text, else by bytes. Reversing it twice gives the same line, whatever it
-/// contains: bytes that are text only when read backwards stay as they are.
+/// Reverses a line by characters if it is UTF-8, and otherwise by bytes. A line that is valid UTF-8 only when reversed
+/// is left unchanged, so that reversing twice always restores the original.
 fn reversed(line: &[u8]) -> Vec<u8> {
     if let Ok(text) = std::str::from_utf8(line) {
         return text.chars().rev().collect::<String>().into_bytes();
@@ -307,7 +307,7 @@ mod tests {
         ] {
             assert_eq!(reversed(&reversed(line)), line, "{line:?}");
         }
-        // Every line of two bytes, and every line of three bytes around the borders of UTF-8.
+        // Check all two-byte lines, and three-byte lines that end in a UTF-8 boundary value.
         for first in 0..=255 {
             for second in 0..=255 {
                 assert_eq!(reversed(&reversed(&[first, second])), [first, second]);

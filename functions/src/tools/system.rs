@@ -1,4 +1,4 @@
-//! Tools that show facts about the system or only wait: date, env, printenv, hostname, uname, sleep, true, false.
+//! System information and control-flow tools: date, env, printenv, hostname, uname, sleep, true and false.
 
 use std::ffi::{OsStr, OsString};
 use std::io::Write;
@@ -100,7 +100,7 @@ pub(super) fn env(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, 
         }
         removed.iter().for_each(|name| _ = command.env_remove(name));
         command.envs(set).args(words);
-        // Returns only if it failed.
+        // `exec` only returns on failure.
         return Err(Failure::not_started(
             program.to_string_lossy().into_owned(),
             command.exec(),

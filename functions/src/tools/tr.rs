@@ -1,4 +1,4 @@
-//! `tr`: builds one table of 256 entries from the sets.
+//! The `tr` tool, which compiles its character sets into a 256-entry lookup table.
 
 use std::ffi::OsString;
 use std::io::{BufRead, Write};
@@ -49,7 +49,7 @@ pub(super) fn tr(arguments: Vec<OsString>, mut streams: Streams) -> Result<u8, F
     Ok(0)
 }
 
-/// The replacement of each byte.
+/// Defines how each byte is translated.
 struct Table {
     becomes: [u8; 256],
     dropped: [bool; 256],
@@ -99,7 +99,7 @@ impl Table {
     }
 }
 
-/// The bytes of a set such as `a-z`, `[:upper:]` or `\n\t`.
+/// Expands a set such as `a-z`, `[:upper:]` or `\n\t` into its bytes.
 fn bytes_of_set(set: &str) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     let mut rest = set.as_bytes();
@@ -128,7 +128,7 @@ fn bytes_of_set(set: &str) -> Result<Vec<u8>, Failure> {
     Ok(bytes)
 }
 
-/// One byte, or the one that an escape stands for.
+/// Parses one literal byte or escape sequence.
 fn one(text: &[u8]) -> (u8, &[u8]) {
     match text {
         [b'\\', rest @ ..] if !rest.is_empty() => escape(rest),
@@ -137,7 +137,7 @@ fn one(text: &[u8]) -> (u8, &[u8]) {
     }
 }
 
-/// A class such as `[:digit:]` at the beginning of `text`.
+/// Parses a class such as `[:digit:]` at the start of `text`.
 fn class(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let after = text.strip_prefix(b"[:")?;
     let length = after.windows(2).position(|pair| pair == b":]")?;

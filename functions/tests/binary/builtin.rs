@@ -1,4 +1,4 @@
-//! Tests the built-in functions of the real binary, and the table that images are made from.
+//! Tests the real binary's built-in functions, and the catalogue that images are built from.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal};
 use crate::support::{functions, run};
 
 #[test]
-fn the_table_is_as_agreed() {
+fn json_list_matches_snapshot() {
     let output = run(functions().args(["list", "--json"]), b"");
 
     let found = String::from_utf8(output.stdout).unwrap();
@@ -26,7 +26,7 @@ fn the_table_is_as_agreed() {
 }
 
 #[test]
-fn the_readable_list_names_every_function_and_tool() {
+fn text_list_includes_functions_and_tools() {
     let output = run(functions().arg("list"), b"");
 
     let text = String::from_utf8(output.stdout).unwrap();
@@ -49,7 +49,7 @@ fn the_readable_list_names_every_function_and_tool() {
 }
 
 #[test]
-fn help_shows_how_to_begin() {
+fn help_shows_a_usage_example() {
     let output = run(functions().arg("--help"), b"");
 
     assert!(output.status.success());
@@ -61,7 +61,7 @@ fn help_shows_how_to_begin() {
 }
 
 #[test]
-fn a_function_runs_in_a_pipeline_as_well() {
+fn function_runs_in_a_shell_pipeline() {
     let output = run(
         functions()
             .args(["run", "left-pad"])
@@ -79,7 +79,7 @@ fn a_function_runs_in_a_pipeline_as_well() {
 }
 
 #[test]
-fn sleep_waits_and_says_how_long() {
+fn sleep_waits_and_reports_the_duration() {
     let started = Instant::now();
     let output = run(
         functions().args(["run", "sleep"]).env("Http_X_Sleep", "150ms"),
@@ -93,7 +93,7 @@ fn sleep_waits_and_says_how_long() {
 }
 
 #[test]
-fn sleep_refuses_an_invalid_duration() {
+fn sleep_rejects_an_invalid_duration() {
     let output = run(
         functions().args(["run", "sleep"]).env("Http_X_Sleep", "soon"),
         b"",
@@ -108,7 +108,7 @@ fn sleep_refuses_an_invalid_duration() {
 }
 
 #[test]
-fn sleep_reports_an_invalid_duration_to_the_caller_of_a_watchdog() {
+fn sleep_under_watchdog_reports_invalid_duration_on_stdout() {
     let output = run(
         functions()
             .args(["run", "sleep"])
@@ -129,7 +129,7 @@ fn sleep_reports_an_invalid_duration_to_the_caller_of_a_watchdog() {
 }
 
 #[test]
-fn nodeinfo_is_text_or_json() {
+fn nodeinfo_returns_text_or_json() {
     let text = String::from_utf8(run(functions().args(["run", "nodeinfo"]), b"").stdout).unwrap();
     for part in [
         "Hostname: ",
@@ -159,7 +159,7 @@ struct Echo {
     address: SocketAddr,
 }
 
-/// An address that no other program uses: a host of its own for each test program, a port for each server.
+/// Returns an unused loopback address. The host is unique to the test process, and the port to the server.
 fn own_address() -> SocketAddr {
     static PORT: AtomicU16 = AtomicU16::new(8080);
     let host = u32::from(Ipv4Addr::new(127, 0, 0, 0)) | std::process::id() & 0xff_ffff;
@@ -225,7 +225,7 @@ fn echo_sends_back_the_body_and_its_type() {
 }
 
 #[test]
-fn echo_says_that_it_is_healthy() {
+fn echo_health_check_returns_200() {
     let echo = Echo::start(&[]);
 
     let answer = echo.exchange(b"GET /_/health HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
@@ -238,7 +238,7 @@ fn echo_says_that_it_is_healthy() {
 }
 
 #[test]
-fn echo_ends_when_asked_even_with_an_idle_connection() {
+fn echo_exits_on_sigterm_despite_an_idle_connection() {
     let mut echo = Echo::start(&[]);
     let _idle = TcpStream::connect(echo.address).unwrap();
 
@@ -248,7 +248,7 @@ fn echo_ends_when_asked_even_with_an_idle_connection() {
 }
 
 #[test]
-fn echo_ends_with_its_standard_input_only_if_asked_for() {
+fn echo_exits_on_closed_stdin_only_if_configured() {
     let mut bound = Echo::start(&[("bramble_exit_with_stdin", "true")]);
     let mut free = Echo::start(&[]);
 

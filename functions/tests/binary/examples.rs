@@ -1,6 +1,6 @@
-//! Runs every function's example as an image of the function would, and checks its answer and its options.
+//! Runs each function's example as its image would, and checks the response and the options.
 //!
-//! Other architectures' programs are tested with the variables that `support/programs.rs` explains.
+//! To test binaries for other architectures, set the variables described in `support/programs.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -15,8 +15,8 @@ use text::hex;
 use crate::programs::{Answer, Programs};
 use crate::servers;
 
-/// These start themselves again, which needs a kernel that can run them; under an emulator they are called once,
-/// without the server around them.
+/// Functions that re-execute their own binary, which requires a kernel that can run it. Under an emulator they are run
+/// once, without their HTTP server.
 const STARTS_ITSELF: [&str; 4] = ["jq", "primes", "resize", "grayscale"];
 
 #[derive(Debug, Deserialize)]
@@ -55,7 +55,7 @@ impl Example {
         }
     }
 
-    /// Uses local servers instead of those that only a bramble, or the Internet, has.
+    /// Replaces gateway and Internet addresses with those of local test servers.
     fn localised(mut self) -> Self {
         for (known, port) in [
             ("gateway:8080", servers::http()),
@@ -99,7 +99,7 @@ impl Example {
     }
 }
 
-/// The fault of an answer, in one line.
+/// Describes how a response differs from the expected one, or returns `None` if it matches.
 fn wrong(expected: &Expected, answer: &Answer) -> Option<String> {
     let found = String::from_utf8_lossy(&answer.body);
     if answer.status != expected.status {
@@ -121,21 +121,21 @@ fn wrong(expected: &Expected, answer: &Answer) -> Option<String> {
 }
 
 #[test]
-fn every_example_is_answered_as_the_catalogue_says() {
+fn every_catalogue_example_returns_its_expected_response() {
     let programs = Programs::find();
     let mut failures = Vec::new();
     let mut run = 0;
     for function in programs.list()["functions"].as_array().unwrap() {
         let name = function["name"].as_str().unwrap();
         if function["hidden"] == true {
-            // They run functions that others write: `runtimes`.
+            // Hidden functions are the language runtimes, which the `runtimes` module tests.
             continue;
         }
         let example = Example::of(function).localised();
         let answer = if programs.is_emulated() && STARTS_ITSELF.contains(&name) {
             once(&programs, name, &example)
         } else if function["mode"] != "direct" && !programs.has_watchdog() {
-            // Not by `println!`, which is only shown of tests that fail.
+            // Write to stderr directly, because `println!` output is only shown for failing tests.
             let why = "because no fwatchdog was built beside functions";
             _ = std::io::stderr().write_all(format!("\nnot run: the example of {name}, {why}\n").as_bytes());
             continue;
@@ -198,7 +198,7 @@ fn every_option_works_as_the_catalogue_declares() {
                     "the default {context}"
                 );
             }
-            // A function that refuses a value lists the valid ones.
+            // The error for an invalid value lists the valid ones.
             if let Some((min, max)) = option.min.zip(option.max) {
                 let refusal = with(Some(&(max + 1.0).to_string())).text();
                 assert!(
@@ -251,7 +251,7 @@ fn once(programs: &Programs, name: &str, example: &Example) -> Answer {
 }
 
 #[test]
-fn every_function_can_be_offered() {
+fn every_function_has_valid_catalogue_metadata() {
     let programs = Programs::find();
     let list = programs.list();
     let functions = list["functions"].as_array().unwrap();

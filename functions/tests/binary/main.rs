@@ -1,4 +1,4 @@
-//! Tests the real binary. What takes long is a program of its own: `limits`.
+//! Tests the real binary. Slow tests are in the separate `limits` test binary.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

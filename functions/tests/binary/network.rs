@@ -1,10 +1,10 @@
-//! Tests the functions that send requests to other servers, with this test's own servers.
+//! Tests the functions that make network requests, against local test servers.
 
 use crate::programs::{Programs, free_port};
 use crate::servers;
 
 #[test]
-fn curl_shows_heads_follows_and_sends() {
+fn curl_shows_headers_follows_redirects_and_sends_data() {
     let curl = Programs::find().start_named("curl");
     let server = format!("http://127.0.0.1:{}", servers::http());
     let ask = |command: String| curl.post("", command.as_bytes());
@@ -94,7 +94,7 @@ fn certinfo_reports_an_untrusted_certificate() {
 }
 
 #[test]
-fn nslookup_asks_the_server_named() {
+fn nslookup_queries_the_given_server() {
     let nslookup = Programs::find().start_named("nslookup");
     let server = format!("127.0.0.1:{}", servers::dns());
     let ask = |words: &str| nslookup.post("", format!("{words} {server}").as_bytes());
@@ -120,7 +120,7 @@ fn nslookup_asks_the_server_named() {
 }
 
 #[test]
-fn hey_counts_answers_and_nodes() {
+fn hey_counts_responses_by_status_and_node() {
     let hey = Programs::find().start_named("hey");
     let server = format!("http://127.0.0.1:{}", servers::http());
     let report = hey
@@ -143,7 +143,7 @@ fn hey_counts_answers_and_nodes() {
 }
 
 #[test]
-fn the_load_page_learns_how_another_function_answered() {
+fn load_page_reports_status_and_node_of_called_function() {
     let programs = Programs::find();
     let mut page = programs.described("load-page");
     page["env"]["gateway_url"] = format!("http://127.0.0.1:{}/", servers::http()).into();
@@ -163,7 +163,7 @@ fn the_load_page_learns_how_another_function_answered() {
 }
 
 #[test]
-fn the_load_page_may_see_that_there_is_no_gateway() {
+fn load_page_returns_502_with_cors_if_gateway_is_down() {
     let programs = Programs::find();
     let mut page = programs.described("load-page");
     page["env"]["gateway_url"] = format!("http://127.0.0.1:{}", free_port()).into();

@@ -1,4 +1,4 @@
-//! Tests every tool of the real binary: its input, and its output.
+//! Tests the input and output of every tool in the real binary.
 
 use std::fs;
 
@@ -6,7 +6,8 @@ use tempfile::TempDir;
 
 use crate::support::{functions, link, run};
 
-/// (command line, input, expected output). Words are split at blanks, `\s` in one stands for a blank.
+/// Each case is a command line, its input and the expected output. The command line is split at spaces, and `\s` stands
+/// for a space within an argument.
 const TABLE: &[(&str, &str, &str)] = &[
     ("cat", "a\nb", "a\nb"),
     ("dd bs=2 skip=1 count=2", "abcdefgh", "cdef"),
@@ -145,7 +146,7 @@ const TABLE: &[(&str, &str, &str)] = &[
 ];
 
 #[test]
-fn every_tool_answers_as_the_table_says() {
+fn tools_produce_the_expected_output() {
     for (line, input, expected) in TABLE {
         let words: Vec<String> = line.split(' ').map(|word| word.replace("\\s", " ")).collect();
         let output = run(functions().args(&words), input.as_bytes());
@@ -189,7 +190,7 @@ fn a_byte_order_mark_does_not_change_the_output() {
 }
 
 #[test]
-fn the_table_leaves_no_tool_out() {
+fn every_tool_has_a_test_case() {
     let listed: serde_json::Value =
         serde_json::from_slice(&run(functions().args(["list", "--json"]), b"").stdout).unwrap();
     // Tools that never exit, report on this machine or fail are tested individually below.
@@ -243,7 +244,7 @@ fn tools_fail_with_a_status_and_a_message() {
 }
 
 #[test]
-fn a_link_to_the_file_is_the_tool_of_its_name() {
+fn symlink_name_selects_the_tool() {
     let folder = TempDir::new().unwrap();
     let tr = link(&folder, "tr");
 
@@ -302,7 +303,7 @@ fn five_megabytes_through_cat_rev_rev_come_back_intact() {
 }
 
 #[test]
-fn a_reader_that_has_enough_ends_the_pipeline_quietly() {
+fn pipeline_exits_cleanly_when_the_reader_stops_early() {
     let output = run(functions().args(["yes", "|", "head", "-n", "2"]), b"");
 
     assert_eq!(output.stdout, b"y\ny\n");
@@ -327,7 +328,7 @@ fn tee_keeps_a_copy() {
 }
 
 #[test]
-fn files_are_read_in_their_order() {
+fn files_are_read_in_argument_order() {
     let folder = TempDir::new().unwrap();
     let path = |name: &str| folder.path().join(name);
     fs::write(path("a"), "1\n").unwrap();
@@ -360,7 +361,7 @@ fn files_are_read_in_their_order() {
 }
 
 #[test]
-fn the_environment_is_printed_and_changed_for_a_command() {
+fn env_tools_print_and_modify_the_environment() {
     let printed = run(functions().arg("printenv").arg("KEPT").env("KEPT", "a b"), b"");
     assert_eq!(printed.stdout, b"a b\n");
 
@@ -381,7 +382,7 @@ fn the_environment_is_printed_and_changed_for_a_command() {
 }
 
 #[test]
-fn the_name_of_the_machine_is_the_kernels() {
+fn hostname_and_uname_print_the_kernel_hostname() {
     let kernel = fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
 
     assert_eq!(

@@ -28,14 +28,14 @@ use crate::programs::Programs;
 use crate::reference::Frameworks;
 use crate::table::{Function, Results};
 
-/// A test that waits this long has failed.
+/// The read timeout for a response.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The page that must describe every exception.
 const MANUAL: &str = "../../../docs/functions/templates.md";
 
 #[test]
-fn handlers_respond_as_in_their_templates() {
+fn responses_match_the_openfaas_templates() {
     let (programs, frameworks) = (Programs::find(), Frameworks::find());
     let mut comparison = Comparison::new("expected/differences.toml");
     for function in table::functions() {
@@ -46,7 +46,7 @@ fn handlers_respond_as_in_their_templates() {
             if is_classic && theirs.headers.is_empty() {
                 ours.headers.retain(|line| !line.starts_with("content-type:"));
             }
-            // Bramble explains errors in its own words, which other tests check.
+            // Bramble has its own error messages, which other tests check.
             let expected = if theirs.is_error_page() && theirs.status == ours.status {
                 &ours
             } else {

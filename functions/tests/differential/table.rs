@@ -8,7 +8,7 @@ use std::{env, fs};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-/// Results by the name of their case.
+/// Results, keyed by case name.
 pub(crate) type Results = BTreeMap<String, String>;
 
 /// A function, and the requests to send to it in order.
@@ -20,9 +20,9 @@ pub(crate) struct Function {
     pub(crate) files: BTreeMap<String, String>,
     #[serde(default)]
     pub(crate) env: BTreeMap<String, String>,
-    /// The default target of its requests.
+    /// The default request target.
     target: Option<String>,
-    /// Headers for all of its requests.
+    /// Headers added to every request.
     #[serde(default)]
     headers: Vec<String>,
     /// The names of lists in `requests.toml`.

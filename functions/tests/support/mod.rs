@@ -1,4 +1,4 @@
-//! Shared parts of the real binary's tests.
+//! Helpers shared by the tests of the real binary.
 
 #![allow(
     dead_code,
@@ -13,19 +13,19 @@ use std::thread;
 
 use tempfile::TempDir;
 
-/// The binary under its own name.
+/// Returns a command that runs the `functions` binary.
 pub fn functions() -> Command {
     Command::new(env!("CARGO_BIN_EXE_functions"))
 }
 
-/// A link to the binary, as images have them.
+/// Creates a symlink to the binary, like those in an image.
 pub fn link(folder: &TempDir, name: &str) -> PathBuf {
     let path = folder.path().join(name);
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_functions"), &path).unwrap();
     path
 }
 
-/// Runs to the end, with `input` fed while output is read.
+/// Runs a command to completion, writing `input` while reading its output.
 pub fn run(command: &mut Command, input: &[u8]) -> Output {
     let mut child = command
         .stdin(Stdio::piped())
@@ -34,7 +34,7 @@ pub fn run(command: &mut Command, input: &[u8]) -> Output {
         .spawn()
         .unwrap();
     let (mut stdin, input) = (child.stdin.take().unwrap(), input.to_vec());
-    // It may end before it has read everything.
+    // The child may exit before it has read all of its input.
     thread::spawn(move || _ = stdin.write_all(&input));
     child.wait_with_output().unwrap()
 }

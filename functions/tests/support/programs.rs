@@ -1,7 +1,7 @@
-//! The programs under test: this build's, or another architecture's under an emulator.
+//! Locates and starts the binaries under test, which come from this build or run under an emulator.
 //!
-//! `BRAMBLE_FUNCTIONS_UNDER_TEST` is a folder with `functions` and `fwatchdog`; `BRAMBLE_EMULATOR` a program that runs
-//! them, such as `qemu-aarch64-static`.
+//! `BRAMBLE_FUNCTIONS_UNDER_TEST` names a folder that contains `functions` and `fwatchdog`. `BRAMBLE_EMULATOR` names
+//! the program that runs them, such as `qemu-aarch64-static`.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -15,7 +15,7 @@ use std::{env, fs, thread};
 
 use tempfile::TempDir;
 
-/// The largest pictures take a quarter of a minute, and other tests may run first.
+/// Generous, because the largest pictures take 15 seconds and other tests compete for the CPU.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(600);
 
 pub struct Programs {
@@ -23,7 +23,7 @@ pub struct Programs {
     /// Missing when only this package was built.
     watchdog: Option<PathBuf>,
     emulator: Option<String>,
-    /// The content of an image's `/bin`: every tool by its name, and the functions.
+    /// Mirrors an image's `/bin`, with an entry for each tool and for `functions`.
     bin: TempDir,
 }
 
@@ -60,7 +60,8 @@ impl Programs {
         programs
     }
 
-    /// A link, as in an image. Under an emulator a script, because the kernel cannot start foreign programs.
+    /// Adds a tool to `bin` as a symlink. Under an emulator it adds a wrapper script, because the kernel cannot run
+    /// binaries for another architecture.
     fn put_into_bin(&self, name: &str) {
         let Some(emulator) = &self.emulator else {
             return std::os::unix::fs::symlink(&self.functions, self.bin.path().join(name)).unwrap();
@@ -74,7 +75,7 @@ impl Programs {
         self.put_script(name, &format!("exec {emulator} {functions} {tool} \"$@\""));
     }
 
-    /// Has the functions find this script in place of the machine's program `name`.
+    /// Installs a shell script in the functions' `PATH`, where it shadows any system program called `name`.
     pub fn put_script(&self, name: &str, script: &str) {
         let path = self.bin.path().join(name);
         fs::write(&path, format!("#!/bin/sh\n{script}\n")).unwrap();
@@ -105,19 +106,19 @@ impl Programs {
         command
     }
 
-    /// `functions`, with nothing in its environment but a path.
+    /// Returns a command that runs `functions` with only `PATH` in its environment.
     pub fn functions(&self) -> Command {
         self.command(&self.functions)
     }
 
-    /// The output of `functions list --json`.
+    /// Returns the output of `functions list --json`.
     pub fn list(&self) -> serde_json::Value {
         let output = self.functions().args(["list", "--json"]).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         serde_json::from_slice(&output.stdout).unwrap()
     }
 
-    /// Starts a function as an image of it would.
+    /// Starts a function as its image would.
     pub fn start(&self, function: &serde_json::Value) -> Running {
         let port = free_port();
         let text = |name: &str| function[name].as_str().unwrap_or_default().to_owned();
@@ -155,7 +156,7 @@ impl Programs {
         Running::start(command, port)
     }
 
-    /// The function of this name, as described in the list.
+    /// Returns the catalogue entry of the named function.
     pub fn described(&self, name: &str) -> serde_json::Value {
         let list = self.list();
         let mut functions = list["functions"].as_array().unwrap().iter();
@@ -165,7 +166,7 @@ impl Programs {
             .clone()
     }
 
-    /// Starts the function of this name.
+    /// Starts the named function.
     pub fn start_named(&self, name: &str) -> Running {
         self.start(&self.described(name))
     }
@@ -187,17 +188,17 @@ pub fn free_port() -> u16 {
     }
 }
 
-/// A running server. Dropped, it is ended.
+/// A running server, which is killed on drop.
 pub struct Running {
     child: Child,
     port: u16,
 }
 
-/// An answer over HTTP.
+/// A parsed HTTP response.
 #[derive(Debug)]
 pub struct Answer {
     pub status: u16,
-    /// Names in lower case. A repeated header has one line per value.
+    /// Headers by lower-case name. The values of a repeated header are joined with newlines.
     pub headers: BTreeMap<String, String>,
     pub body: Vec<u8>,
 }
@@ -244,7 +245,7 @@ impl Running {
         head += &format!("Content-Length: {}\r\n\r\n", body.len());
         let mut sender = stream.try_clone().unwrap();
         let request = [head.as_bytes(), body].concat();
-        // It may answer before it has read everything.
+        // The server may respond before it has read the whole request.
         let sending = thread::spawn(move || _ = sender.write_all(&request));
         let answer = read_answer(&mut BufReader::new(&mut stream));
         drop(stream);
@@ -256,7 +257,7 @@ impl Running {
         self.port
     }
 
-    /// Its present memory use, in KiB.
+    /// Returns the server's resident memory in KiB.
     pub fn memory_kib(&self) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
         let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();
@@ -286,7 +287,7 @@ fn read_answer(stream: &mut impl BufRead) -> Answer {
             .or_insert_with(|| value.trim().to_owned());
     }
     let mut body = Vec::new();
-    // A refused body may end the connection early, after the answer.
+    // A server that rejects the body may reset the connection after responding.
     if let Err(error) = stream.read_to_end(&mut body) {
         assert!(!body.is_empty(), "{error}");
     }

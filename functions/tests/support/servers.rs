@@ -1,4 +1,4 @@
-//! Servers for the functions that send requests.
+//! Mock servers for testing the functions that make network requests.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -16,10 +16,11 @@ use rustls_pki_types::PrivateKeyDer;
 use simple_dns::rdata::{A, AAAA, MX, RData, TXT};
 use simple_dns::{CLASS, Name, Packet, PacketFlag, RCODE, ResourceRecord, TYPE};
 
-/// An HTTP server that keeps connections and, as a gateway, has the function `echo`. Its port.
+/// Starts a keep-alive HTTP server and returns its port. It also acts as a gateway with one function, `echo`.
 ///
-/// `/healthz` answers `OK`, `/big` more than a function takes, `/away` redirects to `/healthz`, as `/folder/up` does, `/folder/beside` to `/folder/page?x=1`, `/echo` answers with
-/// the request's head and body, `/to/PORT` redirects to `/echo` on that port; everything else is 404.
+/// `/healthz` returns `OK`, `/big` returns a body that exceeds the functions' size limit, and `/echo` returns the
+/// request's head and body. `/away` and `/folder/up` redirect to `/healthz`, `/folder/beside` to `/folder/page?x=1`,
+/// and `/to/PORT` to `/echo` on that port. Other paths return 404.
 pub fn http() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -92,7 +93,8 @@ fn read_request(stream: &mut impl BufRead) -> Option<(String, Vec<u8>)> {
     Some((head, body))
 }
 
-/// Starts the TLS variant, with a self-signed certificate for `localhost` and `127.0.0.1`. Returns its port.
+/// Starts an HTTPS server with the same routes as [`http`] and a self-signed certificate for `localhost` and
+/// `127.0.0.1`. Returns its port.
 pub fn https() -> u16 {
     let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
     let made = rcgen::generate_simple_self_signed(names).unwrap();
@@ -119,7 +121,8 @@ pub fn https() -> u16 {
 /// The content of a key-value store.
 pub type Stored = Arc<Mutex<BTreeMap<String, String>>>;
 
-/// A key-value store as functions find it at their gateway, and its address. It refuses the key `full` in words.
+/// Starts a mock of the gateway's key-value store, and returns its URL and contents. Requests for the key `full` fail
+/// with 429 and a message.
 pub fn store() -> (String, Stored) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}/kv", listener.local_addr().unwrap());
@@ -226,9 +229,9 @@ fn stored_answer(stored: &mut BTreeMap<String, String>, head: &str, body: Vec<u8
     }
 }
 
-/// A name server that knows `school.test`; for `long.test` it answers only over TCP. Its port.
+/// Starts a DNS server and returns its port. It resolves `school.test`, and resolves `long.test` only over TCP.
 pub fn dns() -> u16 {
-    // One port for both protocols: tried until one is free.
+    // Retry until a port is free for both TCP and UDP.
     let (udp, tcp) = (0..100)
         .find_map(|_| {
             let tcp = TcpListener::bind("127.0.0.1:0").ok()?;

@@ -1,17 +1,18 @@
-//! Measures the watchdog's use of CPU and memory: `cargo bench -p watchdog`.
+//! Measures the watchdog's CPU and memory use. Run it with `cargo bench -p watchdog`.
 //!
 //! ```text
-//! wrk ──► fwatchdog ──► function     http: a server of this executable, forked by the watchdog
+//! wrk ──► fwatchdog ──► function     http: this executable as a server, forked by the watchdog
 //!                                    serializing, streaming: `cat` with five bytes, one process per request
-//!                                    static: a file of 1 KB
+//!                                    static: a 1 KB file
 //! wrk ──► nginx ──────► function     the same server as in http mode; one worker, no log
 //! ```
 //!
-//! CPU per request is the watchdog's own (user and system, from `/proc/PID/stat`), without the function's. Memory is
-//! the resident size at rest, and again some seconds after the load. `at most` are the targets. Needs `apt-get
-//! install wrk nginx-light`. `BENCH_SECONDS` (3) is the length of a run. The measured program is `BENCH_WATCHDOG` if
-//! that is set, else `target/builtin/fwatchdog` (the static binary for images, as last built by `make builtin`), else
-//! the one that Cargo just built.
+//! CPU per request is the watchdog's user and system time from `/proc/PID/stat`, excluding the function's. Memory is
+//! the resident size when idle, and again a few seconds after the load. The `at most` columns show the targets.
+//!
+//! Requires `apt-get install wrk nginx-light`. `BENCH_SECONDS` sets the length of a run (default 3). The benchmark
+//! measures `BENCH_WATCHDOG` if it is set, otherwise `target/builtin/fwatchdog` (the static binary for images, from the
+//! last `make builtin`), and otherwise the binary that Cargo has just built.
 
 #![expect(clippy::print_stdout, reason = "figures are what it is for")]
 
@@ -37,19 +38,20 @@ use tempfile::TempDir;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// Connections at once.
+/// The numbers of concurrent connections to measure.
 const LOADS: [u32; 2] = [1, 16];
 
-/// After this time the watchdog has closed the connections that it kept for the next request.
+/// How long to wait for the watchdog to close its idle connections.
 const SETTLED: Duration = Duration::from_secs(3);
 
-/// One measured mode.
+/// A watchdog mode to measure, and its targets.
 struct Way {
     mode: &'static str,
     /// Whether requests carry a body.
     posts: bool,
-    /// Targets: microseconds of CPU per request at each of [`LOADS`], and MiB resident after load. Less than a third
-    /// of of-watchdog's in http mode, and no more than classic-watchdog's per process.
+    /// The targets for CPU per request (in microseconds, at each of [`LOADS`]) and for resident memory after the load
+    /// (in MiB). They are below a third of of-watchdog's figures in http mode, and no higher than classic-watchdog's in
+    /// the forking modes.
     cpu_us: [f64; LOADS.len()],
     after_mib: f64,
 }
@@ -81,7 +83,7 @@ const WAYS: [Way; 4] = [
     },
 ];
 
-/// Resident at rest, in MiB.
+/// The target for resident memory when idle, in MiB.
 const AT_REST_MIB: f64 = 2.0;
 
 fn main() -> Result<()> {
@@ -89,12 +91,12 @@ fn main() -> Result<()> {
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["function", address] => function(address.parse()?),
         _ if arguments.iter().any(|argument| argument == "--bench") => bench(),
-        // Built along with the tests, and not meant to run with them.
+        // Do nothing when run by `cargo test`.
         _ => Ok(()),
     }
 }
 
-/// The server of http mode: answers hello.
+/// Runs the upstream server for http mode, which responds with "hello".
 fn function(address: SocketAddr) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -180,23 +182,23 @@ fn binary() -> PathBuf {
     fs::canonicalize(built_in).unwrap_or_else(|_| env!("CARGO_BIN_EXE_fwatchdog").into())
 }
 
-/// A running `fwatchdog`; ends with its guard.
+/// A running `fwatchdog`, which is stopped on drop.
 struct Watchdog {
     child: Child,
     port: u16,
-    /// The address of its function in http mode.
+    /// The function's address in http mode.
     upstream: SocketAddr,
 }
 
 impl Drop for Watchdog {
     fn drop(&mut self) {
-        // It may already have ended. Its function follows the end of its standard input.
+        // Closing stdin stops the watchdog and its function, unless they have already exited.
         drop(self.child.stdin.take());
         _ = self.child.wait();
     }
 }
 
-/// nginx as a plain proxy, in one process; ends with its guard.
+/// A single-process nginx acting as a plain proxy, which is killed on drop.
 struct Nginx {
     child: Child,
     port: u16,
@@ -218,7 +220,7 @@ impl Nginx {
              }}"
         );
         fs::write(folder.join("nginx.conf"), config)?;
-        // It listens long before its turn comes.
+        // There is no need to wait for nginx to listen, because the watchdog is measured first.
         let child = Command::new("nginx")
             .args(["-c", "nginx.conf", "-p"])
             .arg(folder)
@@ -238,7 +240,7 @@ impl Drop for Nginx {
     }
 }
 
-/// One measurement.
+/// The results of one `wrk` run.
 struct Figures {
     per_second: f64,
     p50_ms: f64,
@@ -293,9 +295,9 @@ impl Watchdog {
                 watchdog.port = port.parse()?;
             }
         }
-        // The log of every request belongs to the cost, and has to be read.
+        // Request logging is part of the measured cost, so the log must be drained.
         thread::spawn(move || _ = std::io::copy(&mut log, &mut std::io::sink()));
-        // Until the function listens, and start-up is complete.
+        // Wait for the function to listen and for startup to finish.
         thread::sleep(Duration::from_millis(500));
         Ok(watchdog)
     }
@@ -311,7 +313,7 @@ impl Watchdog {
     }
 }
 
-/// Loads the process `child`, which listens at `port`.
+/// Runs `wrk` against `port` and measures the CPU time of `child`.
 fn load(
     child: &Child,
     port: u16,
@@ -357,7 +359,7 @@ fn load(
     })
 }
 
-/// User and system time of one process alone, in ticks of 10 ms.
+/// Returns a process's user and system time, excluding its children, in 10 ms ticks.
 fn ticks(child: &Child) -> Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{}/stat", child.id()))?;
     let (_, fields) = stat.rsplit_once(") ").ok_or("a stat without a name")?;
@@ -365,7 +367,7 @@ fn ticks(child: &Child) -> Result<f64> {
     Ok(times.sum::<std::result::Result<f64, _>>()?)
 }
 
-/// Reads wrk's `12.34us`, `1.2ms` or `3.4s`.
+/// Parses a wrk duration such as `12.34us`, `1.2ms` or `3.4s` into milliseconds.
 fn milliseconds(text: &str) -> Result<f64> {
     for (unit, factor) in [("us", 0.001), ("ms", 1.0), ("s", 1000.0)] {
         if let Some(number) = text.strip_suffix(unit) {

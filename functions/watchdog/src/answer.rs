@@ -1,7 +1,7 @@
-//! The body of an answer, and the bookkeeping that ends with it.
+//! Response bodies, and the bookkeeping at the end of a call.
 //!
-//! A [`Content`] is what a mode produced. An [`Answer`] is the same with the [`Call`] it belongs to: when the last
-//! byte went out, or the client went away, the call is logged and no longer counts as under way.
+//! A mode produces a [`Content`], and a [`ResponseBody`] pairs it with its [`Call`]. Once the last byte is sent or the
+//! client disconnects, the call is logged and no longer counts as in flight.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -22,21 +22,21 @@ use crate::log::{self, HumanSize};
 use crate::metrics::Metrics;
 use crate::mode::{BufferedAnswer, Output, Reply};
 
-/// The content of an answer, as a mode produced it.
+/// The content of a response, as produced by a mode.
 pub(crate) enum Content {
-    /// All at once.
+    /// A complete body in memory.
     Whole(Bytes),
-    /// The same, but large.
+    /// A complete body that is large enough to be sent in chunks.
     BufferedAnswer(BufferedAnswer),
-    /// Passed on as it comes.
+    /// An upstream body that is forwarded as it arrives.
     Streamed { body: Reply, limit: Option<Limit> },
-    /// A process's output, as it is written.
+    /// A process's output, forwarded as it is written.
     Output(Box<Output>),
-    /// The next `left` bytes of a file.
+    /// The next `remaining` bytes of a file.
     File { file: File, left: u64 },
 }
 
-/// Size of the pieces in which a file is sent.
+/// The chunk size for sending files, in bytes.
 const FILE_PIECE: u64 = 64 * 1024;
 
 impl Content {
@@ -48,7 +48,7 @@ impl Content {
         Self::Whole(text.into())
     }
 
-    /// When the rest of it would be too late.
+    /// Returns the time limit for content that is still being streamed.
     pub(crate) fn limit(&self) -> Option<Limit> {
         match self {
             Self::Streamed { limit, .. } => *limit,
@@ -58,7 +58,7 @@ impl Content {
     }
 }
 
-/// Why an answer was cut off after its head.
+/// An error that interrupts a response after its headers were sent.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AnswerError {
     #[error("the function's response was interrupted")]
@@ -67,24 +67,24 @@ pub(crate) enum AnswerError {
     Unreadable(#[source] io::Error),
 }
 
-/// One invocation, from its head to the end of its answer.
+/// One call, from the request's headers to the end of the response.
 pub(crate) struct Call {
     pub(crate) method: Method,
     pub(crate) target: String,
     pub(crate) started: Instant,
-    /// Set when the log is to show it.
+    /// The call id, if it should be logged.
     pub(crate) id: Option<String>,
     /// Readiness probes are not logged.
     pub(crate) logged: bool,
     pub(crate) status: StatusCode,
-    /// It failed after the status was sent, which the log is to show.
+    /// Whether the call failed after its status was sent. Such calls are logged as 500.
     pub(crate) failed: bool,
     pub(crate) sent: u64,
-    /// When the connection will be cut; empty once the call is over.
+    /// The deadline for closing the connection. Cleared when the call ends.
     pub(crate) deadline: Rc<Deadline>,
-    /// Held for its count, for as long as the call lasts.
+    /// Counts the call as in flight until it is dropped.
     pub(crate) permit: Permit,
-    /// The metrics that count it. Readiness checks are not counted.
+    /// Where the call is recorded, or `None` for readiness probes.
     pub(crate) metrics: Option<Rc<Metrics>>,
 }
 
@@ -92,7 +92,7 @@ impl Drop for Call {
     fn drop(&mut self) {
         self.deadline.clear();
         let took = self.started.elapsed();
-        // A cut answer does not count with the status that was sent: the caller can see that it is incomplete.
+        // A truncated response is not recorded with the status that was sent, because the caller sees it as incomplete.
         let status = self.deadline.status_if_cut().unwrap_or(self.status);
         if let Some(metrics) = &self.metrics {
             metrics.record(status, &self.method, took);
@@ -112,7 +112,7 @@ impl Call {
     /// Appends `GET /path - 200 OK - ContentLength: 6B (0.0012s) [id]` to `line`, without the cost of `format!`.
     fn describe(&self, status: StatusCode, took: Duration, line: &mut String) {
         line.extend([self.method.as_str(), " ", &self.target, " - ", status.as_str()]);
-        // A function's own status code has no name; the code alone identifies it.
+        // Custom status codes have no reason phrase.
         if let Some(name) = status.canonical_reason() {
             line.extend([" ", name]);
         }
@@ -127,10 +127,10 @@ impl Call {
     }
 }
 
-/// The body handed to the connection.
+/// The response body that is passed to the connection.
 pub(crate) struct Answer {
     content: Content,
-    /// `None` for answers of the watchdog itself, and once the call is over.
+    /// `None` for the watchdog's own responses, and after the call has ended.
     call: Option<Box<Call>>,
 }
 
@@ -159,7 +159,7 @@ impl Answer {
         }
     }
 
-    /// The content ended well, and the call is over.
+    /// Ends the call once all content has been sent.
     fn complete(&mut self) {
         if let (Content::Output(output), Some(call)) = (&self.content, &mut self.call) {
             call.failed = output.failed();
@@ -168,7 +168,7 @@ impl Answer {
     }
 }
 
-/// The next piece of a file. Its length was promised, so a file that has become shorter is an error.
+/// Reads the next chunk of a file. Fails if the file has shrunk, because its length has already been sent.
 fn read_piece(file: &mut File, left: &mut u64) -> Result<Option<Frame<Bytes>>, AnswerError> {
     if *left == 0 {
         return Ok(None);

@@ -1,6 +1,6 @@
 //! Builds the `Http_*` variables that describe a request to a forked function (docs/reference/openfaas.md).
 //!
-//! Pure. Header names take Go's canonical spelling, because functions look for exactly `Http_Content_Type`.
+//! Header names use Go's canonical spelling, because functions look for exactly `Http_Content_Type`.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -9,7 +9,7 @@ use hyper::header::{self, HeaderMap, HeaderName};
 
 use crate::request::Head;
 
-/// The variables for one request, to be added to the watchdog's own in this order: a later one of the same name wins.
+/// Returns the variables for a request. They must be applied in order, so that later entries override earlier ones.
 pub(crate) fn variables(head: &Head) -> Vec<(String, OsString)> {
     let headers = HeaderMap::from(head.headers.clone());
     let mut variables = Vec::with_capacity(headers.len() + 3);
@@ -31,7 +31,7 @@ pub(crate) fn variables(head: &Head) -> Vec<(String, OsString)> {
     variables
 }
 
-/// `x-call-id` becomes `Http_X_Call_Id`.
+/// Converts a header name such as `x-call-id` to `Http_X_Call_Id`.
 fn variable_name(header: &HeaderName) -> String {
     let mut name = String::with_capacity(5 + header.as_str().len());
     name.push_str("Http_");
@@ -47,7 +47,8 @@ fn variable_name(header: &HeaderName) -> String {
     name
 }
 
-/// Undoes percent-encoding. A path that is malformed, or would hold a NUL (which no variable can), stays as sent.
+/// Percent-decodes a path. Returns it unchanged if it is malformed or encodes a NUL, which environment variables cannot
+/// contain.
 pub(crate) fn decoded(path: &str) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(path.len());
     let mut rest = path.as_bytes().iter();
@@ -87,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_are_spelled_as_go_spells_them_and_the_first_value_counts() {
+    fn headers_use_go_spelling_and_their_first_value() {
         let variables = variables_of(
             Request::post("/")
                 .header("content-type", "text/plain")
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_cannot_be_decoded_stays_as_sent() {
+    fn undecodable_path_is_left_unchanged() {
         for path in ["/100%", "/%zz", "/%00"] {
             assert_eq!(
                 value(&variables_of(Request::get(path)), "Http_Path").as_deref(),
@@ -131,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_cannot_pose_as_the_method() {
+    fn header_cannot_override_http_method() {
         let variables = variables_of(Request::get("/").header("method", "POST"));
 
         assert_eq!(value(&variables, "Http_Method").as_deref(), Some("GET"));

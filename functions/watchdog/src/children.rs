@@ -1,8 +1,8 @@
-//! Starts processes, learns how they ended, and ends them with everything they started.
+//! Spawns, reaps and kills child processes.
 //!
-//! Every child leads its own process group. One task collects *all* ended children of this process: ours, whose status
-//! goes to the task that waits for it, and orphans that we inherit as PID 1 of a container. That is why no other code
-//! here waits for a process.
+//! Every child leads its own process group. A single task reaps *all* children, including the orphans that the watchdog
+//! inherits as PID 1 of a container, and forwards each exit status to the task that awaits it. No other code may
+//! therefore wait for a process.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -16,13 +16,13 @@ use rustix::process::{Pid, Signal, WaitOptions, WaitStatus};
 use tokio::signal::unix;
 use tokio::sync::oneshot;
 
-/// The living children, by id.
+/// The running child processes, by pid.
 #[derive(Default)]
 pub(crate) struct Children {
     living: RefCell<HashMap<Pid, oneshot::Sender<Ended>>>,
 }
 
-/// How a process ended, in Go's wording, which users of OpenFaaS know: `exit status 3`, `signal: killed`.
+/// A process's exit status. Displayed in Go's wording, as in OpenFaaS: `exit status 3` or `signal: killed`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ended {
     Exited(i32),
@@ -57,11 +57,11 @@ impl fmt::Display for Ended {
 }
 
 impl Children {
-    /// Starts `command` in a process group of its own. The group is killed when the returned [`Group`] is dropped
-    /// without [`Group::let_be`].
+    /// Starts `command` in its own process group. Dropping the returned [`Group`] kills the group, unless
+    /// [`Group::detach`] is called.
     ///
     /// # Errors
-    /// When the program cannot be started.
+    /// If the program cannot be started.
     pub(crate) fn spawn(
         self: &Rc<Self>,
         command: &mut Command,
@@ -70,7 +70,7 @@ impl Children {
         let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
         let leader = pid.ok_or_else(|| io::Error::other("the system returned an invalid process ID"))?;
         let (ended, when_ended) = oneshot::channel();
-        // Nothing awaits between the spawn and this line, so the collector cannot have seen the child yet.
+        // There is no await between the spawn and this line, so the child cannot have been reaped yet.
         self.living.borrow_mut().insert(leader, ended);
         Ok((
             child,
@@ -82,13 +82,12 @@ impl Children {
         ))
     }
 
-    /// Collects ended children for as long as it is polled. `when_any_ends` must have been set up before the first
-    /// spawn.
+    /// Reaps exited children for as long as it is polled. `sigchld` must be registered before the first spawn.
     pub(crate) async fn collect(&self, mut when_any_ends: unix::Signal) {
         loop {
             while let Ok(Some((pid, status))) = rustix::process::wait(WaitOptions::NOHANG) {
                 if let Some(waiting) = self.living.borrow_mut().remove(&pid) {
-                    // The call that waited may be gone; then the status is not needed.
+                    // The receiver may have been dropped, in which case the status is not needed.
                     _ = waiting.send(status.into());
                 }
             }
@@ -96,7 +95,7 @@ impl Children {
         }
     }
 
-    /// Kills the group of every living child.
+    /// Kills the process group of every running child.
     pub(crate) fn kill_all(&self) {
         for leader in self.living.borrow().keys() {
             _ = rustix::process::kill_process_group(*leader, Signal::KILL);
@@ -108,19 +107,19 @@ impl Children {
     }
 }
 
-/// A child and all processes it started that did not leave its process group. Dropping it kills them.
+/// A child's process group. Dropping it kills every process that is still in the group.
 pub(crate) struct Group {
     leader: Pid,
     children: Option<Rc<Children>>,
 }
 
 impl Group {
-    /// Lets the remaining processes run on.
+    /// Leaves the remaining processes running.
     pub(crate) fn let_be(mut self) {
         self.children = None;
     }
 
-    /// A handle that can kill the group while another task owns it.
+    /// Returns a handle that can kill the group while another task owns it.
     pub(crate) fn killer(&self) -> Killer {
         Killer {
             leader: self.leader,
@@ -128,7 +127,7 @@ impl Group {
         }
     }
 
-    /// Sends a signal to the leader alone: it knows best how to end its own helpers.
+    /// Signals only the group leader, so that it can shut down its own children.
     pub(crate) fn signal_leader(&self, signal: Signal) {
         if self
             .children
@@ -142,14 +141,15 @@ impl Group {
 
 impl Drop for Group {
     fn drop(&mut self) {
-        // Also when the leader has ended: a helper it left behind may hold our pipe, and keeps the group's id taken.
+        // Kill the group even if the leader has exited, because a leftover process may hold our pipe open. Such a
+        // process also keeps the group id from being reused.
         if self.children.is_some() {
             _ = rustix::process::kill_process_group(self.leader, Signal::KILL);
         }
     }
 }
 
-/// Kills a group whose leader still lives.
+/// A handle that kills a process group if its leader is still running.
 pub(crate) struct Killer {
     leader: Pid,
     children: Option<Rc<Children>>,

@@ -1,11 +1,11 @@
-//! Reads the configuration of one watchdog from the environment variables that README.md lists (docs/reference/openfaas.md leads
-//! there).
+//! Parses the watchdog's configuration from the environment variables listed in README.md (see also
+//! docs/reference/openfaas.md).
 //!
-//! Pure: a list of variables in, a [`Config`] or a [`ConfigError`] out. Nothing else in this crate reads the
-//! environment.
+//! This module does no I/O. It turns a list of variables into a [`Config`] or a [`ConfigError`], and the rest of the
+//! crate takes its settings from there.
 //!
-//! Variables of the classic watchdog alone (`combine_output`, `cgi_headers`, `marshal_request`, `write_debug`,
-//! `debug_headers`) are ignored; README.md says why.
+//! Variables specific to the classic watchdog (`combine_output`, `cgi_headers`, `marshal_request`, `write_debug` and
+//! `debug_headers`) are ignored, as README.md explains.
 
 use std::ffi::OsString;
 use std::net::IpAddr;
@@ -18,23 +18,23 @@ use hyper::http::uri::PathAndQuery;
 use crate::upstream::Upstream;
 use crate::variables::{Kind, Variables};
 
-/// Variable of ours: end when standard input ends. Hidden from the function's environment.
+/// A Bramble variable that makes the watchdog exit when standard input is closed. Hidden from the function.
 pub(crate) const EXIT_WITH_STDIN: &str = "bramble_exit_with_stdin";
 
-/// Variable of ours: the port of `/metrics`; 0 disables it. Hidden from the function's environment.
+/// A Bramble variable that sets the port for `/metrics`, or 0 to disable it. Hidden from the function.
 pub(crate) const METRICS_PORT: &str = "bramble_metrics_port";
 
-/// Variable of ours: the temporary folders that belong to this replica alone, separated by colons. Source mode empties
-/// them for each new version. Hidden from the function's environment.
+/// A Bramble variable that lists this replica's private temporary folders, separated by colons. Source mode empties
+/// them for each new version. Hidden from the function.
 pub(crate) const PRIVATE_TMP: &str = "bramble_private_tmp";
 
-/// Upstream's default for the longest line of a log.
+/// The default maximum length of a log line, as in of-watchdog.
 const DEFAULT_LINE: usize = 64 * 1024;
 
-/// Upstream's default for all three timeouts.
+/// The default read, write and exec timeout, as in of-watchdog.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Variables whose invalid values are logged and replaced by the default. Upstream also starts with such values.
+/// Variables whose invalid values are logged and replaced by the default, because of-watchdog tolerates them too.
 const LENIENT: [(&str, Kind); 13] = [
     ("read_timeout", Kind::Duration),
     ("write_timeout", Kind::Duration),
@@ -51,26 +51,27 @@ const LENIENT: [(&str, Kind); 13] = [
     ("jwt_auth", Kind::GoBool),
 ];
 
-/// The complete, checked configuration of one watchdog.
+/// The watchdog's validated configuration.
 #[derive(Debug, Clone)]
 pub(crate) struct Config {
     pub(crate) mode: Mode,
-    /// The address to listen on; `None` is every address, IPv6 and IPv4.
+    /// The address to listen on, or `None` for all IPv4 and IPv6 addresses.
     pub(crate) listen_address: Option<IpAddr>,
-    /// 0 lets the system choose; the log line `Listening on port:` shows the choice.
+    /// The port to listen on. If it is 0, the system picks one, which is logged as `Listening on port:`.
     pub(crate) port: u16,
-    /// The port of `/metrics`, if it is free.
+    /// The port for `/metrics`. Metrics are not served if it is already in use.
     pub(crate) metrics_port: Option<u16>,
-    /// Longest wait for the head of a request, and for the next piece of its body; `None` is no limit.
+    /// The timeout for reading a request's headers, and each chunk of its body. `None` means no limit.
     pub(crate) read_timeout: Option<Duration>,
-    /// From the head of a request to the end of its answer; the connection is cut then. Also the drain at the end.
+    /// The time allowed from a request's headers to the end of its response, after which the connection is closed. Also
+    /// limits draining at shutdown.
     pub(crate) write_timeout: Duration,
-    /// Limit for the function itself; `None` is no limit.
+    /// The function's execution timeout. `None` means no limit.
     pub(crate) exec_timeout: Option<Duration>,
-    /// Quiet time between SIGTERM and the end of listening.
+    /// The delay between SIGTERM and closing the listener.
     pub(crate) healthcheck_interval: Duration,
     pub(crate) content_type: HeaderValue,
-    /// 0 is no limit.
+    /// The maximum number of concurrent calls, or 0 for no limit.
     pub(crate) max_inflight: usize,
     pub(crate) suppress_lock: bool,
     pub(crate) relaying: LogFormat,
@@ -79,31 +80,31 @@ pub(crate) struct Config {
     pub(crate) lock_path: PathBuf,
     pub(crate) private_tmp: Vec<PathBuf>,
     pub(crate) exit_with_stdin: bool,
-    /// Ignored settings, for the log.
+    /// Warnings about ignored settings, which are logged at startup.
     pub(crate) doubts: Vec<String>,
 }
 
 /// How requests reach the function.
 #[derive(Debug, Clone)]
 pub(crate) enum Mode {
-    /// A process per request; its output is passed on as it is written.
+    /// Runs one process per request and streams its output.
     Streaming(Fprocess),
-    /// A process per request; its whole output is the answer.
+    /// Runs one process per request and responds once its output is complete.
     Serializing(Fprocess),
-    /// One process that speaks HTTP itself.
+    /// Proxies requests to one long-running HTTP server.
     Http {
         fprocess: Fprocess,
         upstream: Upstream,
         buffer_requests: bool,
     },
-    /// Interpreters that stay up, for the code below this folder.
+    /// Runs the source code in `folder` in long-running interpreters.
     Source { fprocess: Fprocess, folder: PathBuf },
-    /// No process: the files of this folder.
+    /// Serves the files in this folder, without running a process.
     Static(PathBuf),
 }
 
 impl Mode {
-    /// Every mode this watchdog has, for messages.
+    /// The supported modes, for error messages.
     const NAMES: &str = "streaming, serializing, http, source, static";
 
     pub(crate) fn name(&self) -> &'static str {
@@ -116,7 +117,7 @@ impl Mode {
         }
     }
 
-    /// The command as it was given; empty if there is none.
+    /// Returns the configured command line, which is empty in static mode.
     pub(crate) fn command_line(&self) -> &str {
         match self {
             Self::Streaming(fprocess)
@@ -128,17 +129,17 @@ impl Mode {
     }
 }
 
-/// Bytes per second that source code may log in the long run, unless `bramble_log_rate` says otherwise.
+/// The default `bramble_log_rate` in source mode, in sustained bytes per second.
 const SOURCE_LOG_RATE: u32 = 32 << 10;
 
 /// The format in which a process's output is logged.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LogFormat {
-    /// Date and stream name before each line.
+    /// Whether each line is prefixed with the date and the stream name.
     pub(crate) prefix: bool,
-    /// Longer lines are passed on in pieces of this many bytes.
+    /// The maximum line length in bytes. Longer lines are split.
     pub(crate) longest_line: usize,
-    /// Most bytes per second in the long run; 0 is no limit.
+    /// The maximum sustained rate in bytes per second, or 0 for no limit.
     pub(crate) rate: u32,
 }
 
@@ -149,7 +150,8 @@ impl LogFormat {
     }
 }
 
-/// The command, split at single spaces as upstream does: no quoting, and two spaces make an empty argument.
+/// The function's command, split at single spaces as in of-watchdog. Quoting is not supported, and two consecutive
+/// spaces produce an empty argument.
 #[derive(Debug, Clone)]
 pub(crate) struct Fprocess {
     pub(crate) line: String,
@@ -157,7 +159,7 @@ pub(crate) struct Fprocess {
     pub(crate) arguments: Vec<String>,
 }
 
-/// Why a watchdog cannot start.
+/// A configuration error that prevents the watchdog from starting.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub(crate) enum ConfigError {
     #[error("set `fprocess` (or `function_process`) to the function's command")]
@@ -194,17 +196,17 @@ pub(crate) enum ConfigError {
 }
 
 impl Config {
-    /// Reads the variables. `temp_dir` is where the lock file goes.
+    /// Parses the configuration. The lock file is placed in `temp_dir`.
     ///
     /// # Errors
-    /// When the function cannot be run with these settings; the message names the variable and the cure.
-    /// Invalid values of the [`LENIENT`] variables are only listed in `doubts`.
+    /// If the function cannot run with these settings. The message names the variable and the fix. Invalid values of
+    /// the [`LENIENT`] variables only produce `warnings`.
     pub(crate) fn from_env(
         variables: impl IntoIterator<Item = (OsString, OsString)>,
         temp_dir: PathBuf,
     ) -> Result<Self, ConfigError> {
         let variables = Variables::new(variables);
-        // A function that requires its callers to be authenticated must not run open to everybody.
+        // Refuse to start rather than expose a function that expects authenticated callers.
         if variables.means_true("jwt_auth") {
             return Err(ConfigError::Tokens);
         }
@@ -303,7 +305,7 @@ impl Variables {
         }
     }
 
-    /// `log_buffer_size`; a negative one asks for lines of any length.
+    /// Parses `log_buffer_size`. A negative value means no limit.
     fn longest_line(&self) -> usize {
         let asked = self
             .get("log_buffer_size")
@@ -325,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bare_process_is_streaming_with_upstreams_defaults() {
+    fn defaults_match_of_watchdog() {
         let config = config(&[("fprocess", "cat")]).unwrap();
 
         assert_eq!(config.mode.name(), "streaming");
@@ -342,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn the_process_is_split_at_single_spaces() {
+    fn fprocess_is_split_at_single_spaces() {
         let mode = config(&[("fprocess", "echo 'a  b' c")]).unwrap().mode;
         let Mode::Streaming(fprocess) = mode else {
             panic!("not streaming")
@@ -360,14 +362,14 @@ mod tests {
     }
 
     #[test]
-    fn the_health_interval_follows_the_write_timeout() {
+    fn healthcheck_interval_defaults_to_write_timeout() {
         let config = config(&[("fprocess", "cat"), ("write_timeout", "5s")]).unwrap();
 
         assert_eq!(config.healthcheck_interval, Duration::from_secs(5));
     }
 
     #[test]
-    fn a_timeout_of_zero_is_no_limit_and_a_broken_one_is_the_default() {
+    fn zero_timeout_is_unlimited_and_invalid_timeout_uses_default() {
         for (text, expected) in [
             ("0", None),
             ("0s", None),
@@ -391,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ignored_duration_is_reported() {
+    fn invalid_duration_produces_a_warning() {
         let doubts = |text| {
             config(&[("fprocess", "cat"), ("exec_timeout", text)])
                 .unwrap()
@@ -407,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn a_health_interval_of_zero_is_no_quiet_time() {
+    fn healthcheck_interval_can_be_zero() {
         let config = config(&[("fprocess", "cat"), ("healthcheck_interval", "0")]).unwrap();
 
         assert_eq!(config.healthcheck_interval, Duration::ZERO);
@@ -473,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_line_of_a_log_can_be_set_and_a_negative_one_is_no_limit() {
+    fn log_buffer_size_sets_the_maximum_line_length() {
         for (text, expected) in [
             ("100", 100),
             ("-1", usize::MAX),
@@ -486,7 +488,7 @@ mod tests {
     }
 
     #[test]
-    fn metrics_can_be_moved_and_switched_off() {
+    fn metrics_port_can_be_changed_or_disabled() {
         for (text, expected) in [("0", None), ("9000", Some(9000))] {
             let config = config(&[("fprocess", "cat"), ("bramble_metrics_port", text)]).unwrap();
             assert_eq!(config.metrics_port, expected);
@@ -494,7 +496,7 @@ mod tests {
     }
 
     #[test]
-    fn every_word_for_true_that_upstream_takes_is_taken() {
+    fn booleans_are_parsed_as_in_of_watchdog() {
         for (text, go, flag) in [
             ("true", true, true),
             ("1", true, true),
@@ -508,7 +510,7 @@ mod tests {
     }
 
     #[test]
-    fn the_second_name_of_the_upstream_url_wins() {
+    fn http_upstream_url_overrides_upstream_url() {
         let mode = config(&[
             ("fprocess", "node index.js"),
             ("mode", "http"),

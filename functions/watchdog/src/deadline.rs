@@ -1,8 +1,8 @@
-//! Limits the duration of a call, by way of the connection that carries it.
+//! Limits a call's duration by closing its connection.
 //!
-//! A mode that waits for its function notices a timeout itself, and reports it in its answer. Once an answer's head is
-//! out it can only be cut, and only the connection can be relied on to do so: while the caller does not read, the rest
-//! of the answer is not requested.
+//! A mode that is waiting for its function detects a timeout itself and reports it in the response. Once the headers
+//! are sent, the response can only be aborted. The connection has to do that, because the body is not polled while the
+//! caller is not reading.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -11,14 +11,14 @@ use hyper::StatusCode;
 
 use crate::duration::GoDuration;
 
-/// The time at which something has taken too long.
+/// The time at which a call times out, and the reason to report.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limit {
     at: Instant,
     reason: Reason,
 }
 
-/// The part that takes too long.
+/// Identifies which timeout expired.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 pub(crate) enum Reason {
     #[error("the response was not completed within write_timeout")]
@@ -30,7 +30,7 @@ pub(crate) enum Reason {
 }
 
 impl Reason {
-    /// The status for the log and the metrics, instead of the one that was sent.
+    /// Returns the status to log and record in place of the one that was sent.
     fn status(self) -> StatusCode {
         match self {
             Self::Answer | Self::Process(_) => StatusCode::INTERNAL_SERVER_ERROR,
@@ -40,7 +40,7 @@ impl Reason {
 }
 
 impl Limit {
-    /// `None` when that is too far away to be represented.
+    /// Creates a limit that expires `timeout` after `started`, or returns `None` if that time overflows.
     pub(crate) fn new(started: Instant, most: Duration, reason: Reason) -> Option<Self> {
         let at = started.checked_add(most)?;
         Some(Self { at, reason })
@@ -55,7 +55,7 @@ pub(crate) struct Deadline {
 }
 
 impl Deadline {
-    /// Adds a limit for the call under way; the nearest counts.
+    /// Adds a limit to the current call. The earliest limit applies.
     pub(crate) fn add(&self, limit: Option<Limit>) {
         let nearest = match (self.limit.get(), limit) {
             (Some(one), Some(other)) => Some(if other.at < one.at { other } else { one }),
@@ -64,24 +64,24 @@ impl Deadline {
         self.limit.set(nearest);
     }
 
-    /// The call is over.
+    /// Removes the current call's limit.
     pub(crate) fn clear(&self) {
         self.limit.set(None);
     }
 
-    /// When the call under way exceeds its limit.
+    /// Returns the time at which the current call times out.
     pub(crate) fn next(&self) -> Option<Instant> {
         self.limit.get().map(|limit| limit.at)
     }
 
-    /// Whether the call has exceeded its limit by now and is to be cut; returns the reason.
+    /// If the limit has passed, marks the call as timed out and returns the reason.
     pub(crate) fn cut(&self, now: Instant) -> Option<Reason> {
         let limit = self.limit.get().filter(|limit| limit.at <= now)?;
         self.cut.set(Some(limit.reason));
         Some(limit.reason)
     }
 
-    /// The status of a call that was cut.
+    /// Returns the status to record if the call timed out.
     pub(crate) fn status_if_cut(&self) -> Option<StatusCode> {
         self.cut.get().map(Reason::status)
     }

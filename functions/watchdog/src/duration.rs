@@ -1,4 +1,4 @@
-//! Formats durations. Reading them is `text::duration`'s task.
+//! Formats durations. See `text::duration` for parsing.
 
 use std::fmt;
 use std::time::Duration;
@@ -22,12 +22,12 @@ impl fmt::Display for GoDuration {
     }
 }
 
-/// Appends a duration as seconds with this many decimals (at most nine), cut and not rounded. Twice per request, so it
-/// goes without floating point and `format!`.
+/// Appends a duration in seconds, truncated to `DECIMALS` places (at most nine). Avoids floating point and `format!`,
+/// because it runs twice per request.
 pub(crate) fn append_seconds<const DECIMALS: usize>(duration: Duration, out: &mut String) {
     out.push_str(itoa::Buffer::new().format(duration.as_secs()));
     out.push('.');
-    // The leading 1 keeps the zeros behind it.
+    // Adding a billion preserves the fraction's leading zeros.
     out.push_str(&itoa::Buffer::new().format(1_000_000_000 + duration.subsec_nanos())[1..=DECIMALS]);
 }
 
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seconds_have_as_many_decimals_as_asked_for() {
+    fn seconds_are_truncated_to_the_requested_decimals() {
         let time = Duration::from_nanos(12_034_567_891);
         let shown = |append: fn(Duration, &mut String), time| {
             let mut text = String::new();
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_shown_the_way_go_shows_them() {
+    fn durations_are_formatted_as_in_go() {
         for (millis, expected) in [
             (0, "0s"),
             (250, "250ms"),

@@ -1,13 +1,13 @@
-//! Counts the invocations under way, and limits them (`max_inflight`).
+//! Counts in-flight calls and enforces `max_inflight`.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// Counts invocations. Cloning gives another handle to the same count.
+/// Counts in-flight calls. Clones share the same count.
 #[derive(Clone)]
 pub(crate) struct Limiter {
     under_way: Rc<Cell<usize>>,
-    /// 0 is no limit.
+    /// The maximum number of in-flight calls, or 0 for no limit.
     most: usize,
 }
 
@@ -32,12 +32,12 @@ impl Limiter {
         self.most > 0 && self.under_way.get() >= self.most
     }
 
-    /// Counts one more invocation until the permit is dropped; `None` when that would be too many.
+    /// Returns a permit for one call, or `None` if the limit is reached.
     pub(crate) fn admit(&self) -> Option<Permit> {
         (!self.is_met()).then(|| self.count())
     }
 
-    /// Counts one more regardless of the limit: readiness checks are not limited.
+    /// Returns a permit regardless of the limit, which does not apply to readiness probes.
     pub(crate) fn count(&self) -> Permit {
         self.under_way.set(self.under_way.get() + 1);
         Permit {
@@ -46,13 +46,13 @@ impl Limiter {
     }
 }
 
-/// One invocation under way.
+/// Counts a call as in flight until it is dropped.
 pub(crate) struct Permit {
     under_way: Rc<Cell<usize>>,
 }
 
 impl Permit {
-    /// A second permit for the same invocation, which continues after the response head (a tunnel).
+    /// Returns a second permit for a call that continues as a tunnel after its response.
     pub(crate) fn share(&self) -> Self {
         self.under_way.set(self.under_way.get() + 1);
         Self {
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_permit_counts_until_it_is_dropped() {
+    fn dropping_a_permit_frees_its_slot() {
         let limiter = Limiter::new(1);
         let permit = limiter.admit().unwrap();
         assert!(limiter.admit().is_none());
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_limit_everyone_is_admitted_and_counted() {
+    fn unlimited_limiter_admits_and_counts_every_call() {
         let limiter = Limiter::new(0);
         let permits: Vec<_> = (0..100).map(|_| limiter.admit().unwrap()).collect();
 

@@ -1,7 +1,7 @@
-//! The lock file that marks the function as ready, for engines and probes that look for it.
+//! The lock file that marks the function as ready for engines and probes.
 //!
-//! Healthy means both: this watchdog accepts work, and the file exists. So deleting the file from outside makes a
-//! function unhealthy, as upstream documents. Source code may empty `/tmp`, so it stays healthy without the file.
+//! The function is healthy if the watchdog accepts calls and the file exists, so deleting the file makes it unhealthy,
+//! as of-watchdog documents. Source mode stays healthy without the file, because user code may empty `/tmp`.
 
 use std::cell::Cell;
 use std::fs::{self, File};
@@ -18,7 +18,7 @@ pub(crate) struct Lock {
 }
 
 impl Lock {
-    /// A lock whose file does not exist yet.
+    /// Creates the lock without writing its file.
     pub(crate) fn of(config: &Config) -> Self {
         Self {
             needs_file: config.suppress_lock || !matches!(config.mode, Mode::Source { .. }),
@@ -41,15 +41,15 @@ impl Lock {
         Ok(())
     }
 
-    /// Accepts work without a file (`suppress_lock`); probes that look for the file will fail.
+    /// Starts accepting calls without writing the file (`suppress_lock`). Probes that look for the file will fail.
     pub(crate) fn accept_without_file(&self) {
         self.accepting.set(true);
     }
 
-    /// Accepts no more work.
+    /// Marks the function as unhealthy and removes the file.
     pub(crate) fn remove(&self) {
         self.accepting.set(false);
-        // Suppressed, or already removed: it is gone in any case.
+        // The file may have been suppressed or already removed.
         _ = fs::remove_file(&self.path);
     }
 

@@ -1,10 +1,10 @@
 //! Writes the log lines that OpenFaaS tools look for (docs/reference/openfaas.md), and relays the function's output.
 //!
-//! The watchdog's own lines go to standard error after a UTC date, as Go's logger writes them. The output of a forked
-//! process is passed on line by line, each with date and stream name (`prefix_logs=true`) and within `bramble_log_rate`; without
-//! either, the process simply inherits our streams and nothing passes through here.
+//! The watchdog's own lines go to standard error with a UTC timestamp, in the format of Go's logger. A child's output
+//! is relayed line by line to add the date and stream name (`prefix_logs=true`) and to enforce `bramble_log_rate`. If
+//! neither is needed, the child inherits the watchdog's streams.
 //!
-//! Writing the lines out is [`crate::log_sink`]'s task.
+//! [`crate::log_sink`] does the actual writing.
 
 use std::cell::RefCell;
 use std::io;
@@ -17,21 +17,21 @@ use crate::log_budget::{Budget, Line};
 use crate::log_sink::{self, Stream};
 
 thread_local! {
-    /// Shared by all processes of the function; `None` until one of them writes with a limit.
+    /// The log budget shared by all of the function's processes. Created on the first rate-limited write.
     static BUDGET: RefCell<Option<Budget>> = const { RefCell::new(None) };
 }
 
 /// Writes one line to standard error.
 pub(crate) fn line(text: std::fmt::Arguments<'_>) {
     let date = Date::now();
-    // One write per line, also when the function writes to the same stream.
+    // Use a single write, so that the line is not interleaved with the function's output.
     log_sink::write(Stream::Stderr, format!("{date} {text}\n").as_bytes());
 }
 
-/// Writes the line of a request, which `describe` appends, together with those of others that end at the same time.
+/// Logs the request line that `describe` appends, batched with other requests that finish at the same time.
 pub(crate) fn batched(describe: impl FnOnce(&mut String)) {
     thread_local! {
-        /// The last date, and its text.
+        /// The most recent timestamp and its formatted text.
         static LAST: RefCell<(Option<Date>, String)> = const { RefCell::new((None, String::new())) };
     }
     let now = Date::now();
@@ -47,15 +47,14 @@ pub(crate) fn batched(describe: impl FnOnce(&mut String)) {
     });
 }
 
-/// `log!("…{}…", x)`: one line of the watchdog's own log.
+/// Writes a formatted line to the watchdog's log.
 macro_rules! log {
     ($($argument:tt)*) => { $crate::log::line(format_args!($($argument)*)) };
 }
 pub(crate) use log;
 
-/// Passes the output in `from` on to our own stream, line by line, until it ends. Lines longer than
-/// the format allows are passed on in pieces; upstream loses them. A slow reader of ours holds the function back for a
-/// while, before lines are lost.
+/// Relays `source` to `stream` line by line until end of file. Overlong lines are split, whereas of-watchdog drops
+/// them. A slow log reader applies backpressure to the function for a while before lines are dropped.
 pub(crate) async fn relay(from: impl AsyncRead + Unpin, stream: Stream, format: LogFormat) {
     let mut reader = BufReader::with_capacity(4096, from);
     let mut piece = Vec::new();
@@ -71,7 +70,7 @@ pub(crate) async fn relay(from: impl AsyncRead + Unpin, stream: Stream, format: 
     }
 }
 
-/// One line without its end, or the next `longest` bytes of it. False when the stream ended.
+/// Reads one line without its newline, up to `max_length` bytes. Returns false at end of file.
 async fn read_piece(
     reader: &mut (impl AsyncBufReadExt + Unpin),
     piece: &mut Vec<u8>,
@@ -154,7 +153,7 @@ pub(crate) fn release_held() {
     }
 }
 
-/// A moment, shown as `2026/07/02 10:31:07` in UTC.
+/// A UTC timestamp, displayed as `2026/07/02 10:31:07`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Date {
     unix_seconds: u64,
@@ -172,7 +171,7 @@ impl Date {
 impl std::fmt::Display for Date {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (days, second) = (self.unix_seconds / 86_400, self.unix_seconds % 86_400);
-        // Years begin on 1 March here, so that the leap day is the last of its year; eras are 400 years.
+        // This algorithm starts years on 1 March, so that the leap day comes last. An era is 400 years.
         let days = days + 719_468;
         let (era, day) = (days / 146_097, days % 146_097);
         let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
@@ -191,7 +190,7 @@ impl std::fmt::Display for Date {
     }
 }
 
-/// A number of bytes as upstream prints it: four figures and a decimal unit (`12B`, `5.243MB`).
+/// A size in bytes, formatted as in of-watchdog with four significant digits and a decimal unit (`12B`, `5.243MB`).
 #[derive(Debug)]
 pub(crate) struct HumanSize(pub(crate) u64);
 
@@ -232,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_written_as_gos_logger_writes_them() {
+    fn dates_match_the_go_logger_format() {
         for (unix_seconds, expected) in [
             (0, "1970/01/01 00:00:00"),
             (951_782_399, "2000/02/28 23:59:59"),
@@ -246,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_have_four_figures_and_a_decimal_unit() {
+    fn sizes_have_four_significant_digits_and_a_decimal_unit() {
         for (bytes, expected) in [
             (0, "0B"),
             (12, "12B"),
@@ -260,7 +259,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn long_lines_are_passed_on_in_pieces_and_nothing_is_lost() {
+    async fn long_lines_are_split_without_losing_data() {
         let text = format!("short\n{}\nlast", "x".repeat(5010));
         let mut reader = BufReader::new(text.as_bytes());
         let mut lengths = Vec::new();

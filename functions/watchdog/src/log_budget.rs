@@ -1,31 +1,31 @@
-//! Limits how fast a function's output reaches the log, so that a loop that prints cannot wear out the card. Pure.
+//! Rate-limits a function's log output, so that a printing loop cannot wear out the SD card.
 //!
-//! Output passes unchanged until the budget is spent. From then on, only the latest lines of each second are kept: the end of a flood
-//! usually has the error that explains it.
+//! Output passes unchanged until the budget is spent. After that, only the latest lines of each second are kept,
+//! because the end of a flood usually contains the error that explains it.
 
 use std::collections::VecDeque;
 use std::time::Instant;
 
 use crate::log_sink::Stream;
 
-/// Bytes that may pass at once after a quiet time. Docker keeps about this much in one log file.
+/// The burst size in bytes. Docker keeps about this much in one log file.
 const BURST: f64 = (1 << 20) as f64;
 
 /// Docker's storage overhead per line.
 const PER_LINE: usize = 32;
 
-/// A line, including its end.
+/// A log line, including its newline.
 pub(crate) type Line = (Stream, Vec<u8>);
 
-/// The budget of one replica.
+/// A token bucket for one replica's log output.
 #[derive(Debug)]
 pub(crate) struct Budget {
     /// Bytes per second.
     rate: u32,
-    /// Bytes that may pass now; negative after a long line.
+    /// The number of bytes that may be written now. Can be negative after a long line.
     balance: f64,
     refilled: Instant,
-    /// The latest lines that did not pass, and their cost.
+    /// The most recent lines that were held back, and their total cost.
     held: VecDeque<Line>,
     held_cost: usize,
     dropped: u64,
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_is_cut_to_the_rate_and_keeps_its_last_line() {
+    fn log_flood_is_rate_limited_and_keeps_its_last_line() {
         const RATE: u32 = 4096;
         let start = Instant::now();
         let mut budget = Budget::new(RATE, start);

@@ -1,11 +1,11 @@
-//! Writes log lines to standard output and standard error, whose readers may be slow or gone.
+//! Writes log lines to standard output and standard error without blocking, even if the reader is slow or gone.
 //!
-//! An unread log blocks no caller. While there is room in the pipe, each caller writes its line at once. Where that
-//! would block, lines queue for a thread of their own, which is started when it is first needed. The queue is bounded:
-//! lines that do not fit are dropped and counted, and a line reports the count when there is room again. The order of
-//! lines is always kept.
+//! Lines are written immediately while the pipe has room. Otherwise they are queued for a writer thread, which starts
+//! on first use. The queue is bounded, so lines that do not fit are dropped, and their number is logged once there is
+//! room again. Lines are never reordered.
 //!
-//! The lines of requests that end in one turn of the event loop are one write, since each write wakes the reader.
+//! Requests that finish in the same turn of the event loop are logged in one write, because each write wakes the
+//! reader.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -22,25 +22,24 @@ use rustix::event::{PollFd, PollFlags};
 use rustix::io::{Errno, ReadWriteFlags};
 use rustix::stdio::{stderr, stdout};
 
-/// Most bytes in the queue, and the overhead of a line.
+/// The queue's capacity in bytes. Each line also counts [`LINE_OVERHEAD`] towards it.
 const MOST: usize = 256 * 1024;
 const OVERHEAD: usize = 64;
 
-/// How long a slow reader may hold a function's output back before it counts as absent: storage may pause for seconds.
-/// And the time between checks.
+/// How long a slow reader may block a function's output before it is considered absent. Storage can stall for seconds.
 const PATIENCE: Duration = Duration::from_secs(3);
 const LOOK: Duration = Duration::from_millis(5);
 
 /// How long the program waits for the queue to drain before it exits.
 const LAST_LINES: Duration = Duration::from_secs(1);
 
-/// The maximum size of a batch: writes to a pipe are atomic up to this size (`PIPE_BUF`).
+/// The maximum size of a batch. Writes to a pipe are atomic up to this size (`PIPE_BUF`).
 const BATCH: usize = 4096;
 
 /// Docker splits lines at 16 KiB, and the second part would lack its tag.
 const LONGEST_TAGGED: usize = 16_000;
 
-/// The prefix by which the node tells this function's lines from those of others in a recycled sandbox.
+/// The prefix that lets the node distinguish this function's lines from other functions' in a recycled sandbox.
 static TAG: OnceLock<Vec<u8>> = OnceLock::new();
 
 static OUTLET: LogSink = LogSink {
@@ -56,7 +55,7 @@ static OUTLET: LogSink = LogSink {
     done: Condvar::new(),
 };
 
-/// One of our streams.
+/// One of the watchdog's output streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stream {
     Stdout,
@@ -93,15 +92,14 @@ fn tagged(lines: &[u8]) -> Cow<'_, [u8]> {
     text.into()
 }
 
-/// Writes a line, its end included, now or later. One whose stream is gone is dropped: the program still has work to
-/// do.
+/// Writes or queues a line, which must include its newline. The line is silently dropped if the stream is closed.
 pub(crate) fn write(stream: Stream, text: &[u8]) {
     let mut state = OUTLET.state.lock();
     state.write_batch();
     state.write(stream, text);
 }
 
-/// Writes the line that `append` appends to standard error, once the tasks that are ready now have run.
+/// Adds a line to the batch for standard error, which is written after the currently runnable tasks have run.
 pub(crate) fn batch(append: impl FnOnce(&mut String)) {
     let mut state = OUTLET.state.lock();
     let before = state.batch.len();
@@ -116,7 +114,7 @@ pub(crate) fn batch(append: impl FnOnce(&mut String)) {
     }
 }
 
-/// The task that writes batches.
+/// Writes each pending batch. Runs as a task and never returns.
 pub(crate) async fn write_batches() {
     poll_fn(|context| {
         let mut state = OUTLET.state.lock();
@@ -127,7 +125,7 @@ pub(crate) async fn write_batches() {
     .await
 }
 
-/// Returns when the queue has room for a burst, or when there is clearly no reader.
+/// Waits until the queue has room for a burst, or the reader appears to be absent.
 pub(crate) async fn room() {
     let until = Instant::now() + PATIENCE;
     while OUTLET.state.lock().queue.is_tight() {
@@ -139,7 +137,7 @@ pub(crate) async fn room() {
     }
 }
 
-/// Before the end: waits until everything is written, but not for an absent reader.
+/// Flushes the log before exit, waiting at most [`FLUSH_TIMEOUT`].
 pub(crate) fn finish() {
     OUTLET.state.lock().write_batch();
     OUTLET
@@ -149,7 +147,7 @@ pub(crate) fn finish() {
 
 struct LogSink {
     state: Mutex<State>,
-    /// Notified when the queue is no longer empty, and when everything is written.
+    /// Wakes the writer thread, which notifies `drained` once it has written everything.
     more: Condvar,
     done: Condvar,
 }
@@ -157,7 +155,8 @@ struct LogSink {
 impl LogSink {}
 
 struct State {
-    /// Lines for standard error that come before any further one, and the task that writes them, while it sleeps.
+    /// Pending lines for standard error, which must be written before any later line. `batch_writer` wakes the task
+    /// that writes them.
     batch: String,
     batch_writer: Option<Waker>,
     queue: Queue,
@@ -200,13 +199,13 @@ impl State {
         }
     }
 
-    /// Writes as much as is possible without blocking; returns how much that was.
+    /// Writes as much as possible without blocking, and returns the number of bytes written.
     fn write_now(&mut self, stream: Stream, text: &[u8]) -> usize {
         let must_wait = &mut self.must_wait[stream as usize];
         if *must_wait {
             return 0;
         }
-        // The stream's own flags are shared with the process that gave it to us.
+        // Use a per-call flag, because setting `O_NONBLOCK` would also affect the parent process.
         match rustix::io::pwritev2(
             stream.file(),
             &[IoSlice::new(text)],
@@ -219,13 +218,13 @@ impl State {
                 *must_wait = true;
                 0
             }
-            // It will never be read.
+            // The stream is broken, so discard the text.
             Err(_) => text.len(),
         }
     }
 }
 
-/// The thread.
+/// Runs the writer thread, which drains the queue with blocking writes.
 fn write_on() {
     let mut state = OUTLET.state.lock();
     loop {
@@ -248,7 +247,7 @@ fn write_all(line: &Line) {
         match rustix::io::write(file, rest) {
             Ok(written @ 1..) => rest = &rest[written..],
             Err(Errno::INTR) => {}
-            // Another process set the stream to non-blocking; this thread may block.
+            // Another process made the stream non-blocking, so wait until it is writable.
             Err(Errno::AGAIN) => {
                 _ = rustix::event::poll(&mut [PollFd::new(&file, PollFlags::OUT)], None);
             }
@@ -257,13 +256,13 @@ fn write_all(line: &Line) {
     }
 }
 
-/// The lines that wait to be written.
+/// The lines waiting to be written.
 struct Queue {
     lines: VecDeque<Line>,
     bytes: usize,
-    /// Number of dropped lines. While there are any, no line is accepted, so that their count appears in their place.
+    /// The number of dropped lines. New lines are rejected until it is reported, so that the notice appears at the gap.
     lost: u64,
-    /// There seems to be no reader.
+    /// Whether the log appears to have no reader.
     is_unread: bool,
 }
 
@@ -289,7 +288,7 @@ impl Queue {
         }
     }
 
-    /// Accepts a line if there is room. A single one may have any length.
+    /// Queues a line if there is room. An empty queue accepts a line of any length.
     fn add(&mut self, line: Line) {
         let has_room = self.lines.is_empty() || self.bytes + line.size() <= MOST;
         if self.lost > 0 || !has_room {
@@ -300,7 +299,7 @@ impl Queue {
         self.lines.push_back(line);
     }
 
-    /// The next line to write.
+    /// Removes and returns the next line to write.
     fn next(&mut self) -> Option<Line> {
         if self.bytes <= MOST / 2 {
             self.is_unread = false;
@@ -315,7 +314,7 @@ impl Queue {
             }
         }
         let Some(line) = self.lines.pop_front() else {
-            // Frees the memory of the longest queue so far.
+            // Release the queue's capacity now that it is empty.
             self.lines = VecDeque::new();
             return None;
         };
@@ -323,7 +322,7 @@ impl Queue {
         Some(line)
     }
 
-    /// Whether callers that can wait should do so.
+    /// Whether writers should pause to let the queue drain.
     fn is_tight(&self) -> bool {
         !self.is_unread && self.bytes > MOST / 2
     }
@@ -341,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn dropped_lines_are_counted_at_their_position() {
+    fn dropped_lines_are_replaced_by_a_notice_with_their_count() {
         let mut queue = Queue::new();
         for number in 0..1000 {
             queue.add(line(number));
@@ -366,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_longer_than_the_queue_is_taken_when_it_is_alone() {
+    fn empty_queue_accepts_an_oversized_line() {
         let mut queue = Queue::new();
         let long = Line {
             stream: Stream::Stderr,
@@ -380,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_writer_that_can_wait_does_so_from_half_full_until_the_log_seems_unread() {
+    fn half_full_queue_applies_backpressure_unless_log_is_unread() {
         let mut queue = Queue::new();
         while !queue.is_tight() {
             queue.add(line(1));

@@ -1,24 +1,24 @@
-//! `fwatchdog`: turns HTTP requests into runs of a process, or into requests to a server it started.
+//! `fwatchdog` serves HTTP requests by running a process, or by proxying to a server that it starts.
 //!
 //! It behaves like OpenFaaS's of-watchdog (same variables, paths, statuses and log lines) in a fraction of the memory.
-//! One thread does all the work; others only wait where blocking is unavoidable: for a reader of the log, and for the
-//! end of standard input.
+//! One thread does all the work. Other threads are used only where blocking is unavoidable, to write to a slow log
+//! reader and to wait for standard input to close.
 //!
 //! ```text
 //!   connection ──► server ──► service ──► mode ──► function
-//!   (cut when      (accept,   (health,    (streaming, serializing: a process per request
-//!    too late)      drain)     limit,      http: one server, asked over a kept connection
-//!                              metrics)    source: interpreters that stay, for code that changes
+//!   (closed on     (accept,   (health,    (streaming, serializing: a process per request
+//!    timeout)       drain)     limit,      http: one server, over pooled connections
+//!                              metrics)    source: long-running interpreters for editable code
 //!                                          static: files, no function)
 //! ```
 //!
-//! `http1` reads ordinary requests, and hyper any other; behind them there is one path.
+//! `http1` parses simple requests and hyper parses the rest. Both feed the same service.
 //!
-//! `config` alone reads the environment, `children` alone starts, collects and kills processes.
+//! `config` parses the environment, and `children` spawns, reaps and kills processes.
 //!
-//! Three variables are ours: `bramble_exit_with_stdin=true` ends the watchdog and its processes when its standard
-//! input ends (the engine that runs functions as plain processes holds the other end), `bramble_listen_address`
-//! restricts where it listens, and `bramble_metrics_port` moves `/metrics` or switches it off.
+//! Bramble adds some variables. `bramble_exit_with_stdin=true` stops the watchdog and its processes when standard input
+//! is closed (the process engine holds the other end). `bramble_listen_address` restricts the listening address, and
+//! `bramble_metrics_port` moves or disables `/metrics`.
 
 #![expect(
     clippy::print_stdout,
@@ -71,7 +71,7 @@ use crate::sandbox::Occupied;
 use crate::server::Server;
 use crate::service::{ListenerKind, Service};
 
-/// How long a sandbox lets the node's first probe wait for the code to load, which saves dozens of further probes.
+/// How long a sandbox holds the node's first probe while the code loads, which saves dozens of further probes.
 const PROBE_DELAY: Duration = Duration::from_millis(400);
 
 fn main() -> ExitCode {
@@ -131,7 +131,8 @@ fn main() -> ExitCode {
         }
     };
     let children = Rc::new(Children::default());
-    // This follows the runtime, whose sockets for signals are never closed.
+    // This must come after creating the runtime, because its signal sockets are never closed and belong in the
+    // baseline.
     let sandbox = is_sandbox.then(Occupied::enter).flatten();
     let mut is_recalled = false;
     let ended = runtime.block_on(async {
@@ -144,13 +145,13 @@ fn main() -> ExitCode {
             }
         }
     });
-    // The remaining processes were started for requests that will not be answered any more.
+    // Any remaining processes belong to requests that will no longer get a response.
     children.kill_all();
     let code = ended.unwrap_or_else(|why| {
         log_sink::write(Stream::Stderr, format!("fwatchdog: {why}\n").as_bytes());
         ExitCode::FAILURE
     });
-    // Calls that end with it are logged.
+    // Dropping the runtime logs the unfinished calls, so do it before flushing the log.
     drop(runtime);
     log::release_held();
     log_sink::finish();
@@ -161,13 +162,13 @@ fn main() -> ExitCode {
     code
 }
 
-/// Why serving ended.
+/// The reason for shutting down.
 enum Stop {
-    /// SIGTERM: give callers time to go elsewhere, then finish the calls under way.
+    /// SIGTERM was received. Callers get time to switch replicas, and in-flight calls finish.
     Asked,
-    /// SIGINT, or the end of standard input: at once.
+    /// SIGINT was received, or standard input was closed.
     AtOnce,
-    /// The server of http mode ended, and requests cannot be passed on any more.
+    /// The function's server exited in http mode.
     FunctionEnded(Ended),
 }
 
@@ -188,7 +189,7 @@ async fn run(config: &Config, children: &Rc<Children>, is_sandbox: bool) -> io::
         log!("{doubt}");
     }
     spawn_local(log_sink::write_batches());
-    // Before the first process starts, so that no end is missed.
+    // Register signal handlers before starting any process, so that no exit is missed.
     let mut signals = Signals::new(config)?;
     let when_child_ends = signal(SignalKind::child())?;
     let collector = children.clone();
@@ -239,7 +240,7 @@ async fn run(config: &Config, children: &Rc<Children>, is_sandbox: bool) -> io::
     tokio::select! {
         never = server.serve(&service) => match never {},
         () = tokio::time::sleep(config.healthcheck_interval) => {}
-        // A second signal, or a function that has followed the first: nothing is left to wait for.
+        // Stop waiting on a second signal, or once the function has exited.
         _ = signals.next() => return Ok(ExitCode::SUCCESS),
         _ = function_ended(&mut forked) => {}
     }
@@ -255,8 +256,8 @@ async fn run(config: &Config, children: &Rc<Children>, is_sandbox: bool) -> io::
     Ok(ExitCode::SUCCESS)
 }
 
-/// The listener for Prometheus. Several replicas may run on one host without a container around each: the first one
-/// gets the port, and the others do without.
+/// Binds the Prometheus listener. If several replicas share a host without containers, only the first gets the port,
+/// and the others run without metrics.
 fn metrics_server(config: &Config) -> Option<Server> {
     let port = config.metrics_port?;
     let server = Server::bind(config, ListenerKind::Metrics, port);
@@ -265,7 +266,7 @@ fn metrics_server(config: &Config) -> Option<Server> {
         .ok()
 }
 
-/// Writes the lock file once the function is ready, and then waits for ever.
+/// Writes the lock file once the function is ready. Only returns on error.
 async fn announce(service: &Service, config: &Config, ready: oneshot::Sender<()>) -> io::Result<()> {
     match &service.runner {
         Runner::Http(http) => http.started().await,
@@ -284,7 +285,7 @@ async fn announce(service: &Service, config: &Config, ready: oneshot::Sender<()>
     std::future::pending().await
 }
 
-/// Resolves when the server of http mode has ended; never in other modes.
+/// Waits for the function's server to exit in http mode. Never resolves in other modes.
 async fn function_ended(forked: &mut Option<Forked>) -> Ended {
     match forked {
         Some(running) => {
@@ -300,7 +301,7 @@ async fn function_ended(forked: &mut Option<Forked>) -> Ended {
 struct Signals {
     terminate: Signal,
     interrupt: Signal,
-    /// Resolves at the end of standard input, if that is to end us.
+    /// Resolves when standard input is closed. Only set with `bramble_exit_with_stdin`.
     stdin_ends: Option<oneshot::Receiver<()>>,
 }
 
@@ -328,8 +329,8 @@ impl Signals {
     }
 }
 
-/// A thread, because standard input may be anything (pipe, socket, terminal, file) and must not be made non-blocking:
-/// the process that gave it to us shares that flag.
+/// Returns a receiver that resolves when standard input is closed. Uses a thread, because standard input can be any
+/// kind of file, and making it non-blocking would also affect the parent process.
 fn watch_stdin() -> io::Result<oneshot::Receiver<()>> {
     let (ended, when_ended) = oneshot::channel();
     std::thread::Builder::new()

@@ -1,7 +1,7 @@
 //! The watchdog's metrics (docs/reference/openfaas.md), in Prometheus's text format 0.0.4.
 //!
-//! Requests to the function are counted, also those rejected with 429; the watchdog's own paths are not. Upstream's
-//! names, labels and help texts.
+//! Requests to the function are counted, including those rejected with 429. Requests to the watchdog's own paths are
+//! not. Names, labels and help texts match of-watchdog.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -10,10 +10,10 @@ use std::time::Duration;
 use hyper::{Method, StatusCode};
 use text::metrics::{Durations, Metrics as Written};
 
-/// The counts so far.
+/// Request counts and durations since startup.
 #[derive(Default)]
 pub(crate) struct Metrics {
-    /// By status and method. There are few: a caller can choose neither freely.
+    /// Durations by status and method. The map stays small, because callers cannot create arbitrary labels.
     series: RefCell<BTreeMap<(u16, &'static str), Durations>>,
 }
 
@@ -25,7 +25,7 @@ impl Metrics {
         durations.record(took);
     }
 
-    /// All metrics in Prometheus's format.
+    /// Renders all metrics in Prometheus's text format.
     pub(crate) fn text(&self, in_flight: usize) -> String {
         let all = self.series.borrow();
         let all: Vec<_> = all
@@ -50,7 +50,7 @@ impl Metrics {
     }
 }
 
-/// A caller may invent methods; these share one label.
+/// Returns a method's label. All non-standard methods share one label.
 fn label(method: &Method) -> &'static str {
     match method.as_str() {
         "GET" => "get",
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn invented_methods_share_one_label() {
+    fn non_standard_methods_share_one_label() {
         let metrics = Metrics::default();
         for method in ["BREW", "WHEN"] {
             let method = Method::from_bytes(method.as_bytes()).unwrap();

@@ -1,4 +1,4 @@
-//! A request, whichever of the two servers has read it.
+//! A common request type for the `http1` and hyper servers.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -25,7 +25,7 @@ pub(crate) struct Request {
 /// A request without its body.
 pub(crate) struct Head {
     pub(crate) method: Method,
-    /// `None` where the request names only a host, as `CONNECT` does.
+    /// `None` if the request names only a host, as `CONNECT` does.
     target: Option<PathAndQuery>,
     /// The target as it was sent, if it had to be [escaped](http1::target) for hyper.
     original_target: Option<String>,
@@ -34,7 +34,7 @@ pub(crate) struct Head {
 }
 
 impl Request {
-    /// An ordinary one, which has arrived whole.
+    /// Converts a request from `http1`, whose body has already been read.
     pub(crate) fn ordinary(request: http1::server::Request, peer: Option<IpAddr>) -> Self {
         Self {
             head: Head {
@@ -50,7 +50,7 @@ impl Request {
         }
     }
 
-    /// Any other, whose body may pause for `read_timeout`.
+    /// Converts a request from hyper, whose body may stall for up to `read_timeout`.
     pub(crate) fn other(
         request: hyper::Request<Incoming>,
         read_timeout: Option<Duration>,
@@ -103,7 +103,7 @@ impl Head {
             .unwrap_or_else(|| self.escaped_target())
     }
 
-    /// The path and query in a form that hyper can send.
+    /// Returns the path and query in a form that hyper can send.
     pub(crate) fn escaped_target(&self) -> &str {
         self.target.as_ref().map_or("/", PathAndQuery::as_str)
     }
@@ -112,7 +112,7 @@ impl Head {
         (self.target, self.original_target) = (Some(target), None);
     }
 
-    /// The first header with this name, if it is text.
+    /// Returns the first value of a header, if it is valid UTF-8.
     pub(crate) fn text(&self, name: Name) -> Option<&str> {
         str::from_utf8(self.headers.get(name)?).ok()
     }

@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, getpid, kill_process};
 
 use crate::log::log;
 
-/// The folder of live console runs is `OWN/RUNS`. The names of the runtimes' own files also start with `OWN`.
+/// The prefix of the runtimes' own files. The folder with exactly this name holds the active console runs, in [`RUNS`].
 const OWN: &str = ".bramble";
 const RUNS: &str = "runs";
 const LOCK: &str = ".lock";

@@ -1,6 +1,6 @@
-//! Connections: accepts them, cuts late ones, and stops listening at the end.
+//! Accepts connections, closes those that time out, and drains them at shutdown.
 //!
-//! `http1` serves a connection for as long as its requests are ordinary; at the first other one it goes to hyper.
+//! `http1` serves a connection until it meets a request that it does not support, and then hands it over to hyper.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -31,37 +31,35 @@ use crate::log::log;
 use crate::request::Request;
 use crate::service::{ListenerKind, Service};
 
-/// Pause after a failed accept: retrying at once does not help when file descriptors run out.
+/// The delay after a failed accept. Retrying immediately does not help when file descriptors run out.
 const ACCEPT_REST: Duration = Duration::from_millis(50);
 
-/// Most headers of one message, and most bytes of them: 1 MB and a little, as upstream. It does not count headers; here
-/// they are parsed into a list of this length, of 64 bytes each, which is there for a moment of every request that
-/// hyper reads.
+/// The maximum number and total size of a message's headers. The size, just over 1 MB, matches of-watchdog, which does
+/// not limit the number. hyper briefly needs 64 bytes per allowed header for every request that it parses.
 pub(crate) const MOST_HEADERS: usize = 1024;
 pub(crate) const MOST_HEADER_BYTES: usize = (1 << 20) + 4096;
 
-/// The delay between closing the listener and closing connections. Until then, each connection's next response announces
-/// that it is the last, because closing a connection without notice could race with a request, which would not be
-/// answered. Unused connections take this long to end.
+/// The delay between closing the listener and closing idle connections. Meanwhile, responses carry `Connection: close`,
+/// because closing without notice could race with a new request and lose it.
 const LAST_WORDS: Duration = Duration::from_millis(250);
 
 /// A listener and its connections.
 pub(crate) struct Server {
     listener: TcpListener,
     door: ListenerKind,
-    /// Becomes true when connections are to end; every connection holds a receiver.
+    /// Set to true when connections must close. Every connection holds a receiver.
     closing: watch::Sender<bool>,
-    /// Whether answers announce that they are their connection's last.
+    /// Whether responses carry `Connection: close`.
     leaving: Rc<Cell<bool>>,
     read_timeout: Option<Duration>,
     write_timeout: Duration,
 }
 
 impl Server {
-    /// Listens on this port.
+    /// Listens on `port`.
     ///
     /// # Errors
-    /// When the address or port cannot be had.
+    /// If the address or port cannot be bound.
     pub(crate) fn bind(config: &Config, door: ListenerKind, port: u16) -> io::Result<Self> {
         let address = config.listen_address.map(|address| (address, port).into());
         let listener = dns::listen(address, port)?;
@@ -79,7 +77,7 @@ impl Server {
         Ok(self.listener.local_addr()?.port())
     }
 
-    /// Serves for as long as it is polled. Connections outlive it.
+    /// Accepts connections for as long as it is polled. Accepted connections outlive the future.
     pub(crate) async fn serve(&self, service: &Rc<Service>) -> Infallible {
         loop {
             match self.listener.accept().await {
@@ -106,16 +104,16 @@ impl Server {
         spawn_local(connection.run(stream));
     }
 
-    /// Stops listening and waits, at most `write_timeout`, until every request is answered.
+    /// Stops listening, and waits up to `write_timeout` for in-flight requests to finish.
     pub(crate) async fn drain(self, service: &Rc<Service>) {
-        // Connections accepted by the system but not yet by us would be reset.
+        // Accept the connections in the backlog first, because closing the listener would reset them.
         tokio::task::yield_now().await;
         while let Ok(Ok((stream, _))) = timeout(Duration::ZERO, self.listener.accept()).await {
             self.admit(stream, service);
         }
         drop(self.listener);
         self.leaving.set(true);
-        // Sooner where all connections have ended by then.
+        // This returns early once all connections have closed.
         _ = timeout(LAST_WORDS.min(self.write_timeout), self.closing.closed()).await;
         self.closing.send_replace(true);
         _ = timeout(self.write_timeout, self.closing.closed()).await;
@@ -135,7 +133,7 @@ struct Connection {
 
 impl Connection {
     async fn run(self, stream: TcpStream) {
-        // Answers are small and written whole: waiting to fill a packet only delays them.
+        // Responses are small and written in one go, so Nagle's algorithm would only delay them.
         _ = stream.set_nodelay(true);
         let served = pin!(async {
             if let Some(stream) =
@@ -154,14 +152,15 @@ impl Connection {
         }
     }
 
-    /// Resolves when the connection is to end, with the time that its call has left: only the deadline limits that.
+    /// Resolves when the connection must close. The returned grace period is unlimited, because the call's deadline
+    /// already applies.
     async fn told_to_end(&self) -> Duration {
-        // Fails only when the server is gone, and then the process is ending.
+        // This only fails if the server has been dropped, in which case the process is exiting.
         _ = self.closing.clone().wait_for(|closing| *closing).await;
         Duration::MAX
     }
 
-    /// Has hyper serve the rest of the connection.
+    /// Serves the connection's remaining requests with hyper.
     async fn serve_others(&self, stream: Rewound<TcpStream>) {
         let answering = service_fn(|request| async {
             let request = Request::other(request, self.read_timeout, self.peer);
@@ -183,7 +182,7 @@ impl Connection {
         );
         tokio::select! {
             biased;
-            // Whatever the error, the client is gone or did not speak HTTP.
+            // Errors are ignored, because they mean that the client disconnected or sent invalid HTTP.
             _ = connection.as_mut() => return,
             _ = self.told_to_end() => connection.as_mut().graceful_shutdown(),
         }
@@ -208,12 +207,12 @@ impl http1::server::Service for &Connection {
     }
 }
 
-/// Resolves when the call under way has taken too long. `check` sleeps for `at_most`, however many calls are served
-/// meanwhile, and then checks; for a call with a shorter limit it is woken sooner.
+/// Resolves when the current call exceeds its deadline. `timer` fires every `interval` instead of being reset for each
+/// call, and is only brought forward for a call with an earlier deadline.
 async fn too_late(deadline: &Deadline, mut check: Pin<&mut Sleep>, at_most: Duration) -> Reason {
     poll_fn(|context| {
         loop {
-            // A call begins within this very task, so this is checked before it sleeps again.
+            // Calls start in this same task, so a new deadline is always seen before the task sleeps again.
             if let Some(next) = deadline.next().map(tokio::time::Instant::from_std)
                 && next < check.deadline()
             {

@@ -1,4 +1,4 @@
-//! Answers each request: with health, readiness, "too many", or the function's answer.
+//! Routes each request to the health, readiness or metrics endpoint, or to the function within its concurrency limit.
 
 use std::ops::ControlFlow;
 use std::rc::Rc;
@@ -33,7 +33,7 @@ pub(crate) enum ListenerKind {
     Metrics,
 }
 
-/// One watchdog, shared by its connections.
+/// The watchdog's request handler, shared by all connections.
 pub(crate) struct Service {
     pub(crate) runner: Runner,
     pub(crate) lock: Lock,
@@ -59,7 +59,7 @@ impl Service {
         }
     }
 
-    /// Handles one request. `deadline` specifies when the connection is cut.
+    /// Handles one request. The connection is closed if `deadline` expires.
     pub(crate) async fn answer(
         &self,
         mut request: Request,
@@ -121,7 +121,7 @@ impl Service {
         }
     }
 
-    /// The status of `/_/ready`, or the path at which the function is to be asked for it.
+    /// Returns the status for `/_/ready`, or the path to request from the function to find it out.
     fn ready(&self, method: &Method) -> ControlFlow<StatusCode, &PathAndQuery> {
         ControlFlow::Break(match &self.ready_path {
             _ if method != Method::GET => StatusCode::METHOD_NOT_ALLOWED,
@@ -132,7 +132,7 @@ impl Service {
         })
     }
 
-    /// Begins an invocation. Boxed, because it moves with its answer.
+    /// Starts tracking a call. The result is boxed, because it moves with the response.
     fn begin(
         &self,
         head: &Head,
@@ -187,12 +187,13 @@ impl Service {
     }
 }
 
-/// An answer of the watchdog itself, which is no invocation.
+/// Finishes a response from the watchdog itself, which does not count as a call.
 fn own(response: Response<Content>) -> Response<Answer> {
     finish(response, None)
 }
 
-/// Tells the gateway that it may reuse the connection without the precautions that it takes with a function's own server.
+/// Attaches `call` to a response and marks it as correctly framed, so that the gateway can reuse the connection without
+/// the precautions that a function's own server needs.
 fn finish(mut response: Response<Content>, call: Option<Box<Call>>) -> Response<Answer> {
     response.headers.append(FRAMED, "1");
     response.map(|content| Answer::new(content, call))

@@ -1,7 +1,7 @@
-//! The body of a request on its way to the function, with a limit on how long the sender may pause.
+//! Streams a request body to the function, with a read timeout.
 //!
-//! When it is dropped before its end, the rest is still read and discarded: a sender that is cut off while sending may
-//! never read the answer, since its system discards received data after a reset.
+//! If the body is dropped early, the rest is still read and discarded. A client that is disconnected while sending may
+//! never see the response, because its system discards received data after a reset.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -14,23 +14,23 @@ use hyper::body::Incoming;
 use tokio::task::spawn_local;
 use tokio::time::{Sleep, sleep};
 
-/// A request's body. Ends in an error when the sender pauses longer than `read_timeout`, if that is set, or goes away.
+/// A request body. It fails if the client disconnects or stalls for longer than `read_timeout`.
 pub(crate) struct Upload {
-    /// All that is left of a body which came whole.
+    /// The unread bytes of a fully buffered body.
     whole: Bytes,
-    /// Or the part that is still to come.
+    /// The remainder of a streamed body.
     rest: Option<Box<UnreadBody>>,
 }
 
-/// The unread part.
+/// A body that is still being received.
 struct UnreadBody {
     body: Incoming,
     read_timeout: Option<Duration>,
-    /// Runs only while we wait for the sender, so a body that comes in one piece sets no timer.
+    /// Runs only while waiting for the client, so a body that arrives in one chunk needs no timer.
     pause: Option<Pin<Box<Sleep>>>,
 }
 
-/// Why a body did not arrive completely.
+/// An error while receiving a request body.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UploadError {
     #[error("the request body stalled for longer than read_timeout")]
@@ -60,7 +60,7 @@ impl Upload {
         Self::whole(Bytes::new())
     }
 
-    /// Leaves an empty one in its place.
+    /// Takes the body, leaving an empty one in its place.
     pub(crate) fn take(&mut self) -> Self {
         std::mem::replace(self, Self::empty())
     }
@@ -80,7 +80,7 @@ impl UnreadBody {
         Poll::Ready(Some(Err(UploadError::Stalled)))
     }
 
-    /// Reads to the end and discards it.
+    /// Reads and discards the rest of the body.
     async fn discard(mut self) {
         while let Some(Ok(_)) = poll_fn(|context| self.poll_frame(context)).await {}
     }

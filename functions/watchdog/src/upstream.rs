@@ -1,32 +1,32 @@
-//! The address of the server of http mode, as given in `upstream_url`.
+//! Parses `upstream_url`.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use hyper::Uri;
 use hyper::header::HeaderValue;
 
-/// The address at which the forked server of http mode listens.
+/// The address of the function's server in http mode.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Upstream {
     pub(crate) host: Host,
     pub(crate) port: u16,
-    /// For requests that came without a Host header.
+    /// The `Host` value for requests that have none.
     pub(crate) authority: HeaderValue,
-    /// Put before the path of every request; empty or without a final slash.
+    /// The prefix for every request path. It may be empty, and never ends in a slash.
     pub(crate) base_path: String,
 }
 
 /// The host of an upstream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Host {
-    /// Tried in this order; `localhost` has two.
+    /// IP addresses, tried in order. `localhost` has two.
     Addresses(Vec<IpAddr>),
-    /// Resolved for each connection, since its address may change.
+    /// A host name, which is resolved when connecting because its address may change.
     Name(String),
 }
 
 impl Upstream {
-    /// Reads `http://HOST[:PORT][/base]`.
+    /// Parses `http://HOST[:PORT][/base]`.
     pub(crate) fn parse(url: &str) -> Option<Self> {
         let uri: Uri = url.parse().ok()?;
         if uri.scheme_str() != Some("http") || uri.query().is_some() {
@@ -92,14 +92,14 @@ mod tests {
     }
 
     #[test]
-    fn a_base_path_has_no_slash_at_its_end() {
+    fn trailing_slash_is_removed_from_the_base_path() {
         for (url, base_path) in [("http://db", ""), ("http://db/", ""), ("http://db/a/b/", "/a/b")] {
             assert_eq!(Upstream::parse(url).unwrap().base_path, base_path);
         }
     }
 
     #[test]
-    fn an_upstream_without_a_host_is_invalid() {
+    fn invalid_upstream_urls_are_rejected() {
         for url in [
             "",
             "db:3000",

@@ -1,6 +1,4 @@
-//! The environment as written: names, values, and the parsing of each kind of value.
-//!
-//! Their combined meaning is [`crate::config`]'s task.
+//! Parses individual environment variables. [`crate::config`] combines them into a configuration.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -24,11 +22,11 @@ pub(crate) enum Kind {
     GoBool,
 }
 
-/// The variables of one process.
+/// A process's environment variables.
 pub(crate) struct Variables(HashMap<String, String>);
 
 impl Variables {
-    /// Takes variables that are valid text; others cannot be any of ours.
+    /// Collects the variables that are valid UTF-8. Others cannot be watchdog settings.
     pub(crate) fn new(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Self {
         let texts = variables
             .into_iter()
@@ -36,7 +34,7 @@ impl Variables {
         Self(texts.collect())
     }
 
-    /// A variable that is set and not empty.
+    /// Returns a variable's value, unless it is unset or empty.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.0
             .get(name)
@@ -44,7 +42,7 @@ impl Variables {
             .filter(|value| !value.is_empty())
     }
 
-    /// A duration; the default where it cannot be read, as upstream has it.
+    /// Parses a duration. A missing or invalid value gives `default`, as in of-watchdog.
     pub(crate) fn duration(&self, name: &str, default: Duration) -> Duration {
         self.get(name).and_then(duration::parse).unwrap_or(default)
     }
@@ -65,12 +63,12 @@ impl Variables {
         (!is_valid).then(|| format!("`{name}` is `{text}`, which is not {expected}; using the default"))
     }
 
-    /// A duration that limits something; 0 is no limit.
+    /// Parses a timeout. Returns `None` for 0, which means no limit.
     pub(crate) fn limit(&self, name: &str, default: Duration) -> Option<Duration> {
         Some(self.duration(name, default)).filter(|limit| !limit.is_zero())
     }
 
-    /// Off unless it says `true` or `1`.
+    /// Whether the value is `true` or `1`.
     pub(crate) fn flag(&self, name: &str) -> bool {
         matches!(self.get(name), Some("true" | "1"))
     }
@@ -83,7 +81,7 @@ impl Variables {
             .any(|word| text.eq_ignore_ascii_case(word))
     }
 
-    /// Any of Go's spellings of a bool.
+    /// Parses a boolean in any spelling that Go accepts.
     pub(crate) fn go_bool(&self, name: &str) -> Option<bool> {
         match self.get(name)? {
             "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
@@ -92,7 +90,7 @@ impl Variables {
         }
     }
 
-    /// A value that must be valid where it is set.
+    /// Parses an optional variable, and fails if it is set but invalid.
     pub(crate) fn parsed<T: FromStr>(
         &self,
         name: &'static str,

@@ -1,8 +1,7 @@
-//! `blink`: switches a pin of the header on and off a few times. For an LED, and to show that a function can control
-//! hardware.
+//! `blink`: toggles a GPIO pin a few times to flash an LED, showing that a function can control hardware.
 //!
-//! Pins are set through the GPIO character device, which a replica only has where its function requested it and an
-//! admin allowed it; the kernel keeps other programs off the pin meanwhile.
+//! It uses the GPIO character device, which a replica gets only if its function requests it and an admin allows it. The
+//! kernel reserves the pin while it is in use.
 
 use std::time::Duration;
 
@@ -15,10 +14,10 @@ use tokio::time::sleep;
 
 use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
-/// Labels of the chips behind the header, over all boards and kernels: their numbers differ.
+/// The labels of the header's GPIO chip on each board. Chip numbers vary between boards and kernels.
 const LABELS: [&str; 3] = ["pinctrl-bcm2835", "pinctrl-bcm2711", "pinctrl-rp1"];
 
-/// Explains how to deploy it with pins.
+/// Explains how to give the function access to GPIO pins.
 const NO_PINS: &str = "this function has no access to GPIO pins. Select GPIO pins under Devices in its \
      settings, and ask an admin to allow them on a Pi.";
 
@@ -35,7 +34,7 @@ pub(crate) async fn answer(call: Call) -> Reply {
     let asked = Asked::read(&call.with_form())?;
     let mut pin = match Pin::open(asked.pin) {
         Ok(pin) => pin,
-        // Trying it without pins is no mistake of the caller's.
+        // Missing GPIO access is not the caller's fault, so explain it with status 200.
         Err(trouble @ (Trouble::NoPins | Trouble::Closed(_))) => {
             return Ok(Answer::text(format!("{}\n", trouble.told(asked.pin).sentence)));
         }
@@ -51,7 +50,7 @@ pub(crate) async fn answer(call: Call) -> Reply {
 impl Asked {
     fn read(call: &Call) -> Result<Self, Refusal> {
         Ok(Self {
-            // The first two are for boards that identify themselves.
+            // Pins 0 and 1 are reserved for identifying HATs.
             pin: call.number("pin", 2..=27, 17)?,
             times: call.number("times", 1..=20, 3)?,
             pause: Duration::from_millis(call.number("ms", 50..=1000, 250)?),
@@ -81,11 +80,11 @@ impl Asked {
 /// Why a pin does not blink.
 #[derive(Debug)]
 enum Trouble {
-    /// There are none.
+    /// No GPIO chip is available.
     NoPins,
-    /// There is a chip, but without permission to open it.
+    /// A chip exists, but cannot be opened.
     Closed(gpiocdev::Error),
-    /// The kernel refuses.
+    /// The kernel rejected an operation on the pin.
     Kernel(gpiocdev::Error),
 }
 
@@ -105,7 +104,7 @@ impl Trouble {
     }
 }
 
-/// The library reports the kernel's reasons only in its texts.
+/// Explains a kernel error. Matches on the message, because gpiocdev exposes the error number only there.
 fn kernel_says(text: &str) -> String {
     if text.contains("(os error 16)") {
         "the pin is in use by another replica, this node's status light or a driver; choose another with \
@@ -120,7 +119,7 @@ fn kernel_says(text: &str) -> String {
     }
 }
 
-/// A pin, low at the beginning and at the end.
+/// An output pin, which is set low when opened and when dropped.
 struct Pin {
     request: Request,
     number: u32,
@@ -153,7 +152,7 @@ impl Pin {
     }
 }
 
-/// The kernel may leave it at its last level, and the caller may disconnect while it is on.
+/// Sets the pin low, because the caller may disconnect while it is high and the kernel may keep that level.
 impl Drop for Pin {
     fn drop(&mut self) {
         _ = self.set(false);
@@ -192,7 +191,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn it_blinks_as_often_as_asked_and_ends_dark() {
+    async fn pin_blinks_the_requested_number_of_times_and_ends_low() {
         let asked = Asked {
             pin: 17,
             times: 2,

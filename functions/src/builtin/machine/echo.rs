@@ -1,5 +1,5 @@
-//! The `echo` function: returns every body unchanged. No watchdog and no log, so it is also the fastest function for
-//! measuring the platform.
+//! The `echo` function returns the request body unchanged. It has no watchdog or logging, which makes it the fastest
+//! function for benchmarking the platform.
 
 use http_body_util::{Either, Full};
 use hyper::body::{Bytes, Incoming};
@@ -9,10 +9,10 @@ use hyper::{Request, Response};
 use crate::builtin::listen;
 use crate::tools::Failure;
 
-/// Serves until it is asked to stop.
+/// Serves requests until shutdown.
 ///
 /// # Errors
-/// When it cannot listen.
+/// If the port cannot be bound.
 pub(crate) fn serve() -> Result<u8, Failure> {
     listen::until_asked_to_stop(answer)
 }

@@ -1,4 +1,4 @@
-//! Functions that show the properties of a function, and of the machine below it.
+//! Functions that demonstrate the platform and the machine that it runs on.
 
 pub(super) mod blink;
 pub(super) mod echo;

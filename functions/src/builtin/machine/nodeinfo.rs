@@ -1,7 +1,7 @@
-//! The `nodeinfo` function: a few facts about the node, as text, or as JSON to a caller that accepts only that.
+//! The `nodeinfo` function describes the node as text, or as JSON if the caller requests that.
 //!
-//! Names and units are those of the store function of that name (`x64`, `Total mem: 906MB`). The facts are the
-//! kernel's, so in a container they are the node's and not the container's, except for the name.
+//! Labels and units match the store function of the same name (`x64`, `Total mem: 906MB`). The values come from the
+//! kernel, so all but the hostname describe the node, even in a container.
 
 use std::env;
 use std::fs;
@@ -22,10 +22,10 @@ struct NodeInfo {
     uptime_seconds: u64,
 }
 
-/// Prints the facts.
+/// Prints the node's details.
 ///
 /// # Errors
-/// When standard output is closed.
+/// If standard output is closed.
 pub(crate) fn run() -> Result<u8, Failure> {
     let info = NodeInfo {
         hostname: rustix::system::uname().nodename().to_string_lossy().into_owned(),
@@ -58,14 +58,14 @@ fn arch() -> &'static str {
     }
 }
 
-/// `MemTotal` of /proc/meminfo, in bytes.
+/// Parses `MemTotal` from /proc/meminfo, in bytes.
 fn total_memory(meminfo: &str) -> u64 {
     let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"));
     let kib: Option<u64> = total.and_then(|rest| rest.trim().strip_suffix(" kB")?.parse().ok());
     kib.unwrap_or_default() * 1024
 }
 
-/// The whole seconds of /proc/uptime.
+/// Parses /proc/uptime as whole seconds.
 fn uptime(text: &str) -> u64 {
     text.split('.')
         .next()
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_and_uptime_are_read_as_the_kernel_writes_them() {
+    fn meminfo_and_uptime_are_parsed() {
         assert_eq!(
             total_memory("MemTotal:         927964 kB\nMemFree:  1 kB\n"),
             927_964 * 1024

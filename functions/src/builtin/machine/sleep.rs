@@ -1,8 +1,8 @@
-//! The `sleep` function: waits, then reports how long, with the text of the store function of that name.
+//! The `sleep` function waits and reports the duration, in the same format as the store function of that name.
 //!
-//! The duration is `?sleep=`, else between the headers `X-Min-Sleep` and `X-Max-Sleep` if both are there, else
-//! `X-Sleep`, else the variable `sleep_duration`, else two seconds. The query and headers arrive as variables, because
-//! the watchdog runs this once per request.
+//! The duration is the first available of: `?sleep=`, a random value between the headers `X-Min-Sleep` and
+//! `X-Max-Sleep`, `X-Sleep`, the variable `sleep_duration`, and two seconds. The query and headers arrive as variables,
+//! because the watchdog runs this once per request.
 
 use std::env;
 use std::io::{self, Write};
@@ -12,11 +12,11 @@ use crate::tools::Failure;
 
 const DEFAULT: Duration = Duration::from_secs(2);
 
-/// Waits and answers.
+/// Sleeps and prints the duration.
 ///
 /// # Errors
-/// When a duration cannot be read; the message names the header or variable. To the caller of a watchdog that is an
-/// answer instead: of a process that fails he would learn no more than its exit status.
+/// If a duration is invalid. The message names the header or variable. Under a watchdog, it is printed as the response
+/// instead, because the caller would otherwise see only the exit status.
 pub(crate) fn run() -> Result<u8, Failure> {
     let variable = |name: &str| env::var(name).ok().filter(|value| !value.is_empty());
     let wanted = match wanted(&variable, fraction_of_now()) {
@@ -31,7 +31,7 @@ pub(crate) fn run() -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// How long to sleep. `position` from 0 to 1 chooses between the minimum and the maximum.
+/// Returns how long to sleep. `position`, from 0 to 1, interpolates between the minimum and the maximum.
 fn wanted(variable: &dyn Fn(&str) -> Option<String>, position: f64) -> Result<Duration, Failure> {
     let query = variable("Http_Query").unwrap_or_default();
     if let Some((_, text)) = form_urlencoded::parse(query.as_bytes()).find(|(name, _)| name == "sleep") {
@@ -62,7 +62,7 @@ fn read(text: &str, from: &str) -> Result<Duration, Failure> {
     })
 }
 
-/// Random enough to spread sleepers.
+/// Returns a number from 0 to 1 based on the clock, which is random enough to vary sleep times.
 fn fraction_of_now() -> f64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     f64::from(now.subsec_nanos() % 1_000_000) / 1e6
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_win_over_the_variable_which_wins_over_two_seconds() {
+    fn sleep_headers_override_the_variable_and_the_default() {
         assert_eq!(wanted_with(&[]).unwrap(), Duration::from_secs(2));
         assert_eq!(
             wanted_with(&[("sleep_duration", "3")]).unwrap(),
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_duration_is_refused_by_name() {
+    fn invalid_duration_error_names_the_header() {
         for text in ["soon", "5x", "s", "-1s", "1.2.3s"] {
             let message = wanted_with(&[("Http_X_Sleep", text)]).unwrap_err().to_string();
             assert!(message.contains("X-Sleep") && message.contains(text), "{message}");

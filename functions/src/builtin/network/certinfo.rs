@@ -13,10 +13,10 @@ use super::connect::Target;
 use super::tls;
 use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
-/// Limit for the whole call.
+/// The time limit for the whole call.
 const TIME: Duration = Duration::from_secs(10);
 
-/// Names beyond these are counted only.
+/// The maximum number of names to list. The rest are only counted.
 const MOST_NAMES: usize = 20;
 
 pub(crate) async fn answer(call: Call) -> Reply {

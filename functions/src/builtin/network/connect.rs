@@ -1,4 +1,4 @@
-//! Opens a connection to the server that an address names.
+//! Opens a connection to the server in a URL.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use tokio_rustls::client::TlsStream;
 use super::resolve;
 use crate::builtin::call::Refusal;
 
-/// How long an address may take to accept a connection.
+/// The time limit for each connection attempt, and for the TLS handshake.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A stream of bytes in both directions.
+/// A bidirectional byte stream.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Unpin> Stream for T {}
 
@@ -31,7 +31,7 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Reads an address that begins with `http://` or `https://`, or with neither, which means `http://`.
+    /// Parses an `http://` or `https://` URL. The scheme defaults to `http://`.
     pub(super) fn of(address: &str) -> Result<(Self, Uri), Refusal> {
         let bad = || {
             Refusal::new(format!(
@@ -61,7 +61,7 @@ impl Target {
         Ok((target, uri))
     }
 
-    /// `host:port`, without the port where it is the default one.
+    /// Returns `host:port`, omitting a default port.
     pub(super) fn authority(&self) -> String {
         match (self.tls, self.port) {
             (true, 443) | (false, 80) => self.host.clone(),
@@ -69,13 +69,13 @@ impl Target {
         }
     }
 
-    /// The name that the server's certificate must contain.
+    /// Returns the name that the server's certificate must contain.
     pub(super) fn server_name(&self) -> Result<ServerName<'static>, Refusal> {
         let host = self.host.trim_start_matches('[').trim_end_matches(']').to_owned();
         ServerName::try_from(host).map_err(|_| unreachable(&self.host, "the server name is invalid"))
     }
 
-    /// A plain connection to the first of its addresses that accepts one.
+    /// Opens a TCP connection, trying each of the host's addresses in turn.
     pub(super) async fn tcp(&self) -> Result<TcpStream, Refusal> {
         let addresses = resolve::addresses(&self.host)
             .await
@@ -94,7 +94,7 @@ impl Target {
         Err(unreachable(&self.host, reason))
     }
 
-    /// A TLS connection, whatever the address's scheme.
+    /// Opens a TLS connection, regardless of the URL's scheme.
     pub(super) async fn tls(&self, config: Arc<ClientConfig>) -> Result<TlsStream<TcpStream>, Refusal> {
         let stream = self.tcp().await?;
         let connected = TlsConnector::from(config).connect(self.server_name()?, stream);
@@ -105,7 +105,7 @@ impl Target {
         }
     }
 
-    /// A connection of the kind that the address names.
+    /// Opens a plain or TLS connection, according to the URL's scheme.
     pub(super) async fn open(&self, config: &Arc<ClientConfig>) -> Result<Box<dyn Stream>, Refusal> {
         Ok(if self.tls {
             Box::new(self.tls(config.clone()).await?)
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_read_with_their_usual_ports() {
+    fn urls_are_parsed_with_default_scheme_and_port() {
         let target = |text: &str| Target::of(text).unwrap().0;
         assert_eq!(
             target("https://a.b/c?d"),

@@ -17,10 +17,9 @@ use crate::args;
 use crate::builtin::call::{Answer, Call, Refusal, Reply};
 use crate::tools::Failure;
 
-/// Limit for the whole call, redirections included.
+/// The time limit for the whole call, including redirects.
 const TIME: Duration = Duration::from_secs(15);
 
-/// The longest page.
 const LONGEST: usize = 1024 * 1024;
 
 const MOST_REDIRECTIONS: usize = 5;
@@ -45,7 +44,7 @@ struct Wish {
     method: Option<Method>,
     headers: HeaderMap,
     data: Option<String>,
-    /// Whether to show the head of the answer.
+    /// Whether to show the response's status line and headers.
     head: bool,
     follow: bool,
     insecure: bool,
@@ -54,7 +53,7 @@ struct Wish {
 impl Wish {
     fn read(line: &str) -> Result<Self, Refusal> {
         let mut words = words::split(line)?;
-        // People paste whole commands.
+        // Users often paste the whole command.
         if words.first().is_some_and(|word| word == "curl") {
             words.remove(0);
         }
@@ -141,7 +140,7 @@ async fn fetch(mut wish: Wish) -> Reply {
         };
         let previous = target;
         (target, uri) = Target::of(&address)?;
-        // As in curl, these do not follow a redirect to another scheme, host or port.
+        // Like curl, drop these headers on a redirect to another scheme, host or port.
         if target != previous {
             for name in [AUTHORIZATION, COOKIE, HOST] {
                 wish.headers.remove(name);
@@ -154,7 +153,7 @@ async fn fetch(mut wish: Wish) -> Reply {
     ))
 }
 
-/// The target of an answer's redirection.
+/// Returns the URL that a response redirects to.
 fn redirection(response: &Response<Incoming>, target: &Target, uri: &Uri) -> Option<String> {
     let location = response.headers().get(LOCATION)?.to_str().ok()?;
     if !response.status().is_redirection() {
@@ -163,7 +162,7 @@ fn redirection(response: &Response<Incoming>, target: &Target, uri: &Uri) -> Opt
     followed(target, uri, location)
 }
 
-/// Resolves `location` in an answer from there: it may be a complete address or a relative one.
+/// Resolves an absolute or relative `location` against the request's URL.
 fn followed(target: &Target, uri: &Uri, location: &str) -> Option<String> {
     let scheme = if target.tls { "https" } else { "http" };
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
@@ -194,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_read_as_people_paste_them() {
+    fn pasted_curl_command_is_parsed() {
         let wish = Wish::read("curl -sL -X PUT -H 'X-A: b' -d 'x=1' http://a/").unwrap();
         assert_eq!((wish.address.as_str(), wish.follow), ("http://a/", true));
         assert_eq!(wish.method, Some(Method::PUT));

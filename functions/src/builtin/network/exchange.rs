@@ -1,4 +1,4 @@
-//! HTTP over a connection.
+//! A minimal HTTP/1 client.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use super::connect::Target;
 use super::tls;
 use crate::builtin::call::Refusal;
 
-/// An HTTP connection. Dropped, it is closed.
+/// An HTTP connection, which is closed on drop.
 pub(super) struct Exchange {
     sender: SendRequest<Full<Bytes>>,
     driver: JoinHandle<()>,
@@ -30,7 +30,7 @@ impl Exchange {
         let (sender, connection) = http1::handshake(TokioIo::new(stream))
             .await
             .map_err(|why| broken(&target.host, &why))?;
-        // Its error reaches the task that waits for an answer.
+        // Connection errors also reach the task that is waiting for a response.
         let driver = spawn_local(async move { _ = connection.await });
         Ok(Self {
             sender,
@@ -39,12 +39,12 @@ impl Exchange {
         })
     }
 
-    /// Whether it can take no more requests.
+    /// Returns whether the connection can take no more requests.
     pub(super) fn is_over(&self) -> bool {
         self.sender.is_closed()
     }
 
-    /// Sends a request; the answer's body is still to be read.
+    /// Sends a request, and returns the response with its body unread.
     pub(super) async fn send(
         &mut self,
         method: Method,
@@ -84,10 +84,10 @@ impl Drop for Exchange {
     }
 }
 
-/// Fetches a page and discards all but its head.
+/// Fetches a page, and returns only its status and headers.
 ///
 /// # Errors
-/// When there is no answer, or only part of one.
+/// If the response is missing or incomplete.
 pub(in crate::builtin) async fn head_of(address: &str) -> Result<Parts, Refusal> {
     let (target, uri) = Target::of(address)?;
     let mut exchange = Exchange::open(&target, &tls::careful()).await?;
@@ -100,10 +100,10 @@ pub(in crate::builtin) async fn head_of(address: &str) -> Result<Parts, Refusal>
     Ok(head)
 }
 
-/// Sends a request. The answer may have `most` bytes.
+/// Sends a request and reads a response of up to `max_bytes`.
 ///
 /// # Errors
-/// When there is no answer, or only part of one.
+/// If the response is missing, incomplete or too large.
 pub(crate) async fn ask(
     method: Method,
     address: &str,
@@ -117,7 +117,7 @@ pub(crate) async fn ask(
     Ok(Response::from_parts(head, whole(body, most, &target.host).await?))
 }
 
-/// The whole body of an answer of `host`, which may have `most` bytes.
+/// Reads a response body of up to `max_bytes` from `host`.
 pub(super) async fn whole(body: Incoming, most: usize, host: &str) -> Result<Bytes, Refusal> {
     let body = Limited::new(body, most).collect().await.map_err(|why| {
         let sentence = if why.is::<LengthLimitError>() {

@@ -24,17 +24,17 @@ const MOST_REQUESTS: usize = 20_000;
 const MOST_WORKERS: usize = 50;
 const MOST_SECONDS: u64 = 30;
 
-/// The gateway that every container of a bramble can reach by this name.
+/// The default target. Every container in a bramble can reach the gateway by this name.
 const GATEWAY: &str = "http://gateway:8080/healthz";
 
 /// Pause after a failed request, so that a server that is down does not get a million requests.
 const REST: Duration = Duration::from_millis(20);
 
-/// Lines of the histogram, and the length of its longest bar.
+/// The number of histogram bars, and the width of the longest.
 const BARS: usize = 10;
 const BAR: usize = 40;
 
-/// One at a time: two would measure each other.
+/// Allows one run at a time, because concurrent runs would skew each other's results.
 static TURN: Semaphore = Semaphore::const_new(1);
 
 pub(crate) async fn answer(call: Call) -> Reply {
@@ -128,7 +128,7 @@ impl Plan {
         Ok(Self {
             target,
             uri,
-            // With a time, as many as fit into it.
+            // With -z and no -n, send as many requests as the time allows.
             requests: requests.unwrap_or(if seconds.is_some() { MOST_REQUESTS } else { 200 }),
             workers,
             time: Duration::from_secs(seconds.unwrap_or(MOST_SECONDS)),
@@ -156,9 +156,9 @@ fn within<T: PartialOrd + std::fmt::Display + From<u8>>(
 #[derive(Debug)]
 struct Outcome {
     took: Duration,
-    /// The status, or why there is none.
+    /// The HTTP status, or an error message.
     status: Result<u16, String>,
-    /// The node that answered, if the answer names it.
+    /// The node that handled the request, if the response names it.
     node: Option<String>,
 }
 
@@ -174,7 +174,7 @@ async fn generate(plan: Plan) -> Result<Vec<Outcome>, Refusal> {
             let (plan, left, config) = (plan.clone(), left.clone(), config.clone());
             spawn_local(async move {
                 let mut outcomes = Vec::new();
-                // Requests cut off by the end of the time do not count.
+                // Requests still in flight at the deadline are not counted.
                 _ = timeout_at(until, work(&plan, &left, &config, &mut outcomes)).await;
                 outcomes
             })

@@ -1,9 +1,9 @@
-//! Functions that send requests to other servers, each within limits of time and size.
+//! Functions that send requests to other servers, with time and size limits.
 //!
 //! ```text
-//!   resolve      names to addresses, without the C library, which a static program cannot ask
-//!   connect      a connection, plain or TLS, to what an address says
-//!   exchange     one HTTP request over it
+//!   resolve      resolves names without libc, whose resolver a static program cannot use
+//!   connect      opens a plain or TLS connection to a URL's server
+//!   exchange     sends HTTP requests over a connection
 //! ```
 
 pub(super) mod certinfo;

@@ -49,7 +49,7 @@ pub(crate) async fn answer(call: Call) -> Reply {
     Ok(Answer::text(text + &format!("answered by {source}\n")))
 }
 
-/// The content of a record, as people write it.
+/// Formats a record's data for display.
 fn value(record: &RData<'_>) -> String {
     match record {
         RData::A(a) => Ipv4Addr::from(a.address).to_string(),
@@ -99,7 +99,7 @@ fn server_of(word: &str) -> Result<SocketAddr, Refusal> {
     })
 }
 
-/// The name for the reverse look-up of an address.
+/// Returns the name to query for a reverse lookup of `address`.
 fn reverse(address: IpAddr) -> String {
     match address {
         IpAddr::V4(address) => {

@@ -1,19 +1,19 @@
-//! Resolves names, with sentences for pupils where that fails.
+//! Resolves host names, with error messages that pupils can understand.
 
 use std::net::IpAddr;
 use std::time::Duration;
 
 use dns::{Names, NamesError, Trouble};
 
-/// How long a name server may take.
+/// How long to wait for a name server.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The sources for look-ups.
+/// Returns a resolver that uses the system's configuration.
 pub(super) fn names() -> Names {
     Names::of_system(PATIENCE)
 }
 
-/// The addresses of a name, or of an address itself. IPv4 first: that is what the machines in a classroom have.
+/// Resolves a host name or an IP literal. IPv4 addresses come first, because classroom networks use IPv4.
 pub(super) async fn addresses(name: &str) -> Result<Vec<IpAddr>, String> {
     let literal = name.trim_start_matches('[').trim_end_matches(']');
     match literal.parse() {
@@ -22,7 +22,7 @@ pub(super) async fn addresses(name: &str) -> Result<Vec<IpAddr>, String> {
     }
 }
 
-/// Why there is no address.
+/// Explains a failed lookup.
 pub(super) fn sentence(error: &NamesError) -> String {
     match error {
         NamesError::Unknown(name) => {

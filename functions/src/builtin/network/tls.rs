@@ -1,4 +1,4 @@
-//! TLS to the Internet: the trusted authorities, and a way to examine servers that are not trusted.
+//! TLS client configurations, with and without certificate verification.
 
 use std::sync::Arc;
 
@@ -8,20 +8,20 @@ use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
-/// The authorities that browsers trust, as of this program's build.
+/// Returns the certificate authorities that browsers trusted at build time.
 fn roots() -> Arc<RootCertStore> {
     Arc::new(RootCertStore {
         roots: webpki_roots::TLS_SERVER_ROOTS.to_vec(),
     })
 }
 
-/// For connections that verify certificates as browsers do.
+/// Returns a configuration that verifies certificates as browsers do.
 pub(super) fn careful() -> Arc<ClientConfig> {
     let config = builder().with_root_certificates(roots()).with_no_client_auth();
     Arc::new(config)
 }
 
-/// For connections that accept any certificate.
+/// Returns a configuration that accepts any certificate.
 pub(super) fn careless() -> Arc<ClientConfig> {
     let anybody = Arc::new(Anybody(Arc::new(ring::default_provider())));
     let config = builder()
@@ -37,10 +37,10 @@ fn builder() -> rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier> {
         .expect("ring does both versions")
 }
 
-/// Whether browsers would trust these certificates of a server of that name.
+/// Verifies a server's certificate chain as a browser would.
 ///
 /// # Errors
-/// Why not.
+/// If the chain is not trusted or not valid for `name`.
 pub(super) fn judge(chain: &[CertificateDer<'_>], name: &ServerName<'_>, now: UnixTime) -> Result<(), Error> {
     let (first, rest) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
     let verifier = WebPkiServerVerifier::builder_with_provider(roots(), Arc::new(ring::default_provider()))
@@ -51,7 +51,7 @@ pub(super) fn judge(chain: &[CertificateDer<'_>], name: &ServerName<'_>, now: Un
         .map(|_| ())
 }
 
-/// Accepts every certificate, and still checks that the server has its key.
+/// Accepts any certificate, but still checks that the server holds its private key.
 #[derive(Debug)]
 struct Anybody(Arc<CryptoProvider>);
 

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use crate::builtin::call::Refusal;
 
-/// Splits at spaces and line ends, except between quotes; a backslash takes the next character as it is.
+/// Splits at whitespace outside quotes. A backslash escapes the next character, except in single quotes.
 pub(super) fn split(line: &str) -> Result<Vec<OsString>, Refusal> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;

@@ -1,4 +1,4 @@
-//! `dice`: rolls dice, in the notation `2d6+1`: two of six sides, plus one.
+//! `dice`: rolls dice. For example, `2d6+1` rolls two six-sided dice and adds one.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -17,7 +17,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
         ))
     })?;
     let seed = call.option("seed").map_or_else(now, |text| {
-        // Any text is a seed.
+        // Hash the text, so that any string works as a seed.
         text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
         })
@@ -25,7 +25,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
     Ok(Answer::text(roll.told(&mut Chance(seed))))
 }
 
-/// Random enough for games.
+/// Derives a seed from the clock and the process id, which is random enough for games.
 fn now() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::from(now.subsec_nanos()) << 32 ^ now.as_secs() ^ u64::from(std::process::id()) << 16
@@ -78,7 +78,7 @@ impl Chance {
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         mixed ^= mixed >> 31;
-        // The upper half, spread over the sides.
+        // Scale the upper 32 bits to the number of sides.
         u32::try_from(((mixed >> 32) * u64::from(sides)) >> 32).unwrap_or_default() + 1
     }
 }
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dice_are_read_as_players_write_them() {
+    fn dice_notation_is_parsed() {
         let roll = |dice, sides, more| Some(Roll { dice, sides, more });
         assert_eq!(Roll::read("d6"), roll(1, 6, 0));
         assert_eq!(Roll::read("3D20-2"), roll(3, 20, -2));

@@ -1,4 +1,4 @@
-//! Functions that compute.
+//! Functions that work with numbers.
 
 pub(super) mod dice;
 pub(super) mod moon;

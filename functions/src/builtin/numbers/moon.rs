@@ -39,14 +39,14 @@ pub(crate) fn answer(call: &Call) -> Reply {
     Ok(Answer::text(told(date)))
 }
 
-/// The phase at noon, UTC.
+/// Describes the moon's phase at noon UTC.
 fn told(date: Date) -> String {
     let epoch = jiff::civil::date(1970, 1, 1);
     let days = f64::from(date.since(epoch).map_or(0, |span| span.get_days())) + 0.5;
     let age = (days - NEW_MOON).rem_euclid(MONTH);
     let lit = (1.0 - (age / MONTH * std::f64::consts::TAU).cos()) / 2.0 * 100.0;
     let quarter = age / MONTH * 4.0;
-    // The four that have a day of their own, and the phases between them.
+    // Even indices are the four principal phases, and odd indices are the phases between them.
     let nearest = quarter.round();
     let position = if (quarter - nearest).abs() < OWN_DAY / MONTH * 4.0 {
         nearest * 2.0
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn known_moons_are_found() {
-        // An eclipse of the sun takes a new moon, one of the moon a full moon.
+        // Solar eclipses happen at new moon, and lunar eclipses at full moon.
         for (date, expected) in [
             ((1999, 8, 11), "new moon"),
             ((2017, 8, 21), "new moon"),

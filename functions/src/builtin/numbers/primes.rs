@@ -2,7 +2,7 @@
 
 use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
-/// The highest limit: some seconds of a Pi.
+/// The largest accepted input, which takes a few seconds on a Pi.
 const MOST: u32 = 10_000_000;
 
 pub(crate) fn answer(call: &Call) -> Reply {
@@ -30,8 +30,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
     )))
 }
 
-/// The number of primes below a limit, and the largest, by trying to divide each candidate by all smaller possible
-/// divisors.
+/// Counts the primes below a limit by trial division, and also returns the largest.
 pub(crate) fn primes(below: u32) -> (u32, u32) {
     let mut divisors: Vec<u32> = Vec::new();
     let (mut count, mut largest) = (0, 0);
@@ -42,7 +41,7 @@ pub(crate) fn primes(below: u32) -> (u32, u32) {
         if could.into_iter().all(|divisor| candidate % divisor != 0) {
             count += 1;
             largest = candidate;
-            // Larger ones divide nothing below the limit, and their squares would not fit the type.
+            // Larger primes are never needed as divisors, and their squares could overflow.
             if candidate <= below.isqrt() {
                 divisors.push(candidate);
             }

@@ -1,4 +1,4 @@
-//! `temperature`: one temperature in all three units.
+//! `temperature`: converts between Celsius, Fahrenheit and kelvin.
 
 use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
@@ -25,7 +25,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
     )))
 }
 
-/// In degrees Celsius, the unit when none is given.
+/// Parses a temperature and returns it in degrees Celsius, which is also the default unit.
 fn read(text: &str) -> Option<f64> {
     let text = text.replace(',', ".");
     let digits = text.trim_end_matches(|c: char| c.is_alphabetic() || c == '°' || c == ' ');
@@ -47,7 +47,7 @@ fn read(text: &str) -> Option<f64> {
     }
 }
 
-/// With two digits after the point at the most.
+/// Formats a number with up to two decimal places.
 fn short(number: f64) -> String {
     let text = format!("{number:.2}");
     let text = text.trim_end_matches('0').trim_end_matches('.');

@@ -1,19 +1,19 @@
-//! `tone`: a tone, or a melody, as a WAV file to listen to.
+//! `tone`: generates a tone or a melody as a WAV file.
 
 use std::f64::consts::TAU;
 
 use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
-/// Samples per second: enough for small loudspeakers.
+/// The sample rate in hertz, which is enough for small speakers.
 const RATE: u32 = 22_050;
 
-/// Amplitude, of 32767: a classroom has many of them.
+/// The peak amplitude, out of 32767. It is low because many devices play at once in a classroom.
 const LOUD: f64 = 9_000.0;
 
 /// Length of a melody's notes, in seconds; `:2` makes one twice as long.
 const BEAT: f64 = 0.35;
 
-/// The longest file, in seconds.
+/// The maximum duration of a file.
 const LONGEST: f64 = 20.0;
 
 /// Duration of a note's fade-in and fade-out, in seconds; without it there is a click.
@@ -27,7 +27,7 @@ enum Wave {
     Sawtooth,
 }
 
-/// A frequency in hertz, of which 0 is silence, and a length in seconds.
+/// A frequency in hertz (0 for a rest) and a duration in seconds.
 type Note = (f64, f64);
 
 pub(crate) fn answer(call: &Call) -> Reply {
@@ -58,11 +58,11 @@ pub(crate) fn answer(call: &Call) -> Reply {
         .flat_map(|note| samples(note, wave))
         .flat_map(i16::to_le_bytes)
         .collect();
-    // In a tab of its own, Chromium's player fetches the sound again, from the sandbox's origin.
+    // When the sound is opened in its own tab, Chromium's player fetches it again from the sandbox's origin.
     Ok(Answer::new("audio/wav", wav(&samples)).with_header("access-control-allow-origin", "*"))
 }
 
-/// `A4`, `C#5:2`, `Eb4:0.5`, or `-` for a rest.
+/// Parses a note such as `A4`, `C#5:2` or `Eb4:0.5`, or `-` for a rest.
 fn note(text: &str) -> Result<Note, Refusal> {
     let bad = || {
         Refusal::new(format!(
@@ -107,7 +107,7 @@ fn note(text: &str) -> Result<Note, Refusal> {
     if !(1..=8).contains(&octave) {
         return Err(bad());
     }
-    // Twelve steps to an octave; A4 has 440 Hz.
+    // An octave has twelve semitones, and A4 is 440 Hz.
     let steps = f64::from((octave - 4) * 12 + step + shift - 9);
     Ok((440.0 * (steps / 12.0).exp2(), beats * BEAT))
 }
@@ -142,7 +142,7 @@ fn samples((frequency, seconds): Note, wave: Wave) -> impl Iterator<Item = i16> 
     })
 }
 
-/// Sixteen bits, one channel.
+/// Wraps 16-bit mono samples in a WAV header.
 fn wav(samples: &[u8]) -> Vec<u8> {
     let length = u32::try_from(samples.len()).expect("at most LONGEST");
     let mut file = Vec::with_capacity(samples.len() + 44);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_as_long_as_its_tone() {
+    fn wav_size_matches_the_duration() {
         let file = answer(&Call::of(b"", "seconds=2")).unwrap().body;
         assert_eq!(file.len(), 44 + 2 * 2 * 22_050);
         assert_eq!(&file[..4], b"RIFF");

@@ -1,4 +1,5 @@
-//! `guestbook`: a page to sign. All replicas show one book, which the bramble keeps; elsewhere, each has one in its memory.
+//! `guestbook`: a page that visitors can sign. In a bramble, all replicas share one book in the key-value store.
+//! Elsewhere, each keeps its own in memory.
 
 use std::collections::VecDeque;
 
@@ -11,16 +12,15 @@ use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
 const PAGE: &str = include_str!("guestbook.html");
 
-/// The key of the book.
+/// The book's key in the key-value store.
 const KEY: &str = "guestbook";
 
 /// The maximum number of entries; the newest are kept.
 const MOST_ENTRIES: usize = 200;
 
-/// The maximum size of the book in bytes: each entry rewrites it on the cards of all controllers.
+/// The book is kept small, because each new entry rewrites it on every controller's card.
 const LONGEST_BOOK: usize = 32 * 1024;
 
-/// The longest name and message, in characters.
 const LONGEST_NAME: usize = 40;
 const LONGEST_MESSAGE: usize = 500;
 
@@ -35,7 +35,7 @@ struct Entry {
     time: i64,
 }
 
-/// Newest first.
+/// The guestbook's entries, newest first.
 type Book = VecDeque<Entry>;
 
 /// This replica's own book. Signing locks it even if the book is stored elsewhere, because taking turns is faster than
@@ -46,7 +46,7 @@ pub(crate) async fn answer(call: Call) -> Reply {
     match call.method.as_str() {
         "POST" => {
             sign(read(&call, Timestamp::now())?).await?;
-            // Back to the page, so that reloading it does not sign again.
+            // Redirect to the page, so that reloading it does not sign again.
             Ok(Answer {
                 status: 303,
                 ..Answer::text("Thank you!\n").with_header("location", "?")
@@ -89,7 +89,7 @@ fn parse(kept: &[u8]) -> Result<Book, Refusal> {
     serde_json::from_slice(kept).map_err(|_| Refusal::with_status(500, damaged()))
 }
 
-/// The book as it is kept, without the oldest entries if it is too long.
+/// Serialises the book, dropping the oldest entries until it fits.
 fn written(mut book: Book) -> Vec<u8> {
     book.truncate(MOST_ENTRIES);
     loop {

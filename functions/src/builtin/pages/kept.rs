@@ -11,13 +11,13 @@ use tokio::time::timeout;
 use crate::builtin::call::Refusal;
 use crate::builtin::network::exchange::ask;
 
-/// The longest answer of the store: that of the whole book.
+/// The size limit for responses from the store, which must fit a whole guestbook.
 const LONGEST: usize = 1024 * 1024;
 
-/// How long the store may take. It waits for a new leader itself.
+/// How long to wait for the store, which may itself be waiting for a new leader.
 const TIME: Duration = Duration::from_secs(20);
 
-/// A value as it was read.
+/// A stored value, with the ETag that it had when it was read.
 #[derive(Debug)]
 pub(super) struct Kept {
     address: String,
@@ -25,11 +25,11 @@ pub(super) struct Kept {
     tag: HeaderValue,
 }
 
-/// Reads the value under `key`, which is `first` if there has never been one. `None` where nothing can be kept: outside of a
-/// bramble, or while it is updated.
+/// Reads the value under `key`, creating it with `initial` if it is missing. Returns `None` if there is no store, such
+/// as outside a bramble or during an update.
 ///
 /// # Errors
-/// When the store does not answer.
+/// If the store does not respond or rejects the request.
 pub(super) async fn open(key: &str, first: &'static str) -> Result<Option<Kept>, Refusal> {
     let Ok(store) = env::var("kv_url") else {
         return Ok(None);
@@ -57,10 +57,10 @@ pub(super) async fn open(key: &str, first: &'static str) -> Result<Option<Kept>,
 }
 
 impl Kept {
-    /// Replaces the value; returns `false` if another writer has changed it since it was read.
+    /// Replaces the value, or returns `false` if it has changed since it was read.
     ///
     /// # Errors
-    /// Why the store does not take it.
+    /// If the store does not respond or rejects the value.
     pub(super) async fn replace(self, value: Vec<u8>) -> Result<bool, Refusal> {
         let answer = send(
             Method::PUT,
@@ -93,7 +93,7 @@ async fn send(
     })
 }
 
-/// The store's own sentence.
+/// Builds an error that quotes the store's message.
 fn refused(answer: &Response<Bytes>) -> Refusal {
     let words = String::from_utf8_lossy(answer.body());
     Refusal::with_status(

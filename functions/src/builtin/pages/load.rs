@@ -1,8 +1,7 @@
-//! `load-page`: a page whose browser keeps this function, or another one, busy.
+//! `load-page`: a page that generates load on this or another function from the browser.
 //!
-//! The page calls the very function it came from, which allows that to every origin. For another function the page
-//! could not even read whether the call succeeded; so this one makes the call, through the gateway, and reports the
-//! result to the page.
+//! The page always calls the function that served it, which allows any origin. The browser could not read another
+//! function's response, so this function makes such calls through the gateway and reports the result.
 
 use serde::Serialize;
 
@@ -19,17 +18,17 @@ use crate::builtin::numbers::primes::primes;
 
 const PAGE: &str = include_str!("load.html");
 
-/// The most work of one call: some milliseconds of a Pi, during which the replica does nothing else.
+/// The maximum work per call, which blocks the replica for a few milliseconds on a Pi.
 const MOST: u32 = 100_000;
 
-/// The gateway, by its name inside a container, and the path of its functions.
+/// The gateway's URL inside a container, and the path prefix for functions.
 const GATEWAY: &str = "http://gateway:8080";
 const FUNCTION: &str = "/function/";
 
-/// The longest that a call of another function may take.
+/// The time limit for calling another function.
 const TIME: Duration = Duration::from_secs(60);
 
-/// The answer to a call for work.
+/// The response to `?work=`.
 #[derive(Debug, Serialize)]
 struct Done {
     replica: String,
@@ -41,7 +40,7 @@ struct Done {
 #[derive(Debug, Serialize)]
 struct Called {
     status: u16,
-    /// The node that answered.
+    /// The node that handled the call.
     node: Option<String>,
 }
 
@@ -51,7 +50,7 @@ pub(crate) async fn answer(call: Call) -> Reply {
         (None, Some(_)) => work(&call),
         (None, None) => return Ok(Answer::html(PAGE)),
     };
-    // The page counts refusals too.
+    // Errors need CORS headers too, so that the page can count them.
     Ok(reply
         .unwrap_or_else(Answer::from)
         .with_header("access-control-allow-origin", "*")
@@ -63,7 +62,7 @@ pub(crate) async fn answer(call: Call) -> Reply {
 async fn other(function: &str) -> Reply {
     let gateway = env::var("gateway_url").ok().and_then(|url| Url::parse(&url).ok());
     let gateway = gateway.unwrap_or_else(|| Url::parse(GATEWAY).expect("it is an address"));
-    // A name that leads out of the functions, such as `../system`, is refused.
+    // Reject names that escape the prefix, such as `../system`.
     let address = gateway
         .join(&format!("{FUNCTION}{function}"))
         .ok()
@@ -101,7 +100,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn work_is_done_and_every_origin_may_see_it() {
+    async fn work_request_counts_primes_and_allows_any_origin() {
         let answer = answer(Call::of(b"", "work=1000")).await.unwrap();
         let done: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
         assert_eq!((&done["primes"], &done["below"]), (&168.into(), &1000.into()));
@@ -113,7 +112,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_work_there_is_the_page() {
+    async fn page_is_served_by_default_and_excessive_work_is_rejected() {
         let page = answer(Call::of(b"", "")).await.unwrap();
         assert_eq!(page.content_type, "text/html; charset=utf-8");
         assert!(work(&Call::of(b"", "work=1000000")).is_err());
@@ -122,7 +121,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_target_outside_the_functions_is_not_called() {
+    async fn path_traversal_in_the_function_name_is_rejected() {
         for name in ["", "..", "../system/functions", "a/../../system"] {
             let refused = answer(Call::of(b"", &format!("call={name}"))).await.unwrap();
             assert_eq!(refused.status, 400, "{name}");

@@ -1,18 +1,18 @@
-//! Functions that are pages for a browser.
+//! Functions that serve web pages.
 //!
-//! The gateway shows a function's page in a sandbox with an origin of its own: scripts and forms work, but fetching a
-//! resource needs that resource's permission (`Access-Control-Allow-Origin`), and the browser stores nothing.
+//! The gateway serves these pages in a sandbox with a separate origin. Scripts and forms work, but every fetched
+//! resource needs `Access-Control-Allow-Origin`, and browser storage is unavailable.
 
 pub(super) mod guestbook;
 mod kept;
 pub(super) mod load;
 
-/// The host name of the replica: the container's, where there are containers.
+/// Returns the replica's host name, which is the container's if it runs in one.
 fn replica() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
-/// Escapes a text for HTML, in quotes or not.
+/// Escapes text for HTML content or a quoted attribute.
 fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
@@ -28,7 +28,7 @@ fn escaped(text: &str) -> String {
     escaped
 }
 
-/// A page in which each `{{name}}` is replaced by its text.
+/// Replaces each `{{name}}` in `page` with its text.
 fn fill(page: &str, texts: &[(&str, &str)]) -> String {
     let mut filled = String::with_capacity(page.len() + 256);
     let mut rest = page;
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_filled_in_once() {
+    fn placeholders_are_not_expanded_recursively() {
         assert_eq!(
             fill("a {{x}} b {{y}}{{z}}", &[("x", "{{y}}"), ("y", "1")]),
             "a {{y}} b 1"

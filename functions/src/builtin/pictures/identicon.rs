@@ -1,11 +1,11 @@
-//! `identicon`: a picture for every name: the same name always gets the same pattern and colour.
+//! `identicon`: draws an avatar whose pattern and colour are derived from a name.
 
 use sha2::{Digest, Sha256};
 
 use super::{SVG, two_colours, wants_png};
 use crate::builtin::call::{Answer, Call, Reply};
 
-/// Cells on a side, with a margin of one around the five by five.
+/// The grid's side length, for a 5 × 5 pattern with a one-cell margin.
 const CELLS: usize = 7;
 
 const PAPER: [u8; 3] = [0xf2, 0xf2, 0xf2];
@@ -47,7 +47,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
     ))
 }
 
-/// A strong colour: one channel full, one off, one in between.
+/// Returns a saturated colour, with one high, one low and one intermediate channel.
 fn colour(choice: u8, between: u8) -> [u8; 3] {
     let (full, middle, low) = (0xc8, 0x30 + between / 2, 0x30);
     match choice % 6 {
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_png_can_be_read_and_has_the_size_asked_for() {
+    fn png_is_valid_and_has_the_requested_size() {
         let png = answer(&Call::of(b"Ada", "format=png&scale=3")).unwrap();
         assert_eq!(png.content_type, "image/png");
         let image = image::load_from_memory(&png.body).unwrap();

@@ -12,7 +12,7 @@ use super::call::{Answer, Call, Refusal};
 const PNG: &str = "image/png";
 const SVG: &str = "image/svg+xml";
 
-/// Whether the caller wants PNG and not SVG: by `?format=`, else by the `Accept` header, else by `otherwise`.
+/// Returns whether the caller wants PNG rather than SVG, based on `?format=`, then the `Accept` header, then `default`.
 fn wants_png(call: &Call, otherwise: bool) -> Result<bool, Refusal> {
     let accepts = call.header("accept").unwrap_or_default();
     let usual = match (accepts.starts_with(PNG), accepts.starts_with(SVG)) {
@@ -23,7 +23,8 @@ fn wants_png(call: &Call, otherwise: bool) -> Result<bool, Refusal> {
     call.choice("format", &[("png", true), ("svg", false)], usual)
 }
 
-/// A square picture of two colours as PNG. `inked` says where the first colour is; `scale` is a cell's side in pixels.
+/// Renders a square grid as a PNG. `inked` selects the cells that get the first colour, and `scale` is the cell size in
+/// pixels.
 fn two_colours(
     cells: usize,
     scale: usize,

@@ -1,10 +1,10 @@
-//! `palette`: finds colours that match a colour.
+//! `palette`: builds a colour scheme from a base colour.
 
 use super::SVG;
 use super::identicon::hex;
 use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
-/// The side of a swatch.
+/// The side length of a swatch in pixels.
 const SIDE: usize = 96;
 
 pub(crate) fn answer(call: &Call) -> Reply {
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn colours_turn_around_the_wheel() {
+    fn hue_is_rotated_by_the_given_angle() {
         let red = [0xff, 0, 0];
         assert_eq!(turned(red, 120.0), [0, 0xff, 0]);
         assert_eq!(turned(red, 180.0), [0, 0xff, 0xff]);

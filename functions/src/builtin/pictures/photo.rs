@@ -1,6 +1,6 @@
-//! `resize` and `grayscale`: PNG or JPEG in, the same out, within the memory of the smallest Pi.
+//! `resize` and `grayscale`: transform a PNG or JPEG within the memory of the smallest Pi, keeping its format.
 //!
-//! A picture's size is in its head; one that is too large is refused before it is unpacked.
+//! Oversized pictures are rejected from their header, before they are decoded.
 
 use std::io::Cursor;
 
@@ -13,20 +13,20 @@ use image::{DynamicImage, ImageDecoder, ImageEncoder, ImageFormat, ImageReader};
 use super::PNG;
 use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
-/// The most pixels a picture may have.
+/// The maximum pixel count of an input picture.
 const MOST_PIXELS: u64 = 20_000_000;
 
-/// The most memory it may take, unpacked: 20 million pixels with three bytes each.
+/// The maximum decoded size, which is 20 million pixels of three bytes each.
 const MOST_BYTES: u64 = 60_000_000;
 
-/// The most pixels that `resize` may give a picture.
+/// The maximum pixel count of a resized picture.
 const MOST_NEW_PIXELS: u64 = 4_000_000;
 
 /// Quality of a JPEG, in percent.
 const QUALITY: u8 = 85;
 
-/// Applies the same code to each kind of picture with eight bits, and converts others to such a kind. `DynamicImage`
-/// would support all ten kinds, and bring code for each.
+/// Applies an expression to each 8-bit pixel format, converting other formats to RGBA. `DynamicImage`'s own methods
+/// would generate code for all ten formats.
 macro_rules! with_pixels {
     ($picture:expr, $buffer:ident => $made:expr) => {
         match $picture {
@@ -47,7 +47,7 @@ pub(crate) fn resize(call: &Call) -> Reply {
     let head = read_head(&call.body)?;
     let (old_width, old_height) = head.seen();
     let (width, height) = wanted((old_width, old_height), (width, height))?;
-    // Resized as it is stored and rotated only then, when it is small.
+    // Resize in the stored orientation and rotate afterwards, when the picture is small.
     let (across, down) = if head.lies() {
         (height, width)
     } else {
@@ -55,7 +55,7 @@ pub(crate) fn resize(call: &Call) -> Reply {
     };
     let picture = unpack(call)?;
     let picture = if width <= old_width && height <= old_height {
-        // This function needs no copy in floating point numbers, four times as large.
+        // Unlike `resize`, `thumbnail` needs no floating-point copy, which is four times as large.
         with_pixels!(picture, buffer => imageops::thumbnail(&buffer, across, down))
     } else {
         with_pixels!(picture, buffer => imageops::resize(&buffer, across, down, FilterType::Triangle))
@@ -87,18 +87,18 @@ fn turned(picture: DynamicImage, orientation: Orientation) -> DynamicImage {
     })
 }
 
-/// The properties of a picture, read before it is unpacked.
+/// A picture's metadata, read before it is decoded.
 struct Head {
     format: ImageFormat,
-    /// As stored.
+    /// The width before rotation.
     width: u32,
     height: u32,
-    /// The rotation to apply, by a note that cameras and phones store in it and that the answer no longer has.
+    /// The Exif orientation. It must be applied to the pixels, because the output has no Exif data.
     orientation: Orientation,
 }
 
 impl Head {
-    /// Whether it is stored on its side.
+    /// Returns whether the rotation swaps width and height.
     fn lies(&self) -> bool {
         use Orientation::{Rotate90, Rotate90FlipH, Rotate270, Rotate270FlipH};
         matches!(
@@ -107,7 +107,7 @@ impl Head {
         )
     }
 
-    /// Width and height after the rotation.
+    /// Returns the width and height after rotation.
     fn seen(&self) -> (u32, u32) {
         if self.lies() {
             (self.height, self.width)
@@ -117,7 +117,7 @@ impl Head {
     }
 }
 
-/// Width and height of the result, of which 0 means "keep the proportions"; 320 wide if both are.
+/// Returns the output size. A side of 0 follows the aspect ratio. If both are 0, the width is 320.
 fn wanted(old: (u32, u32), new: (u32, u32)) -> Result<(u32, u32), Refusal> {
     let in_proportion = |known: u32, from: u32, to: u32| {
         let other = (u64::from(known) * u64::from(to) + u64::from(from) / 2) / u64::from(from);
@@ -130,7 +130,7 @@ fn wanted(old: (u32, u32), new: (u32, u32)) -> Result<(u32, u32), Refusal> {
         both => both,
     };
     let pixels = u64::from(width) * u64::from(height);
-    // There is an intermediate picture of the old width and the new height.
+    // Enlarging also needs an intermediate picture with the old width and the new height.
     if pixels.max(u64::from(old.0) * u64::from(height)) > MOST_NEW_PIXELS && (width > old.0 || height > old.1)
         || pixels > MOST_NEW_PIXELS
     {
@@ -181,7 +181,7 @@ fn decoder(file: &[u8]) -> Result<(impl ImageDecoder + '_, ImageFormat), Refusal
     Ok((reader.into_decoder().map_err(|_| no_picture())?, format))
 }
 
-/// The pixels. The head was checked before.
+/// Decodes the picture. The caller must have checked its header.
 fn unpack(call: &Call) -> Result<DynamicImage, Refusal> {
     DynamicImage::from_decoder(decoder(&call.body)?.0)
         .map_err(|why| Refusal::new(format!("The picture is damaged: {why}.")))
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn the_side_that_is_not_given_keeps_the_proportions() {
+    fn missing_dimension_follows_the_aspect_ratio() {
         assert_eq!(wanted((800, 400), (100, 0)).unwrap(), (100, 50));
         assert_eq!(wanted((800, 400), (0, 100)).unwrap(), (200, 100));
         assert_eq!(wanted((800, 400), (0, 0)).unwrap(), (320, 160));
@@ -246,7 +246,7 @@ mod tests {
 
     #[test]
     fn a_picture_stored_sideways_is_rotated_upright() {
-        // An Exif block that says: rotate right by a quarter.
+        // An Exif block that specifies a 90° clockwise rotation.
         let exif = b"\xff\xe1\x00\x22Exif\0\0II*\0\x08\0\0\0\x01\0\x12\x01\x03\0\x01\0\0\0\x06\0\0\0\0\0\0\0";
         let jpeg = file(64, 32, ImageFormat::Jpeg);
         let lying = [&jpeg[..2], exif, &jpeg[2..]].concat();
@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn an_oversized_picture_is_refused_before_decoding() {
-        // A head that announces far more data than there is.
+        // The header claims far more pixels than the file contains.
         let mut png = file(1, 1, ImageFormat::Png);
         png[16..24].copy_from_slice(&[0, 0, 0x80, 0, 0, 0, 0x80, 0]);
         let crc = crc32(&png[12..29]);

@@ -1,11 +1,11 @@
-//! `qrcode`: turns a text, such as an address, into a QR code.
+//! `qrcode`: encodes text, such as a URL, as a QR code.
 
 use qrcode::{Color, EcLevel, QrCode};
 
 use super::{SVG, two_colours, wants_png};
 use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
-/// Light cells around the code, without which scanners do not find it.
+/// The blank border, in cells, that scanners need to detect the code.
 const QUIET: usize = 4;
 
 pub(crate) fn answer(call: &Call) -> Reply {
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_largest_code_is_drawn_and_one_more_letter_refused() {
+    fn text_is_accepted_up_to_the_qr_code_capacity() {
         let longest = vec![b'a'; 2331];
         let png = answer(&Call::of(&longest, "")).unwrap();
         let image = image::load_from_memory(&png.body).unwrap();

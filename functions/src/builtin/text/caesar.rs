@@ -1,4 +1,4 @@
-//! `caesar`: the oldest cipher: every letter moves some places along the alphabet.
+//! `caesar`: the Caesar cipher, which shifts each letter along the alphabet.
 
 use crate::builtin::call::{Answer, Call, Reply};
 

@@ -3,7 +3,7 @@
 use super::wrap;
 use crate::builtin::call::{Answer, Call, Reply};
 
-/// The widest that a bubble's text may be, in characters.
+/// The maximum width of the text in a speech bubble, in characters.
 const WIDTH: usize = 40;
 
 const COW: &str = r"        \    ^__^
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bubble_closes_around_its_lines() {
+    fn speech_bubble_encloses_all_lines() {
         let lines = ["one".to_owned(), "three".to_owned(), "six".to_owned()];
         assert_eq!(
             bubble(&lines),

@@ -1,6 +1,7 @@
-//! `csv2json`: converts a table as spreadsheets and programs save it to a list of JSON objects.
+//! `csv2json`: converts a CSV table to a list of JSON objects.
 //!
-//! Separator, encoding and decimal signs are detected; where they cannot be, the refusal names line, value and option.
+//! The separator, encoding and decimal mark are detected automatically. If a number is ambiguous, the error gives its
+//! line, its value and the option to set.
 
 mod columns;
 
@@ -13,7 +14,7 @@ use serde_json::value::RawValue;
 use self::columns::{Ambiguous, Decimal, Kind};
 use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
-/// One line, with the column names from the first.
+/// A data row with its column definitions.
 struct Row<'a> {
     columns: &'a [Column<'a>],
     values: StringRecord,
@@ -25,7 +26,7 @@ struct Column<'a> {
 }
 
 impl Column<'_> {
-    /// Spreadsheets save empty columns, too.
+    /// Returns whether the column has a name or any values. Spreadsheets also export empty columns.
     fn is_there(&self) -> bool {
         !self.name.is_empty() || self.kind != Kind::Nothing
     }
@@ -39,7 +40,7 @@ impl Serialize for Row<'_> {
     }
 }
 
-/// A value in a column of this kind.
+/// A cell, which is serialised according to its column's kind.
 struct Value<'a> {
     text: &'a str,
     kind: Kind,
@@ -73,8 +74,8 @@ pub(crate) fn answer(call: &Call) -> Reply {
     })
 }
 
-/// Decodes a table that is not in UTF-8, and says whether its encoding is guessed: Excel saves tables in the old one of Windows, in the
-/// west of Europe and in America.
+/// Decodes a table that is not UTF-8, and returns whether the encoding was guessed. Excel saves in Windows-1252 in
+/// western Europe and the Americas.
 fn decoded(body: &[u8]) -> Result<(String, bool), Refusal> {
     let (text, doubt) = text::letters(body);
     let is_sign_of_none = |c: char| matches!(c, '\u{80}'..='\u{9f}' | '\u{fffd}');
@@ -113,7 +114,7 @@ fn converted(text: &str, call: &Call) -> Result<Vec<u8>, Refusal> {
         )));
     }
 
-    // Programs use another separator in locales with a decimal comma.
+    // A comma separator implies a decimal point, because locales with a decimal comma use another separator.
     let usual = (separator == b',').then_some(Decimal::Point);
     let kinds = columns::kinds(&rows, names.len(), decimal, usual).map_err(|Ambiguous { row, number }| {
         Refusal::new(format!(
@@ -152,7 +153,7 @@ fn reader(text: &str, separator: u8) -> csv::Reader<&[u8]> {
         .from_reader(text.as_bytes())
 }
 
-/// The most likely separator, and the table without the line that declares it to Excel.
+/// Guesses the separator, and returns it with the table stripped of Excel's `sep=` line.
 fn likely_separator(text: &str, separators: [u8; 3]) -> (u8, &str) {
     let first = text.lines().next().unwrap_or_default();
     if let Some(&[separator]) = first.strip_prefix("sep=").map(str::as_bytes) {
@@ -166,16 +167,16 @@ fn likely_separator(text: &str, separators: [u8; 3]) -> (u8, &str) {
         columns > 1
             && rows.all(|row| row.is_ok_and(|row| row.len() == columns || row.iter().all(str::is_empty)))
     };
-    // Texts and decimals have commas more often than semicolons, and those more often than tabs.
+    // Try tabs, then semicolons, then commas, which are the most likely to occur inside values.
     let mut by_meaning = separators.into_iter().rev();
     let likely = by_meaning.find(|separator| fits(*separator));
-    // Decimals in a single column have no separator.
+    // In a single column of decimal numbers, commas are not separators.
     let is_decimal =
         |line: &str| line.trim().is_empty() || columns::number(line.trim(), Decimal::Comma).is_some();
     let stand_alone =
         || separators.iter().all(|one| columns(*one) == 1) && text.lines().skip(1).all(is_decimal);
     let likely = likely.or_else(|| stand_alone().then_some(b';'));
-    // The first of several that give equally many columns.
+    // Otherwise use the separator that gives the most columns, preferring the first on a tie.
     let likely = likely.or_else(|| {
         separators
             .into_iter()
@@ -185,7 +186,7 @@ fn likely_separator(text: &str, separators: [u8; 3]) -> (u8, &str) {
     (likely.unwrap_or(b','), text)
 }
 
-/// The line of `row` in `text`. The reader's own count skips the line ends of Windows, and empty lines.
+/// Returns the line number of `row` in `text`. The reader's own count is wrong for CRLF and empty lines.
 fn line(text: &str, row: &StringRecord) -> usize {
     let start = row.position().map_or(0, |position| position.byte());
     let (before, rest) = text.split_at(usize::try_from(start).unwrap_or_default());
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn the_separator_is_found_and_numbers_are_numbers() {
+    fn separator_and_numeric_columns_are_detected() {
         let expected = json!([{"name": "a, b", "n": 1.5}, {"name": "007", "n": null}]);
         assert_eq!(converted("name,n\n\"a, b\",1.5\n007,\n"), expected);
         assert_eq!(converted("name;n\na, b;1.5\n007;\n"), expected);
@@ -221,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn commas_within_names_and_decimals_separate_nothing() {
+    fn commas_in_names_and_decimals_are_not_separators() {
         let expected = json!([{"Artikel": "Apfel", "Preis, netto": 1.75}]);
         assert_eq!(converted("Artikel;Preis, netto\nApfel;1,75\n"), expected);
         let expected = json!([{"Name, Vorname": "Roth, Anna", "Klasse": "4b"}]);
@@ -231,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_from_a_german_excel_is_read_as_it_was_meant() {
+    fn german_excel_export_is_converted_correctly() {
         let table = b"Name;Gr\xf6\xdfe;Preis;Datum\r\nJ\xfcrgen;1,75;1.234,50;03.02.2026\r\nAnna;1,6;0,99;14.02.2026\r\n;;;\r\n";
         let expected = json!([
             {"Name": "Jürgen", "Größe": 1.75, "Preis": 1234.5, "Datum": "03.02.2026"},
@@ -245,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn utf_16_is_never_a_guess_whatever_it_contains() {
+    fn utf_16_is_not_reported_as_a_guessed_encoding() {
         let table = "\u{feff}Name\tn\r\n🍓\t1\r\n".encode_utf16();
         let table: Vec<u8> = table.flat_map(u16::to_le_bytes).collect();
         let answer = answer(&Call::of(&table, "")).unwrap();
@@ -254,13 +255,13 @@ mod tests {
     }
 
     #[test]
-    fn characters_that_cannot_be_identified_are_refused() {
+    fn unknown_encoding_is_rejected() {
         let refusal = answer(&Call::of(b"Name\nJ\x81rgen\n", "")).unwrap_err();
         assert!(refusal.sentence.contains("save the table as UTF-8"), "{refusal}");
     }
 
     #[test]
-    fn a_column_holds_texts_or_numbers_and_not_both() {
+    fn column_with_any_text_is_converted_to_strings() {
         assert_eq!(
             converted("plz,count\n01067,3\n80331,\n,12\n"),
             json!([{"plz": "01067", "count": 3}, {"plz": "80331", "count": null}, {"plz": "", "count": 12}])
@@ -268,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ambiguous_number_needs_clarification() {
+    fn ambiguous_number_requires_the_decimal_option() {
         let table = "name;price\na;1.234\nb;20\n";
         assert_eq!(
             refused(table, ""),
@@ -279,13 +280,13 @@ mod tests {
             let json = String::from_utf8(json).unwrap();
             assert!(json.contains(&format!("\"price\": {expected}\n")), "{json}");
         }
-        // Another number in the table decides.
+        // Another number in the table can resolve the ambiguity.
         assert_eq!(converted("a;b\n1.234;0,5\n"), json!([{"a": 1234, "b": 0.5}]));
         assert_eq!(converted("a,b\n1.234,5\n"), json!([{"a": 1.234, "b": 5}]));
     }
 
     #[test]
-    fn two_columns_of_one_name_are_refused_and_nothing_is_lost() {
+    fn duplicate_column_names_are_rejected() {
         let refusal = refused("a,b,a\n1,2,3\n", "");
         assert!(refusal.contains("Two columns are named `a`"), "{refusal}");
     }
@@ -331,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_with_too_many_values_is_refused_by_its_number() {
+    fn error_for_too_many_values_gives_the_line_number() {
         for (table, line) in [
             ("a,b\n1,2\n1,2,3\n", 3),
             ("a;b\r\n1;2\r\n1;2;3\r\n", 3),

@@ -1,4 +1,4 @@
-//! `figlet`: writes text in big letters made of characters.
+//! `figlet`: draws text in large ASCII-art letters.
 
 use figlet_rs::FIGlet;
 
@@ -20,7 +20,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
     let mut drawn = String::new();
     for line in call.line("some text")?.lines() {
         let mut words = line.split_whitespace().peekable();
-        // As many words beside each other as fit.
+        // Put as many words on each line as fit.
         while let Some(word) = words.next() {
             let mut part = word.to_owned();
             let mut letters = draw(&font, &part)?;

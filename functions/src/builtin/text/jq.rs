@@ -1,5 +1,5 @@
-//! `jq`: picks and changes JSON with a filter in the language of jq: all of it but regular expressions, dates, formats
-//! such as `@base64` and the rarer mathematics, which would make this program a tenth larger.
+//! `jq`: transforms JSON with a jq filter. Regular expressions, dates, formats such as `@base64` and rare maths
+//! functions are omitted, because they would make the binary 10% larger.
 
 use jaq_core::load::{Arena, File, Loader};
 use jaq_core::{Compiler, Ctx, Vars, data, unwrap_valr};
@@ -8,7 +8,7 @@ use jaq_json::{Val, read, write};
 
 use crate::builtin::call::{Answer, Call, Refusal, Reply};
 
-/// Definitions of the standard library that need an omitted part, or would end the process or write to its log.
+/// Standard library definitions that need an omitted feature, exit the process or write to its log.
 const LEFT_OUT: &[&str] = &[
     "stderr",
     "debug",
@@ -84,7 +84,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
 }
 
 fn is_left_out(name: &str, arguments: usize) -> bool {
-    // With one argument it splits at a text, with two at a regular expression.
+    // The two-argument form of `split` takes a regular expression.
     LEFT_OUT.contains(&name) || (name == "split" && arguments == 2)
 }
 

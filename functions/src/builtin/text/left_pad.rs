@@ -13,7 +13,7 @@ pub(crate) fn answer(call: &Call) -> Reply {
     };
     let mut padded = String::new();
     let mut lines = call.text("some text")?.split_inclusive('\n');
-    // A short line may become long: the output has a limit as well.
+    // Limit the line count, because padding can make the output much larger than the input.
     if lines.clone().count() > 10_000 {
         return Err(Refusal::new("The input has more than 10000 lines.".to_owned()));
     }

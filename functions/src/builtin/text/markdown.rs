@@ -1,5 +1,4 @@
-//! `markdown`: converts Markdown to HTML. HTML within the Markdown is shown as text, and links may only have safe
-//! addresses.
+//! `markdown`: converts Markdown to HTML. Embedded HTML is escaped, and links are limited to safe URL schemes.
 
 use pulldown_cmark::{CowStr, Event, Options, Parser, Tag, html};
 
@@ -42,7 +41,7 @@ fn harmless(event: Event<'_>) -> Event<'_> {
     }
 }
 
-/// The address, unless it is of a kind that runs code.
+/// Replaces a URL with `#` unless it is relative or has a safe scheme.
 fn safe(address: CowStr<'_>) -> CowStr<'_> {
     let kind = address.split(['/', '?', '#']).next().unwrap_or_default();
     match kind.split_once(':') {

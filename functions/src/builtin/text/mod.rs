@@ -1,4 +1,4 @@
-//! Functions from text to text.
+//! Functions that transform text.
 
 pub(super) mod base64;
 pub(super) mod caesar;

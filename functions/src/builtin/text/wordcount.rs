@@ -6,11 +6,11 @@ use icu_normalizer::ComposingNormalizerBorrowed;
 
 use crate::builtin::call::{Answer, Call, Reply};
 
-/// How fast people read, in words per minute.
+/// A typical reading speed.
 const READING: usize = 200;
 
 pub(crate) fn answer(call: &Call) -> Reply {
-    // On a Mac, an ä may be an a and two dots.
+    // Normalise the text, because macOS may encode ä as a followed by a combining mark.
     let text = ComposingNormalizerBorrowed::new_nfc().normalize(call.text("some text")?);
     let most = call.number("top", 0..=100, 5)?;
     let words: Vec<String> = text
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_counted_whatever_surrounds_them() {
+    fn word_count_ignores_punctuation_and_case() {
         let report = answer(&Call::of("Don't -- don't, \"Äh\" äh äh!\n".as_bytes(), "top=2")).unwrap();
         let text = String::from_utf8(report.body).unwrap();
         assert!(text.contains("words       5\ndifferent   2\n"), "{text}");

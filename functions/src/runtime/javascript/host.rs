@@ -1,4 +1,4 @@
-//! What JavaScript needs from Rust. node/host.d.ts describes these functions for their callers.
+//! The host functions that Rust provides to JavaScript. node/host.d.ts documents them.
 
 mod crypto;
 mod files;
@@ -23,7 +23,7 @@ use self::tasks::Tasks;
 use super::modules::evaluate;
 use crate::runtime::console::Console;
 
-/// Bytes. JavaScript passes a `Uint8Array` or a string (as UTF-8), and receives a `Uint8Array`.
+/// Binary data. JavaScript passes a `Uint8Array` or a string (as UTF-8), and receives a `Uint8Array`.
 pub(super) struct Content(pub(super) Vec<u8>);
 
 impl<'js> FromJs<'js> for Content {
@@ -41,7 +41,7 @@ impl<'js> FromJs<'js> for Content {
 
 impl<'js> IntoJs<'js> for Content {
     fn into_js(self, ctx: &Ctx<'js>) -> Result<Value<'js>, Error> {
-        // A copy, so that the garbage collector knows the size.
+        // Copy the bytes, so that the garbage collector accounts for their size.
         TypedArray::<u8>::new_copy(ctx.clone(), self.0).map(TypedArray::into_value)
     }
 }
@@ -83,7 +83,7 @@ pub(super) fn object<'js>(
 }
 
 fn write(content: Content, is_error: bool) {
-    // A function whose log is gone still has work to do.
+    // Ignore errors, because the function must keep working without its log.
     _ = if is_error {
         io::stderr().write_all(&content.0)
     } else {

@@ -17,10 +17,10 @@ use super::host::Content;
 use super::{ENGINE_STACK, Event, Halt, engine};
 use crate::runtime::channel::{self, CALL, Frame, Outbox, STOP};
 
-/// The most engines at a time. Further calls wait for their turn.
+/// The maximum number of concurrent engines. Further calls wait.
 const MOST: usize = 32;
 
-/// The host's functions run on top of the engine's stack.
+/// The stack size of an engine's thread, with extra room for host functions.
 const STACK: usize = ENGINE_STACK + (512 << 10);
 
 enum Call {

@@ -4,7 +4,7 @@ use rquickjs::context::EvalOptions;
 use rquickjs::function::Func;
 use rquickjs::{Ctx, Error, Exception, Function, Object, Value};
 
-/// The name of these files in stack traces, which no file of a function can have.
+/// The file name that these modules have in stack traces. It cannot clash with a function's own files.
 const OWN: &str = "<bramble>";
 
 macro_rules! files {
@@ -93,7 +93,8 @@ const FILES: &[(&str, &str)] = files![
     "web/url.js",
 ];
 
-/// Gives a fresh context the globals of Node.js. Returns the `require` of Bramble's own files, for paths such as `./node/loader.js`.
+/// Installs the Node.js globals in a new context. Returns the `require` function for Bramble's own files, which takes
+/// paths such as `./node/loader.js`.
 pub(super) fn install<'js>(ctx: &Ctx<'js>, host: &Object<'js>) -> Result<Function<'js>, Error> {
     let boot: Function<'js> = evaluate(ctx, OWN, include_str!("node/boot.js"))?.get()?;
     boot.call((host.clone(), Func::from(compile)))
@@ -110,10 +111,10 @@ fn compile<'js>(ctx: Ctx<'js>, name: String) -> Result<Value<'js>, Error> {
     evaluate(&ctx, OWN, &wrapped)
 }
 
-/// Runs the text of a file.
+/// Evaluates `text` as a script named `file`.
 pub(super) fn evaluate<'js>(ctx: &Ctx<'js>, file: &str, text: &str) -> Result<Value<'js>, Error> {
     let mut options = EvalOptions::default();
-    // As in Node.js, a file is strict only if it asks to be.
+    // As in Node.js, files must opt in to strict mode.
     options.strict = false;
     options.filename = Some(file.to_owned());
     ctx.eval_with_options(text, options)

@@ -10,7 +10,7 @@ use crate::runtime::channel;
 /// The maximum length of an argument in `x-function-error-i18n`, in characters.
 const LONGEST_ARGUMENT: usize = 200;
 
-/// The maximum length of that header's value, in bytes.
+/// The maximum length of the `x-function-error-i18n` value.
 const LONGEST_HEADER: usize = 2 << 10;
 
 /// The English text of each sentence, by the part of its id after `shell.`.
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_shell_reports_the_line_of_an_error() {
+    fn line_number_is_parsed_from_dash_and_bash_errors() {
         for (said, line, sentence) in [
             ("handler.sh: 3: shout: not found", "3", "shout: not found"),
             (

@@ -10,7 +10,7 @@ use super::{BASH_NOTICE, SCRIPT, explain, read_script, shell};
 use crate::runtime::console::Console;
 use crate::tools::Failure;
 
-/// Shares the script's first line, so that line numbers stay the same.
+/// Defines `clear`. It is prepended without a newline, so that the script's line numbers stay the same.
 const PRELUDE: &str = r"clear() { printf '\033[H\033[2J'; }; ";
 
 /// Returns the script's exit code.

@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 
-/// Longer lines are logged in pieces, which leave room for the mark within the watchdog's own limit.
+/// Longer lines are logged in chunks, leaving room for the run marker within the watchdog's own limit.
 const LONGEST_LINE: u64 = 60 << 10;
 
 /// The log of one call.

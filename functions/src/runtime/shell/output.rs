@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// What one call has printed so far. Clones share the same bytes.
+/// A call's output so far. Clones share the same buffer.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Output(Arc<Mutex<Vec<u8>>>);
 

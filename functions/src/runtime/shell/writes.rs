@@ -3,7 +3,7 @@
 /// Commands that write files, or that run code which is not in the script.
 const WRITERS: &str = ". chmod cp dd eval ln mkdir mv rm rmdir sh tee touch";
 
-/// Returns whether the script may write to its folder. If in doubt, it may.
+/// Returns whether the script may write to its folder, erring towards `true`.
 pub(super) fn may_write(script: &str) -> bool {
     let code = script.lines().filter(|line| !line.trim_start().starts_with('#'));
     let mut words =
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_redirections_to_relative_paths_and_writing_commands_count() {
+    fn writes_are_detected_from_commands_and_relative_redirections() {
         for script in [
             "echo a>b",
             "# it's a log\necho $# >> \"$log\"",

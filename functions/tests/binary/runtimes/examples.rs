@@ -1,4 +1,4 @@
-//! The examples of the portal's editor, here and in OpenFaaS's template.
+//! Tests the portal editor's examples in Bramble's runtimes and in the OpenFaaS templates.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -7,18 +7,18 @@ use std::process::Command;
 
 use super::Written;
 
-/// An example of the portal's editor.
+/// Returns the source code of an editor example.
 fn example(file: &str) -> String {
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../web/examples");
     fs::read_to_string(examples.join(file)).unwrap()
 }
 
-/// Those that respond with text and need no other function.
+/// Covers the examples that return text and call no other function.
 #[test]
-fn the_examples_of_the_editor_answer() {
+fn editor_examples_return_the_expected_text() {
     let expected = [
         ("weather", "It is 17.5 °C."),
-        // Two of them, between other signs in each language.
+        // Each language formats the two dice differently, so only the space is checked.
         ("dice", " "),
         ("page", "<h1>Hello"),
         ("form", "<h1>Hello, world!"),
@@ -40,7 +40,7 @@ fn the_examples_of_the_editor_answer() {
 }
 
 #[test]
-fn the_starter_greets_the_name_in_the_input() {
+fn hello_example_greets_the_name_in_the_input() {
     for (runtime, ending) in [("python", "py"), ("javascript", "js"), ("shell", "sh")] {
         let text = example(&format!("{runtime}/hello.{ending}"));
         let function = Written::start(runtime, "60s", &[(&format!("handler.{ending}"), &text)]);
@@ -51,7 +51,7 @@ fn the_starter_greets_the_name_in_the_input() {
 }
 
 #[test]
-fn the_scripts_that_draw_respond_with_a_picture() {
+fn drawing_examples_return_svg() {
     for (runtime, name, ending) in [
         ("python", "drawing", "py"),
         ("javascript", "picture", "js"),
@@ -117,7 +117,7 @@ module.exports = () => new Promise((answer) => {
 "#;
 
 #[test]
-fn a_handler_answers_the_same_behind_the_templates_of_openfaas() {
+fn handlers_respond_identically_in_openfaas_templates() {
     for name in ["page", "weather"] {
         // The page's colour is random.
         let example =

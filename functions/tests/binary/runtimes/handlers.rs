@@ -5,7 +5,7 @@ use serde_json::json;
 use super::Written;
 
 #[test]
-fn python_gets_the_whole_request_and_gives_the_whole_answer() {
+fn python_handler_reads_request_and_sets_status_headers_and_body() {
     let function = Written::python(
         r#"
 import os
@@ -30,7 +30,7 @@ def handle(event, context):
 }
 
 #[test]
-fn python_finds_its_other_files_as_in_the_template_of_openfaas_and_by_their_bare_names() {
+fn python_supports_openfaas_style_and_plain_imports() {
     for (file, import) in [
         ("dice.py", "from . import dice"),
         ("dice.py", "from function import dice"),
@@ -48,7 +48,7 @@ fn python_finds_its_other_files_as_in_the_template_of_openfaas_and_by_their_bare
 }
 
 #[test]
-fn a_query_is_read_as_in_the_templates_of_openfaas() {
+fn query_parsing_matches_openfaas_templates() {
     let ask = |function: Written| function.running.ask("GET", "/?a=1&a=2&b=x", &[], b"").text();
     let python = r#"
 def handle(event, context):
@@ -64,7 +64,7 @@ def handle(event, context):
 }
 
 #[test]
-fn python_takes_the_older_form_of_a_handler_too() {
+fn python_accepts_the_classic_handler_signature() {
     let function = Written::python("def handle(req):\n    return req.upper()\n");
     let answer = function.running.post("", "grüße".as_bytes());
     assert_eq!((answer.status, answer.text().as_str()), (200, "GRÜSSE"));
@@ -72,7 +72,7 @@ fn python_takes_the_older_form_of_a_handler_too() {
 }
 
 #[test]
-fn javascript_gets_the_whole_request_and_gives_the_whole_answer() {
+fn javascript_handler_reads_request_and_sets_status_headers_and_body() {
     let function = Written::javascript(
         r#"
 module.exports = async (event, context) => {
@@ -95,7 +95,7 @@ module.exports = async (event, context) => {
 }
 
 #[test]
-fn javascript_takes_every_form_of_a_handler() {
+fn javascript_handler_can_return_a_value_or_use_a_callback() {
     let function = Written::javascript("module.exports = (event) => event.body.name");
     let kind = [("Content-Type", "application/json")];
     assert_eq!(
@@ -122,7 +122,7 @@ fn javascript_takes_every_form_of_a_handler() {
 }
 
 #[test]
-fn javascript_has_the_web_apis_that_small_functions_need() {
+fn javascript_provides_common_web_apis() {
     let function = Written::javascript(
         r#"
 module.exports = async () => {
@@ -158,7 +158,7 @@ module.exports = async (event) => (await fetch(String(event.body), { headers }))
 }
 
 #[test]
-fn a_shell_script_reads_the_body_and_prints_the_answer() {
+fn shell_script_reads_the_body_and_prints_the_response() {
     let script = r#"# Greets.
 name=$(cat)
 for word in "$Greeting" nobody "$name"; do
@@ -172,7 +172,7 @@ echo "$Http_Method $Http_Path"
         function.running.post("/a", b"Ada").text(),
         "HELLO\nADA\nmore\nPOST /a\n"
     );
-    // With the ends of lines that Windows has.
+    // Windows line endings also work.
     function.save(2, &[("handler.sh", "if true; then\r\n  echo fine\r\nfi\r\n")]);
     assert_eq!(function.running.get("").text(), "fine\n");
 }
@@ -216,7 +216,7 @@ fn a_function_may_have_several_files() {
 }
 
 #[test]
-fn functions_store_values_in_both_languages() {
+fn kv_store_works_in_python_and_javascript() {
     let python = Written::python(
         r#"
 from bramble import kv

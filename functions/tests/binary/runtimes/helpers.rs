@@ -96,7 +96,7 @@ fn python_and_javascript_have_the_same_helpers() {
 }
 
 #[test]
-fn an_outage_is_not_blamed_on_a_line() {
+fn outage_error_has_no_source_location() {
     for helper in ["call", "publish"] {
         for function in [
             Written::python(&format!("import bramble\nbramble.{helper}('outage')")),
@@ -113,7 +113,7 @@ fn an_outage_is_not_blamed_on_a_line() {
 }
 
 #[test]
-fn scripts_and_es_modules_pass_on_the_depth_of_their_call() {
+fn scripts_and_es_modules_propagate_call_depth() {
     for (runtime, file, code) in [
         ("python", "handler.py", "import bramble\nprint(bramble.call('x'))"),
         (
@@ -162,7 +162,7 @@ fn the_shell_has_commands_for_the_helpers() {
 }
 
 #[test]
-fn every_error_of_the_helpers_is_translated() {
+fn every_helper_error_is_translated() {
     let ids = |text: &'static str| -> BTreeSet<_> {
         let quoted = text.split("\"helpers.").skip(1);
         quoted

@@ -71,7 +71,7 @@ impl Run {
         fs::read_to_string(self.folder.path().join(name)).unwrap()
     }
 
-    /// Waits for a question, and then types the answer.
+    /// Waits for `prompt`, and then types `input`.
     fn reply(&mut self, question: &str, answer: &str) {
         wait::until(&format!("the question `{question}`"), || {
             let output = self.read("output");
@@ -106,7 +106,7 @@ impl Drop for Run {
 }
 
 #[test]
-fn programs_hold_a_conversation_and_end_while_their_input_is_open() {
+fn programs_prompt_for_input_and_exit_with_stdin_open() {
     let lines = "const lines = require('readline').createInterface(process.stdin, process.stdout);";
     for (language, code) in [
         ("javascript", "console.log(prompt('A? ') + input('B? '))"),
@@ -138,7 +138,7 @@ fn programs_hold_a_conversation_and_end_while_their_input_is_open() {
 }
 
 #[test]
-fn a_javascript_check_has_no_prompts_and_a_store_of_its_own() {
+fn javascript_check_hides_prompts_and_uses_a_separate_store() {
     let code = "const { kv } = require('bramble');
         await kv.set('a b', prompt('A? '));
         alert(await require('readline').createInterface(process.stdin, process.stdout).question('B? '));
@@ -271,7 +271,7 @@ fn an_error_is_printed_and_reported_with_its_explanation() {
 }
 
 #[test]
-fn a_handler_is_not_called_and_the_console_says_so() {
+fn console_shows_a_notice_instead_of_calling_a_handler() {
     let (code, output) = Run::start("javascript", "module.exports = () => process.exit(1)").finish();
     assert!(code == 0 && output.contains("defines a handler"), "{output}");
 }

@@ -1,4 +1,5 @@
-//! Tests the turtle and gpiozero's pin factory. The engines' tests cover the rest of the kit.
+//! Tests the `turtle` module and gpiozero's pin factory. The engine tests cover the other bundled Python libraries (the
+//! kit).
 
 use std::thread;
 
@@ -30,7 +31,7 @@ fn assert_in_order(picture: &str, parts: &[&str]) {
 }
 
 #[test]
-fn the_turtle_moves_like_cpythons() {
+fn turtle_geometry_matches_cpython() {
     let function = Written::python(include_str!("kit/geometry.py"));
     assert_eq!(function.running.get("/").text(), "the same");
 }
@@ -72,7 +73,7 @@ hideturtle(); update(); done(); exitonclick()
 }
 
 #[test]
-fn a_picture_without_a_chosen_size_shows_the_whole_drawing() {
+fn default_picture_size_fits_the_whole_drawing() {
     let picture = drawn(
         "import turtle\nturtle.ht()\nturtle.width(2)\nturtle.goto(479, 0)\n",
         "",
@@ -100,7 +101,7 @@ fn calls_that_share_a_turtle_have_separate_drawings() {
 }
 
 #[test]
-fn turtle_mistakes_name_the_line_and_the_fix() {
+fn turtle_errors_report_the_line_and_a_fix() {
     let function = Written::python("import turtle\ndef handle(event, context):\n    exec(event.body)\n");
     for (code, expected) in [
         ("turtle.color('rot')", "does not know the colour `rot`"),
@@ -119,7 +120,7 @@ fn turtle_mistakes_name_the_line_and_the_fix() {
 }
 
 #[test]
-fn gpiozero_uses_only_the_header_pins_and_calls_take_turns() {
+fn gpiozero_uses_only_header_pins_and_serialises_calls() {
     let files = [
         ("handler.py", include_str!("kit/wiring.py")),
         ("gpiod.py", include_str!("kit/fake_gpiod.py")),
@@ -148,7 +149,7 @@ fn a_script_can_create_the_same_mock_led_on_every_call() {
 
 #[test]
 fn gpiozero_without_a_grant_explains_how_to_get_one() {
-    // The machine that runs this test may have pins.
+    // Hide any real GPIO devices on the test machine.
     let script = "import glob, gpiozero\nglob.glob = lambda pattern: []\ngpiozero.LED(17)\n";
     let answer = with_kit(&[("handler.py", script)], "").running.get("/");
     let (status, place, text) = told(&answer);
@@ -160,7 +161,7 @@ fn gpiozero_without_a_grant_explains_how_to_get_one() {
 }
 
 #[test]
-fn a_library_that_the_node_lacks_names_its_debian_package() {
+fn missing_library_error_names_the_debian_package() {
     let variables = [("BRAMBLE_PYTHON_KIT", "/nonexistent")];
     for (import, package) in [
         ("from PIL import Image", "python3-pil"),
@@ -173,7 +174,7 @@ fn a_library_that_the_node_lacks_names_its_debian_package() {
 }
 
 #[test]
-fn a_library_for_another_python_is_refused_with_the_fix() {
+fn library_for_another_python_version_suggests_a_rebuild() {
     let variables = [
         ("BRAMBLE_PYTHON_KIT", "/usr/lib/python3/dist-packages"),
         ("BRAMBLE_PYTHON_KIT_SUFFIX", ".cpython-30-vax.so"),

@@ -1,11 +1,11 @@
-//! Calls that exceed a time or size limit fail with a message and do not block other calls.
+//! Tests that calls that exceed a time or size limit fail with a message and do not block other calls.
 
 use std::{fs, thread};
 
 use super::{Written, told};
 
 #[test]
-fn a_shell_script_whose_command_hangs_is_stopped_with_that_command() {
+fn shell_timeout_also_kills_child_processes() {
     let script = "sleep 1000 &\necho $! >\"$TMPDIR/hangs\"\nwait\n";
     let function = Written::start("shell", "3s", &[("handler.sh", script)]);
     let answer = function.running.get("");
@@ -13,14 +13,14 @@ fn a_shell_script_whose_command_hangs_is_stopped_with_that_command() {
     assert_eq!(told(&answer), (504, "", sentence.to_owned()));
     let command = fs::read_to_string(function.folder.path().join("hangs")).unwrap();
     let state = format!("/proc/{}/stat", command.trim());
-    // There may be no process here that reaps it after it exits.
+    // Accept a zombie, because the test environment may have no process that reaps orphans.
     wait::until("the command to be killed", || {
         !fs::read_to_string(&state).is_ok_and(|state| !state.contains(") Z "))
     });
 }
 
 #[test]
-fn excess_shell_scripts_take_turns_and_one_that_never_stops_printing_is_killed() {
+fn shell_runtime_queues_excess_calls_and_limits_output() {
     let function = Written::start("shell", "60s", &[("handler.sh", "sleep 0.01\necho fine\n")]);
     thread::scope(|scope| {
         let calls = [(); 40].map(|()| scope.spawn(|| function.running.get("").text()));
@@ -35,7 +35,7 @@ fn excess_shell_scripts_take_turns_and_one_that_never_stops_printing_is_killed()
 }
 
 #[test]
-fn an_endless_loop_is_stopped_with_its_line_and_blocks_no_other_call() {
+fn infinite_loop_times_out_without_blocking_other_calls() {
     let python = "from bramble import kv\n\ndef handle(event, context):\n    if event.path == '/loop':\n        kv.set('loops', 1)\n        while True:\n            pass\n    return 'fine'\n";
     let javascript = "module.exports = async (event) => {\n  if (event.path === '/loop') {\n    await kv.set('loops', 1);\n    let n = 0;\n    while (true) {\n      n += 1;\n    }\n  }\n  return 'fine';\n};\n";
     for (runtime, file, text, place) in [
@@ -44,12 +44,12 @@ fn an_endless_loop_is_stopped_with_its_line_and_blocks_no_other_call() {
             "javascript",
             "handler.js",
             javascript,
-            // The engine knows where it called something last.
+            // The JavaScript engine may report the line of the most recent function call.
             ["handler.js:3", "handler.js:5"],
         ),
     ] {
         let function = Written::start(runtime, "60s", &[(file, text)]);
-        // On a busy machine, the start alone may take as long as the loop may.
+        // Warm up first, because startup alone can use up the timeout on a busy machine.
         assert_eq!(function.running.get("").text(), "fine", "{runtime}");
         let limit = [("X-Timeout", "5s")];
         thread::scope(|scope| {
@@ -80,7 +80,7 @@ fn an_endless_loop_is_stopped_with_its_line_and_blocks_no_other_call() {
 }
 
 #[test]
-fn a_calculation_that_python_itself_never_ends_is_explained_too() {
+fn timeout_inside_a_python_builtin_reports_the_line() {
     let text = "def handle(req):\n    if req == 'endless':\n        return sum(range(10 ** 12))\n    return 'fine'\n";
     let function = Written::python(text);
     assert_eq!(function.running.get("").text(), "fine");
@@ -98,7 +98,7 @@ fn a_calculation_that_python_itself_never_ends_is_explained_too() {
 }
 
 #[test]
-fn a_loop_outside_of_the_handler_is_explained_as_well() {
+fn top_level_infinite_loop_times_out_and_reports_the_line() {
     let function = Written::start("python", "8s", &[("handler.py", "while True:\n    pass\n")]);
     let answer = function.running.get("");
     let (status, place, text) = told(&answer);

@@ -1,9 +1,9 @@
-//! Mistakes are explained with their line.
+//! Tests that errors in user code are reported with a line number and an explanation.
 
 use super::{Written, told};
 
 #[test]
-fn mistakes_in_a_shell_script_are_explained_with_their_line() {
+fn shell_errors_report_the_line_and_an_explanation() {
     let function = Written::start("shell", "60s", &[("handler.sh", "echo fine\n")]);
     assert_eq!(function.running.get("").text(), "fine\n");
     let cases = [
@@ -28,7 +28,7 @@ fn mistakes_in_a_shell_script_are_explained_with_their_line() {
 }
 
 #[test]
-fn mistakes_in_python_are_explained_with_their_line() {
+fn python_errors_report_the_line_and_an_explanation() {
     let function = Written::python("def handle(req):\n    return 'fine'\n");
     assert_eq!(function.running.get("").text(), "fine");
     let head = "def handle(event, context):\n";
@@ -108,7 +108,7 @@ fn mistakes_in_python_are_explained_with_their_line() {
 }
 
 #[test]
-fn mistakes_in_javascript_are_explained_with_their_line() {
+fn javascript_errors_report_the_line_and_an_explanation() {
     let function = Written::javascript("module.exports = () => 'fine'");
     assert_eq!(function.running.get("").text(), "fine");
     let within = |line: &str| format!("module.exports = async (event, context) => {{\n  {line}\n}};\n");
@@ -174,7 +174,7 @@ fn mistakes_in_javascript_are_explained_with_their_line() {
     explained(&function, "handler.js", &cases);
 }
 
-/// Saves one version after the other, and compares place and sentence.
+/// Saves each case as a new version, and checks the error's location and message.
 fn explained(function: &Written, file: &str, cases: &[(String, u32, &str)]) {
     let mut wrong = Vec::new();
     for (version, (text, line, sentence)) in (2..).zip(cases) {
@@ -192,7 +192,7 @@ fn explained(function: &Written, file: &str, cases: &[(String, u32, &str)]) {
 }
 
 #[test]
-fn a_header_names_the_type_of_an_error() {
+fn error_type_is_reported_in_a_header() {
     let type_of = |function: Written| {
         let answer = function.running.get("");
         assert_eq!(answer.status, 500, "{}", answer.text());

@@ -1,5 +1,5 @@
-//! Tests the runtimes of functions that users write, as their images run them: with the watchdog, and the code in a folder as nodes lay
-//! it out.
+//! Tests the language runtimes as their images run them: under the watchdog, with the source code laid out as on a
+//! node.
 
 mod examples;
 mod handlers;
@@ -29,7 +29,7 @@ use crate::servers::{self, Stored};
 /// A running function that a user wrote.
 struct Written {
     running: Running,
-    /// Holds the links that it finds in its `PATH`.
+    /// Owns the symlinks in the function's `PATH`.
     programs: Programs,
     folder: TempDir,
     /// The function's stored values.
@@ -37,7 +37,7 @@ struct Written {
 }
 
 impl Written {
-    /// Starts a runtime with its first version. `limit` is how long a call may take.
+    /// Starts a runtime with `files` as version 1. `timeout` applies to each call.
     fn start(runtime: &str, limit: &str, files: &[(&str, &str)]) -> Self {
         Self::start_with(runtime, limit, &[], files)
     }
@@ -54,7 +54,7 @@ impl Written {
         let env = function["env"].as_object_mut().unwrap();
         let path = |path: &Path| json!(path.to_str().unwrap());
         env.insert("function_path".to_owned(), path(folder.path()));
-        // For the lock file.
+        // The lock file is created in `TMPDIR`.
         env.insert("TMPDIR".to_owned(), path(folder.path()));
         env.insert("bramble_metrics_port".to_owned(), json!("0"));
         env.insert("exec_timeout".to_owned(), json!(limit));
@@ -90,7 +90,7 @@ impl Written {
         fs::read_to_string(self.folder.path().join("log")).unwrap()
     }
 
-    /// Waits until the function remembers this key.
+    /// Waits until the function has stored `key`.
     fn remembers(&self, key: &str) {
         wait::until(&format!("{key} to be stored"), || {
             self.stored.lock().contains_key(key)
@@ -102,7 +102,7 @@ impl Written {
     }
 }
 
-/// Writes a version as a node does: which one counts is said last, and all at once.
+/// Writes a version's files and then switches `current` atomically, as a node does.
 fn save(folder: &TempDir, version: u32, files: &[(&str, &str)]) {
     let home = folder.path().join(version.to_string());
     for (name, text) in files {
@@ -115,7 +115,7 @@ fn save(folder: &TempDir, version: u32, files: &[(&str, &str)]) {
     fs::rename(next, folder.path().join("current")).unwrap();
 }
 
-/// Status, where it failed, and the text.
+/// Returns a response's status, error location and body.
 fn told(answer: &Answer) -> (u16, &str, String) {
     let place = answer.headers.get("x-function-error").map_or("", String::as_str);
     (answer.status, place, answer.text())

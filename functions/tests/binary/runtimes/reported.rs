@@ -1,4 +1,4 @@
-//! Handlers that once gave wrong results. None of them needs `handler_template`, except the classic ones.
+//! Regression tests for handlers that used to give wrong results. Only the classic handlers need `handler_template`.
 
 use super::{Written, told};
 
@@ -131,7 +131,7 @@ fn python_behaves_as_flask_does() {
 }
 
 #[test]
-fn python_quotes_input_that_is_not_a_number() {
+fn python_int_error_quotes_the_invalid_input() {
     let function = Written::python("def handle(req):\n    return int(req)\n");
     for input in ["quit", "it's"] {
         let (status, text) = post(&function, FORM, input.as_bytes());
@@ -143,7 +143,7 @@ fn python_quotes_input_that_is_not_a_number() {
 }
 
 #[test]
-fn python_adds_a_number_that_ends_in_a_line_break() {
+fn python_kv_add_accepts_a_trailing_newline() {
     let function =
         Written::python("from bramble import kv\n\ndef handle(req):\n    return kv.add('total', req)\n");
     assert_eq!(post(&function, FORM, b"5\n"), (200, "5".to_owned()));

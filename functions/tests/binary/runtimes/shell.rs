@@ -1,4 +1,4 @@
-//! Errors, logs and content types of shell scripts.
+//! Tests the errors, logs and content types of shell scripts.
 
 use super::{Written, told};
 
@@ -89,7 +89,7 @@ fn handler_template_selects_content_type_detection() {
 }
 
 #[test]
-fn a_script_that_times_out_logs_what_it_has_printed_for_the_editor() {
+fn timed_out_script_logs_its_partial_output() {
     let function = start("", "echo so far\nsleep 1000\n");
     let headers = [("X-Timeout", "3s"), ("X-Function-Run", "0123abcd")];
     assert_eq!(function.running.ask("GET", "/", &headers, b"").status, 504);

@@ -1,9 +1,9 @@
-//! Browsers draw an SVG that was written as it would be inside a page.
+//! Tests that SVG written in the lenient style of inline HTML is served in a form that browsers can render.
 
 use super::Written;
 
 #[test]
-fn a_printed_svg_gets_its_namespace_or_is_sent_as_a_page() {
+fn printed_svg_gets_a_namespace_or_is_served_as_html() {
     let functions = [
         Written::python("print(input(), end='')"),
         Written::javascript("process.stdout.write(input())"),

@@ -1,4 +1,4 @@
-//! A new version of the code answers the next call.
+//! Tests switching to a new version of a function's code.
 
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use super::Written;
 
-/// Waits in the call of `/wait` until `go` is stored; every other call has its answer at once.
+/// A handler that blocks on `/wait` until the key `go` is stored, and responds immediately on other paths.
 const WAITING_PYTHON: &str = r#"
 import time
 from bramble import kv
@@ -31,7 +31,7 @@ module.exports = async (event) => {
 "#;
 
 #[test]
-fn a_new_version_answers_the_next_call_while_others_are_under_way() {
+fn new_version_serves_new_calls_while_old_calls_finish() {
     for (runtime, file, waiting, next) in [
         (
             "python",
@@ -64,13 +64,13 @@ fn a_new_version_answers_the_next_call_while_others_are_under_way() {
 }
 
 #[test]
-fn who_has_just_saved_code_is_answered_by_it() {
+fn request_for_a_newer_version_waits_until_it_is_saved() {
     let function = Written::python("def handle(req):\n    return 'one'\n");
     assert_eq!(function.running.get("").text(), "one");
     let wanted = [("X-Function-Version", "2")];
     thread::scope(|scope| {
         let asked = scope.spawn(|| function.running.ask("GET", "", &wanted, b"").text());
-        // Others do not wait for it.
+        // Requests without the header do not wait for the new version.
         assert_eq!(function.running.get("").text(), "one");
         function.save(2, &[("handler.py", "def handle(req):\n    return 'two'\n")]);
         assert_eq!(asked.join().unwrap(), "two");
@@ -78,10 +78,10 @@ fn who_has_just_saved_code_is_answered_by_it() {
 }
 
 #[test]
-fn a_call_does_not_lose_its_time_while_the_interpreter_starts() {
+fn interpreter_startup_does_not_count_towards_the_timeout() {
     let function = Written::python("def handle(req):\n    return 'one'\n");
     assert_eq!(function.running.get("").text(), "one");
-    // As on a small Pi; the first folder of the path is that of this script.
+    // Simulate a slow Pi. The wrapper removes its own folder from `PATH` to find the real Python.
     let slow = "sleep 4\nPATH=${PATH#*:}\nexec python3 \"$@\"";
     function.programs.put_script("python3", slow);
     function.save(
@@ -105,7 +105,7 @@ fn a_call_does_not_lose_its_time_while_the_interpreter_starts() {
 }
 
 #[test]
-fn an_item_uses_exactly_its_jobs_version_or_is_refused() {
+fn job_item_runs_on_the_requested_version_or_is_rejected() {
     let function = Written::javascript("module.exports = () => 'one'");
     function.save(3, &[("handler.js", "module.exports = () => 'three'")]);
     let item = |version| {
@@ -121,7 +121,7 @@ fn an_item_uses_exactly_its_jobs_version_or_is_refused() {
 }
 
 #[test]
-fn jobs_that_take_turns_keep_their_interpreters_up_to_a_limit() {
+fn alternating_jobs_keep_their_interpreters_up_to_a_limit() {
     let function = Written::javascript("let count = 0; module.exports = () => String(++count)");
     function.save(2, &[("handler.js", "")]);
     let counts = |jobs: &str| -> String {
@@ -153,7 +153,7 @@ def handle(outside):
 ";
 
 #[test]
-fn a_new_version_empties_only_a_private_tmp_and_spares_console_runs() {
+fn new_version_clears_only_private_tmp_and_keeps_console_runs() {
     let (tmp, outside) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let path = tmp.path().to_str().unwrap();
     let start = |variables: &[_]| Written::start_with("python", "60s", variables, &[("handler.py", LITTER)]);

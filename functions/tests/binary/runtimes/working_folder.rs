@@ -1,4 +1,4 @@
-//! HTTP calls to JavaScript and shell scripts write to a private copy of the function's files.
+//! Tests that HTTP calls to JavaScript and shell scripts write to a private copy of the function's files.
 
 use std::fs;
 
@@ -47,7 +47,7 @@ fn copies(function: &Written) -> Option<usize> {
 }
 
 #[test]
-fn what_a_call_writes_is_private_and_is_discarded() {
+fn files_written_by_a_call_are_private_and_discarded() {
     for function in &[start("javascript", JAVASCRIPT), start("shell", SHELL)] {
         std::thread::scope(|scope| {
             for name in ["Ada", "Bob"] {

@@ -1,4 +1,4 @@
-//! A run's working folder: a copy of the function's files, whose changes go back to the node.
+//! Gives a console run a copy of the function's files, and sends the changes back to the node.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -13,7 +13,7 @@ use rustix::fs::{Mode, OFlags};
 
 use super::link::Link;
 
-/// Returns the folder that holds everything of the supervisor with this process id.
+/// Returns the run folder of the supervisor with this pid.
 pub(super) fn home(supervisor: u32) -> PathBuf {
     env::temp_dir().join(format!(".bramble/runs/{supervisor}"))
 }

@@ -9,7 +9,7 @@ pub(super) const OUTPUT: u8 = 1;
 pub(super) const ERRORS: u8 = 2;
 pub(super) const INPUT_END: u8 = 3;
 pub(super) const EVENT: u8 = 7;
-/// A word, a space and an argument. `agent::runs::session` lists the words.
+/// A control frame, which holds a command, a space and an argument. `agent::runs::session` lists the commands.
 pub(super) const CONTROL: u8 = 9;
 
 pub(super) const MAX_PAYLOAD: u32 = 256 << 10;

@@ -1,10 +1,10 @@
-//! Console runs: a function's script as one interactive process.
+//! Runs a function's script as an interactive process for the console.
 //!
 //! ```text
 //!   node ◄─ frames ─► watchdog ◄─► supervisor (`fwatchdog -console`) ◄─ terminal or pipes, and events ─► program
 //! ```
 //!
-//! Each run has its own supervisor, which inherits everything that the program leaves running, and can block without
+//! Each run has its own supervisor, which adopts any processes that the program leaves behind, and can block without
 //! delaying calls. The run ends when the node disconnects.
 
 mod folder;
@@ -42,7 +42,7 @@ const PROTOCOL: &str = "bramble-run";
 /// How long a supervisor may take to clean up after the node has disconnected.
 const CLEAN_UP: Duration = Duration::from_secs(30);
 
-/// Starts the runs of a function with source code.
+/// Starts console runs in source mode.
 #[derive(Clone)]
 pub(crate) struct Console {
     fprocess: Fprocess,
@@ -106,7 +106,7 @@ impl Console {
         if timeout(CLEAN_UP, ended).await.is_ok() {
             group.let_be();
         }
-        // A supervisor that was killed has left its folder behind.
+        // Remove the run's folder in case the supervisor was killed before it could.
         folder::remove(&folder::home(child.id()));
         Ok(())
     }

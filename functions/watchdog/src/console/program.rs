@@ -1,4 +1,4 @@
-//! Starts a run's program, and ends it with all its descendants.
+//! Starts a console run's program, and kills it with all its descendants.
 
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -14,13 +14,13 @@ use rustix::termios::{self, InputModes, OptionalActions, Winsize};
 
 use super::link::{ERRORS, OUTPUT};
 
-/// Gives calls to the same replica priority. The node does the same for calls to other replicas.
+/// Lowers a run's priority below that of calls to this replica. The node does the same for calls to other replicas.
 const NICENESS: i32 = 15;
 
 /// Our ends of the program's standard streams.
 pub(super) struct Streams {
     pub(super) input: File,
-    /// Each with the kind of its frames.
+    /// The output streams, each with its frame kind.
     pub(super) outputs: Vec<(u8, File)>,
     pub(super) terminal: Option<File>,
 }
@@ -79,7 +79,7 @@ pub(super) fn resize(terminal: &File, size: &str) {
     }
 }
 
-/// `fwatchdog -console-program PROGRAM ARGUMENT…`: executes the program in a new session.
+/// Implements `fwatchdog -console-program PROGRAM ARGUMENT…`, which executes the program in a new session.
 pub(crate) fn become_program(mut arguments: impl Iterator<Item = String>) -> io::Result<Infallible> {
     process::set_parent_process_death_signal(Some(Signal::KILL))?;
     process::setsid()?;
@@ -111,7 +111,7 @@ pub(super) fn wait(program: Pid) -> io::Result<i32> {
     }
 }
 
-/// Kills what the program has left running. As each process dies, its children become ours.
+/// Kills any processes that the program left running. As each one dies, its children are reparented to the supervisor.
 pub(super) fn kill_descendants(program: Pid) {
     _ = process::kill_process_group(program, Signal::KILL);
     while let Ok(exited) = process::wait(WaitOptions::NOHANG) {

@@ -1,4 +1,4 @@
-//! Supervises one run, with a thread for each stream. All of them block, so a run that waits uses no CPU.
+//! Supervises one console run. Each stream has a thread with blocking I/O, so an idle run uses no CPU.
 
 use std::env;
 use std::fs::{self, File};
@@ -44,7 +44,7 @@ struct Supervisor {
     connections: Mutex<Vec<Weak<UnixStream>>>,
 }
 
-/// `fwatchdog -console SOURCE PROGRAM ARGUMENT…`, with the node's connection as standard input.
+/// Implements `fwatchdog -console SOURCE PROGRAM ARGUMENT…`. Standard input is the connection to the node.
 pub(crate) fn supervise(mut arguments: impl Iterator<Item = String>) -> io::Result<()> {
     let supervisor = Arc::new(Supervisor {
         link: Link::new(io::stdin().as_fd().try_clone_to_owned()?.into()),
@@ -77,7 +77,7 @@ impl Supervisor {
             return Err(io::ErrorKind::InvalidData.into());
         };
         let folder = WorkingFolder::create(source, home)?;
-        // The socket's full path may be longer than an address can be.
+        // Bind with a relative path, because the full path may be too long for a socket address.
         env::set_current_dir(home)?;
         let listener = UnixListener::bind(SOCKET)?;
         let mut command = super::this_program("-console-program");
@@ -87,7 +87,8 @@ impl Supervisor {
             .env("BRAMBLE_CONSOLE", format!("/proc/{}/cwd/{SOCKET}", process::id()))
             .env("BRAMBLE_CONSOLE_ARGS", arguments);
         if let Some(assertions) = check {
-            // The runtime removes this file before the program starts. A variable would stay readable.
+            // The runtime removes this file before the program starts, whereas an environment variable would stay
+            // readable.
             fs::write(home.join(CHECK_FILE), assertions)?;
             command.env("BRAMBLE_CONSOLE_CHECK", home.join(CHECK_FILE));
         }
@@ -144,7 +145,7 @@ impl Supervisor {
     }
 
     fn send_paced(&self, kind: u8, payload: &[u8], rate: f64) {
-        // If the node has gone, `receive` stops the program.
+        // If the node has disconnected, `receive` stops the program.
         _ = self.link.send(kind, payload);
         self.exits_within(Duration::from_secs_f64(payload.len() as f64 / rate).max(MIN_PAUSE));
     }
@@ -186,7 +187,8 @@ impl Supervisor {
         }
     }
 
-    /// Passes on input, where `None` is its end. The node limits how much is waiting, so each chunk is confirmed.
+    /// Writes chunks to the program's input, where `None` means end of file. Each chunk is acknowledged, because the
+    /// node limits the amount of pending input.
     fn write_input(&self, chunks: &mpsc::Receiver<Option<Vec<u8>>>, input: File) {
         let mut input = Some(input);
         for chunk in chunks {

@@ -1,8 +1,8 @@
-//! Holds answers until the end of their process is known, which the status depends on.
+//! Buffers a response until its process exits, because the HTTP status depends on the exit status.
 //!
-//! Small ones are ordinary memory. Large ones go to a file that exists in memory only: its pages are returned to the
-//! system as soon as they are sent, whereas freed memory may never leave the process. All large responses together
-//! have a limit, because a system without memory ends whole replicas.
+//! Small responses stay on the heap. Large ones go to an in-memory file, whose pages are returned to the system as they
+//! are sent, whereas freed heap memory may never be. All large responses share one limit, because running out of memory
+//! kills the whole replica.
 
 use std::cell::Cell;
 use std::fs::{self, File};
@@ -13,20 +13,20 @@ use bytes::{BufMut, Bytes, BytesMut};
 use rustix::fs::{FallocateFlags, MemfdFlags};
 use rustix::process::Resource;
 
-/// Size of the pieces in which an answer is sent, and whose memory is then returned.
+/// The chunk size for sending. Sent data is freed once it reaches [`RELEASE_THRESHOLD`].
 const PIECE: u64 = 64 * 1024;
 const GIVE_BACK: u64 = 1024 * 1024;
 
-/// The memory for large answers.
+/// The memory limit shared by all large responses.
 pub(super) struct BufferBudget {
     most: u64,
     taken: Cell<u64>,
 }
 
-/// Why an answer cannot be held.
+/// An error while buffering a response.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum BufferError {
-    /// The whole budget, in bytes.
+    /// The budget is exhausted. Holds its limit in bytes.
     #[error("the buffer is limited to {0} bytes")]
     Full(u64),
     #[error("cannot create an in-memory file")]
@@ -34,19 +34,19 @@ pub(super) enum BufferError {
 }
 
 impl BufferBudget {
-    /// A budget of this many bytes.
+    /// Creates a budget of `limit` bytes.
     pub(super) fn new(most: u64) -> Rc<Self> {
         let taken = Cell::default();
         Rc::new(Self { most, taken })
     }
 
-    /// As much as this machine, or the container around this process, can spare.
+    /// Creates a budget based on the machine's memory and this process's limits.
     pub(super) fn of_machine() -> Rc<Self> {
         let system = rustix::system::sysinfo();
-        // Wide enough for the machine's own numbers times 32 bits.
+        // Multiply as `u128`, which cannot overflow on any architecture.
         let machine = u128::from(system.totalram) * u128::from(system.mem_unit);
         let machine = u64::try_from(machine).unwrap_or(u64::MAX);
-        // Limits of containers, with either version of control groups, and of replicas that are plain processes.
+        // Containers are limited by cgroup v2 or v1, and plain processes by an rlimit.
         let of_container = [
             "/sys/fs/cgroup/memory.max",
             "/sys/fs/cgroup/memory/memory.limit_in_bytes",
@@ -58,12 +58,12 @@ impl BufferBudget {
     }
 }
 
-/// A quarter of the machine's memory, or half of what this process may have.
+/// Returns a quarter of the machine's memory or half of the lowest limit, whichever is smaller.
 fn share(machine: u64, limits: impl Iterator<Item = u64>) -> u64 {
     limits.map(|limit| limit / 2).fold(machine / 4, u64::min)
 }
 
-/// A large answer.
+/// A large response, buffered in an in-memory file.
 pub(crate) struct BufferedAnswer {
     file: File,
     room: Rc<BufferBudget>,
@@ -84,7 +84,7 @@ impl BufferedAnswer {
         })
     }
 
-    /// Appends a piece, before sending begins.
+    /// Appends a chunk. Must be called before [`Self::finish`].
     pub(super) fn add(&mut self, piece: &[u8]) -> Result<(), BufferError> {
         let (most, taken) = (self.room.most, self.room.taken.get());
         let more = piece.len() as u64;
@@ -96,18 +96,18 @@ impl BufferedAnswer {
         self.file.write_all(piece).map_err(BufferError::NoFile)
     }
 
-    /// Ends the writing; from here on it is sent.
+    /// Finishes writing and rewinds the file for sending.
     pub(super) fn finished(mut self) -> Result<Self, BufferError> {
         self.file.rewind().map_err(BufferError::NoFile)?;
         Ok(self)
     }
 
-    /// The number of unsent bytes.
+    /// Returns the number of unsent bytes.
     pub(crate) fn left(&self) -> u64 {
         self.written - self.sent
     }
 
-    /// The next piece to send; `None` at the end.
+    /// Returns the next chunk to send, or `None` at the end.
     pub(crate) fn next_piece(&mut self) -> io::Result<Option<Bytes>> {
         let most = self.left().min(PIECE);
         if most == 0 {
@@ -121,7 +121,7 @@ impl BufferedAnswer {
         Ok(Some(piece.into_inner().freeze()))
     }
 
-    /// Returns the memory of the sent part. Where the system cannot do that, it is returned at the end.
+    /// Frees the memory of the data already sent. If hole punching fails, it is freed on drop instead.
     fn give_back(&mut self) {
         let (from, length) = (self.given_back, self.sent - self.given_back);
         let how = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_given_back_while_it_is_sent() {
+    fn memory_is_released_as_the_response_is_sent() {
         let room = BufferBudget::new(10 * MIB);
         let mut held = BufferedAnswer::new(&room).unwrap();
         held.add(&vec![1; 4 * 1024 * 1024]).unwrap();
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_get_a_quarter_of_the_machine_or_half_of_what_a_replica_may_have() {
+    fn budget_is_a_quarter_of_ram_or_half_the_replica_limit() {
         assert_eq!(share(1000, [].into_iter()), 250);
         assert_eq!(share(1000, [u64::MAX, 900].into_iter()), 250);
         assert_eq!(share(1000, [u64::MAX, 128].into_iter()), 64);

@@ -1,11 +1,11 @@
-//! `mode=static`: no process, the files of one folder.
+//! `mode=static` serves the files in one folder, without running a process.
 //!
-//! A path leads to a file inside the folder or to 404: `..` is refused, and so are links that lead out. A folder is
-//! served as its `index.html`; there are no listings. Every method is answered, as upstream does, but only `GET` and
-//! `HEAD` support ranges and conditional requests.
+//! Paths with `..` and symlinks that leave the folder return 404. A folder is served as its `index.html`, and there are
+//! no listings. All methods are accepted, as in of-watchdog, but only `GET` and `HEAD` support ranges and conditional
+//! requests.
 //!
-//! Files are read in pieces on the only thread. That is a copy from the page cache; otherwise, a card delivers a piece
-//! in less time than a thread of its own would cost in memory.
+//! Files are read in chunks on the main thread. Most reads hit the page cache, and even an SD card is fast enough that
+//! another thread is not worth its memory.
 
 use std::fs::{self, File};
 use std::io::{self, Seek, SeekFrom};
@@ -34,33 +34,35 @@ const RANGE: Name = Name::new("range");
 /// The file that is served for its folder.
 const INDEX: &str = "index.html";
 
-/// Dates from here on (the year 10000) cannot be written in a header.
+/// The start of the year 10000, which is too late for an HTTP date.
 const UNWRITABLE_DATE: Duration = Duration::from_secs(253_402_300_800);
 
-/// A file inside the folder, with the facts for its answer.
+/// An open file and the metadata for its response.
 struct OpenFile {
     file: File,
     length: u64,
-    /// In whole seconds; `None` where a header cannot express it.
+    /// The modification time in whole seconds, or `None` if an HTTP date cannot represent it.
     modified: Option<SystemTime>,
     kind: &'static str,
 }
 
 pub(crate) struct Files {
-    /// Without links, so that the path shows whether a file is inside.
+    /// The canonical path, so that a prefix check shows whether a file is inside it.
     root: PathBuf,
 }
 
 /// The target of a path.
 enum Found {
     File(OpenFile),
-    /// A folder requested without its final slash; relative links on its page would be wrong.
+    /// A folder requested without a trailing slash. It needs a redirect, or relative links on its page would break.
     Folder,
 }
 
 impl Files {
+    /// Serves the files in `root`.
+    ///
     /// # Errors
-    /// When there is no such folder.
+    /// If the folder does not exist or cannot be read.
     pub(crate) fn new(root: &Path) -> io::Result<Self> {
         let explained = |error: io::Error| {
             io::Error::new(error.kind(), format!("`static_path` {}: {error}", root.display()))
@@ -96,7 +98,7 @@ impl Files {
         } else if path.ends_with('/') {
             return Err(io::ErrorKind::NotFound.into());
         }
-        // Pipes and devices are no files, and would block.
+        // Reject pipes and devices, because reading them could block.
         if !facts.is_file() {
             return Err(io::ErrorKind::NotFound.into());
         }
@@ -108,7 +110,7 @@ impl Files {
         }))
     }
 
-    /// Follows links, as long as they do not lead out.
+    /// Resolves symlinks, and fails if the result is outside the root.
     fn resolve(&self, inner: &Path) -> io::Result<PathBuf> {
         let full = fs::canonicalize(self.root.join(inner))?;
         if full.starts_with(&self.root) {
@@ -119,7 +121,7 @@ impl Files {
     }
 }
 
-/// The requested path below the folder; `None` when it tries to leave it.
+/// Converts a request path to a path relative to the root. Returns `None` if it contains `..` or is not UTF-8.
 fn inner_path(path: &str) -> Option<PathBuf> {
     let decoded = String::from_utf8(cgi::decoded(path)).ok()?;
     let mut inner = PathBuf::new();
@@ -132,7 +134,7 @@ fn inner_path(path: &str) -> Option<PathBuf> {
     Some(inner)
 }
 
-/// Relative, because the caller knows the function by another path than we do.
+/// Redirects to the path with a trailing slash. The location is relative, because the gateway adds a path prefix.
 fn to_folder(head: &Head) -> Response<Content> {
     let name = head.path().rsplit('/').next().unwrap_or_default();
     let query = head.query().map(|query| format!("?{query}")).unwrap_or_default();
@@ -142,7 +144,7 @@ fn to_folder(head: &Head) -> Response<Content> {
 }
 
 impl OpenFile {
-    /// The answer to a request that may be for a range, or conditional.
+    /// Builds the response, honouring range and conditional headers.
     fn answer(mut self, asked: &Head) -> io::Result<Response<Content>> {
         let reads = matches!(asked.method, Method::GET | Method::HEAD);
 
@@ -159,7 +161,7 @@ impl OpenFile {
         headers.append(CONTENT_TYPE, self.kind);
         headers.append(ACCEPT_RANGES, "bytes");
 
-        // A range of the present file is of no use to a client that has the rest of an older one.
+        // Ignore the range if the client's partial copy is from another version of the file.
         let is_same = !asked.headers.contains(IF_RANGE)
             || self
                 .modified
@@ -196,7 +198,7 @@ fn date_in(head: &Head, name: Name) -> Option<SystemTime> {
     httpdate::parse_http_date(head.text(name)?).ok()
 }
 
-/// A file's date as a header can express it; `None` where it cannot.
+/// Truncates a modification time to seconds, or returns `None` if it is unset or out of range for an HTTP date.
 fn whole_seconds(modified: SystemTime) -> Option<SystemTime> {
     let since = modified.duration_since(UNIX_EPOCH).ok()?;
     let can_be_said = !since.is_zero() && since < UNWRITABLE_DATE;

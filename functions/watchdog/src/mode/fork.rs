@@ -1,7 +1,7 @@
-//! A process per request: starts it and sends it the body, the same for serializing and streaming.
+//! Starts a process for a request and sends it the body, for the serializing and streaming modes.
 //!
-//! Input is fed *while* output is read, by two independent activities, so a process that answers before it has read
-//! everything, or reads nothing at all, cannot block either of us.
+//! Input is written *while* output is read, so a process that responds early or never reads its input cannot cause a
+//! deadlock.
 
 use std::cell::Cell;
 use std::io;
@@ -39,18 +39,19 @@ pub(super) struct Fork {
     children: Rc<Children>,
 }
 
-/// A started process. It and its helpers are killed when `group` is dropped before its end.
+/// A running process. Dropping `group` kills it and its children.
 pub(super) struct Running {
     pub(super) stdout: pipe::Receiver,
     pub(super) group: Group,
     pub(super) when_ended: oneshot::Receiver<Ended>,
-    /// Becomes true when the body broke off; the process is killed then.
+    /// Set if the request body is interrupted, in which case the process is killed.
     pub(super) body_broke: Rc<Cell<bool>>,
-    /// Resolves when the first piece of a body has arrived whose sender waits for `100 Continue`, or when none will.
+    /// Resolves when the first chunk of the body arrives or the upload ends. Only set if the client expects `100
+    /// Continue`.
     pub(super) when_body_begins: Option<oneshot::Receiver<()>>,
 }
 
-/// Why there is no answer, or only part of one.
+/// The reason for a missing or incomplete response.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
     #[error("cannot start `{0}`: {1}")]
@@ -118,7 +119,7 @@ impl Fork {
 
         if let Some(stderr) = child.stderr.take() {
             let stderr = pipe::Receiver::from_owned_fd(OwnedFd::from(stderr))?;
-            // Not part of the answer: a helper that keeps it open does not keep the caller waiting.
+            // Relay stderr in its own task, so that a child that keeps it open does not delay the response.
             spawn_local(relay(stderr, Stream::Stderr, self.relaying));
         }
         let body_broke = Rc::new(Cell::new(false));
@@ -140,16 +141,16 @@ impl Fork {
     }
 }
 
-/// Whether the sender of this body waits for a `100 Continue`, which is sent when the body is read and no answer has
-/// begun.
+/// Whether the client is waiting for `100 Continue`, which is only sent if the body is read before the response starts.
 fn waits_for_continue(headers: &Headers, upload: &Upload) -> bool {
     let expected = headers.get(EXPECT);
     !upload.is_end_stream() && expected.is_some_and(|value| value.eq_ignore_ascii_case(b"100-continue"))
 }
 
-/// Writes the body to the process. Outlives the call where the process ends early: the rest of the body is then read
-/// and dropped, because a sender that is cut off while sending may never read the answer. `begun` is notified of the
-/// first piece.
+/// Writes the body to the process, and notifies `started_sender` on the first chunk.
+///
+/// If the process exits early, this outlives the call and discards the rest of the body, because a client that is
+/// disconnected while sending may never read the response.
 async fn feed(
     mut upload: Upload,
     stdin: pipe::Sender,
@@ -159,19 +160,20 @@ async fn feed(
 ) {
     let mut stdin = Some(stdin);
     while let Some(frame) = upload.frame().await {
-        // The receiver is notified in either case.
+        // Dropping the sender wakes the receiver, whether the frame is data or an error.
         drop(begun.take());
         match frame {
             Ok(frame) => {
                 if let (Some(pipe), Some(data)) = (&mut stdin, frame.data_ref())
                     && pipe.write_all(data).await.is_err()
                 {
-                    // The process has read enough. That is allowed, and no error.
+                    // The process closed its input early, which is not an error.
                     stdin = None;
                 }
             }
             Err(UploadError::Stalled | UploadError::Broken(_)) => {
-                // Before its input ends, so that it cannot take half a body for a complete one.
+                // Kill the process before closing its input, so that it cannot mistake a partial body for a complete
+                // one.
                 body_broke.set(stdin.is_some());
                 killer.kill();
                 return;

@@ -1,7 +1,7 @@
-//! `mode=http`: the function is a server of its own, started once; requests are passed on to it.
+//! `mode=http` starts the function's own HTTP server once and proxies requests to it.
 //!
-//! Bodies stream both ways. [`super::pool`] selects the connection for a request; one that asks to switch protocols is
-//! [`super::tunnel`]'s.
+//! Bodies are streamed in both directions. [`super::pool`] provides the connections, and [`super::tunnel`] handles
+//! protocol upgrades.
 
 use std::borrow::Cow;
 use std::error::Error as _;
@@ -40,11 +40,11 @@ use crate::upstream::Upstream;
 const ACCEPT: Name = Name::new("accept");
 const PROXY_AUTHORIZATION: Name = Name::new("proxy-authorization");
 
-/// The caller's own limit, if shorter than `exec_timeout`.
+/// The header that lets a caller set a timeout shorter than `exec_timeout`.
 const X_TIMEOUT: Name = Name::new("x-timeout");
 
-/// How often and for how long a starting server is probed before the function counts as ready. After that it counts as
-/// ready anyway, as upstream's does at once: it may not listen before it is called.
+/// How often and for how long a starting server is probed. After the timeout the function is marked as ready anyway
+/// (of-watchdog does so immediately), because it may not listen until it is called.
 const START_POLL: Duration = Duration::from_millis(10);
 pub(super) const START_PATIENCE: Duration = Duration::from_secs(5);
 
@@ -55,10 +55,10 @@ pub(crate) struct Forked {
 }
 
 impl Forked {
-    /// Starts the server, with one more argument if there is a `last` one.
+    /// Starts the server, appending `extra_argument` if it is given.
     ///
     /// # Errors
-    /// When its program cannot be started.
+    /// If the program cannot be started.
     pub(crate) fn start(
         fprocess: &Fprocess,
         last: Option<&str>,
@@ -115,7 +115,7 @@ pub(crate) struct Http {
     buffer_requests: bool,
 }
 
-/// Why there is no answer.
+/// An error while proxying a request.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
     #[error("the function is not listening on {0}: {1}")]
@@ -133,7 +133,7 @@ enum Failure {
 }
 
 impl Failure {
-    /// The failure of a request that was sent, at least in part.
+    /// Converts the error of a request that `http1` sent, at least in part.
     fn of_exchange(error: Error) -> Self {
         // Use the same messages as for a request that hyper sends.
         Self::NoAnswer(match error {
@@ -171,7 +171,7 @@ impl Http {
         }
     }
 
-    /// Returns when the server accepts connections, or after [`START_PATIENCE`].
+    /// Waits until the server accepts connections, for at most [`START_TIMEOUT`].
     pub(crate) async fn started(&self) {
         let patience = Instant::now() + START_PATIENCE;
         loop {
@@ -200,7 +200,7 @@ impl Http {
         permit: &Permit,
     ) -> Response<Content> {
         let limit = time_limit(&request.head, self.exec_timeout);
-        // A stream of events may last as long as the connection may; only its beginning has to come in time.
+        // For an event stream, the limit only applies to the headers. The body may last as long as the connection.
         let body_limit = limit.filter(|_| !wants_stream(&request.head));
         let answered = match limit {
             Some(limit) => timeout(limit, self.send(&mut request, permit))
@@ -231,10 +231,10 @@ impl Http {
         }
     }
 
-    /// Sends the request over an idle connection, or a new one when none is left, and waits for the head of the answer.
+    /// Sends the request over an idle or new connection, and waits for the response headers.
     ///
-    /// A server may close an idle connection at the very moment it is used again. Whether it processed anything then
-    /// cannot be known, so only requests that change nothing and have no body are sent again, and only once.
+    /// A server may close an idle connection just as it is reused, and there is no way to know whether it processed the
+    /// request. Only requests with a safe method and no body are therefore retried, and only once.
     async fn send(&self, request: &mut Request, permit: &Permit) -> Result<Response<Reply>, Failure> {
         let is_upgrade = asks_for_upgrade(&request.head.headers);
         keep_end_to_end(&mut request.head.headers, is_upgrade);
@@ -277,7 +277,7 @@ impl Http {
         }
     }
 
-    /// Has hyper send the request, over a connection of its own.
+    /// Sends the request with hyper, over a dedicated connection.
     async fn send_apart(&self, request: &mut Request, permit: &Permit) -> Result<Response<Reply>, Failure> {
         let head = &request.head;
         let mut headers = head.headers.clone();
@@ -299,7 +299,7 @@ impl Http {
         connected.map_err(|error| Failure::Unreachable(self.authority(), error))
     }
 
-    /// The path and query of a request, for the server.
+    /// Prefixes a request's path and query with the server's base path.
     fn path<'a>(&self, target: &'a str) -> Cow<'a, str> {
         match self.upstream.base_path.as_str() {
             "" => target.into(),
@@ -307,7 +307,7 @@ impl Http {
         }
     }
 
-    /// Its `Host`, or else the server's own.
+    /// Returns the request's `Host` header, or the server's address if there is none.
     fn host<'a>(&'a self, head: &'a Head) -> &'a [u8] {
         head.headers
             .get(HOST)
@@ -315,7 +315,7 @@ impl Http {
     }
 }
 
-/// `exec_timeout`, or the caller's own limit where that is shorter and can be kept.
+/// Returns the shorter of `exec_timeout` and the caller's `X-Timeout`, ignoring a zero or invalid header.
 pub(super) fn time_limit(head: &Head, exec_timeout: Option<Duration>) -> Option<Duration> {
     let asked = head.text(X_TIMEOUT).and_then(text::duration::parse);
     let asked = asked.filter(|limit| !limit.is_zero());
@@ -331,14 +331,13 @@ fn wants_stream(head: &Head) -> bool {
     })
 }
 
-/// `Connection: Upgrade` together with `Upgrade: …`.
+/// Whether the request has both `Connection: Upgrade` and an `Upgrade` header.
 fn asks_for_upgrade(headers: &Headers) -> bool {
     headers.contains(UPGRADE) && headers.has_word(CONNECTION, "upgrade")
 }
 
-/// Removes the headers of a single connection, and `Expect`, which the watchdog itself answers when it reads the body.
-/// `Proxy-Authorization` stays, since it is not meant for the watchdog, and with `keep_upgrade` the wish to switch
-/// protocols.
+/// Removes hop-by-hop headers and `Expect`, which the watchdog handles itself. Keeps `Proxy-Authorization`, because it
+/// is not meant for the watchdog, and keeps the upgrade headers if `keep_upgrade` is set.
 pub(super) fn keep_end_to_end(headers: &mut Headers, keep_upgrade: bool) {
     let before = (keep_upgrade || headers.contains(PROXY_AUTHORIZATION)).then(|| headers.clone());
     headers.remove_hop_by_hop();
@@ -411,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_can_shorten_the_limit_but_not_lengthen_it() {
+    fn x_timeout_can_shorten_but_not_extend_the_limit() {
         let seconds = |seconds| Some(Duration::from_secs(seconds));
 
         let asked = |text| head(&[("x-timeout", text)]);

@@ -1,8 +1,8 @@
-//! The content types of files, by their extensions. Pure.
+//! Maps file extensions to content types.
 
 use std::path::Path;
 
-/// The file types of websites; anything else is offered as a download.
+/// Common web file types. Other files are served as `application/octet-stream`.
 const TYPES: [(&str, &str); 29] = [
     ("avif", "image/avif"),
     ("css", "text/css; charset=utf-8"),
@@ -35,7 +35,7 @@ const TYPES: [(&str, &str); 29] = [
     ("zip", "application/zip"),
 ];
 
-/// The content type of the file with this name.
+/// Returns the content type for a file's extension.
 pub(super) fn of(path: &Path) -> &'static str {
     let end = path.extension().and_then(|end| end.to_str()).unwrap_or_default();
     let known = TYPES.iter().find(|(known, _)| known.eq_ignore_ascii_case(end));

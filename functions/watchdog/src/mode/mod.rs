@@ -1,7 +1,7 @@
-//! Passes requests to the function: one file per mode.
+//! The modes that pass requests to the function.
 //!
-//! A mode turns a request into a response; limits on concurrency, health, logs and cutting late connections are
-//! [`crate::service`]'s and [`crate::server`]'s.
+//! A mode only turns a request into a response. [`crate::service`] and [`crate::server`] handle concurrency limits,
+//! health, logging and connection timeouts.
 
 mod buffered;
 mod files;
@@ -53,10 +53,10 @@ pub(crate) enum Runner {
 }
 
 impl Runner {
-    /// Prepares the mode. In http mode this starts the function, which the caller then watches.
+    /// Prepares the mode. In http mode this starts the function, which the caller must then monitor.
     ///
     /// # Errors
-    /// When the function cannot be started, or the folder of static mode is not there.
+    /// If the function cannot be started, or the folder for static mode does not exist.
     pub(crate) fn start(config: &Config, children: &Rc<Children>) -> io::Result<(Self, Option<Forked>)> {
         let runner = match &config.mode {
             Mode::Streaming(fprocess) => {
@@ -85,7 +85,7 @@ impl Runner {
         Ok((runner, None))
     }
 
-    /// Runs one invocation up to the head of its answer. Dropping the future ends its processes.
+    /// Runs one call until the response headers are ready. Dropping the future kills the call's processes.
     pub(crate) async fn call(
         &self,
         request: Request,
@@ -93,7 +93,7 @@ impl Runner {
         permit: &Permit,
         deadline: &Rc<Deadline>,
     ) -> Response<Content> {
-        // Boxed where a call costs much anyway, so that the others need no room for those.
+        // Box the futures of the expensive modes, so that this future stays small for the cheap ones.
         match self {
             Self::Streaming(mode) => Box::pin(mode.call(request, started)).await,
             Self::Serializing(mode) => Box::pin(mode.call(request, started)).await,
@@ -104,21 +104,21 @@ impl Runner {
     }
 }
 
-/// Sets `X-Duration-Seconds`: the time since `started`, with six decimals.
+/// Sets `X-Duration-Seconds` to the time since `started`, with six decimals.
 fn set_duration(headers: &mut Headers, started: Instant) {
     let mut text = String::with_capacity(16);
     append_seconds::<6>(started.elapsed(), &mut text);
     headers.insert(DURATION, text);
 }
 
-/// An error message, with its duration.
+/// Builds a plain-text error response with `X-Duration-Seconds`.
 fn failure(status: StatusCode, why: impl Display, started: Instant) -> Response<Content> {
     let mut response = failed_with(status, why);
     set_duration(&mut response.headers, started);
     response
 }
 
-/// An error message.
+/// Builds a plain-text error response.
 fn failed_with(status: StatusCode, why: impl Display) -> Response<Content> {
     let mut response = Response::new(status, Content::text(format!("{why}\n")));
     response.headers.append(CONTENT_TYPE, "text/plain; charset=utf-8");

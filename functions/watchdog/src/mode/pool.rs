@@ -1,7 +1,7 @@
-//! Connections to the forked server of http mode, kept for the next request.
+//! A pool of connections to the function's server in http mode.
 //!
-//! One server, one thread, HTTP/1.1: a list and no locks. A connection comes back when the answer it carried has
-//! been read to its end; one whose answer was abandoned is closed.
+//! There is only one server and one thread, so the pool is a list without locks. A connection returns to the pool once
+//! its response has been fully read, and is closed if the response is abandoned.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -24,22 +24,22 @@ const HEAD_LIMIT: HeadLimit = HeadLimit {
     headers: MOST_HEADERS,
 };
 
-/// A connection. Boxed wherever it is kept, because it moves often.
+/// A connection to the server. It is always boxed, because it is moved often.
 type Link = Connection<TcpStream, Upload>;
 
-/// How long an idle connection is kept. Shorter than the keep-alive time of any server that we know (gunicorn: 2 s),
-/// because a request sent into a connection that the server is just closing is lost.
+/// How long an idle connection is kept. This is shorter than any known server's keep-alive time (2 s for gunicorn),
+/// because a request is lost if the server closes the connection as it is sent.
 const IDLE: Duration = Duration::from_secs(1);
 
-/// Most idle connections kept. Many, because calls that begin together end together, and each wave of them would open
-/// the connections again. They are kept for only a second.
+/// The maximum number of idle connections. It is high so that successive bursts of calls do not have to reconnect,
+/// which is cheap because idle connections expire after a second.
 const MOST_IDLE: usize = 512;
 
-/// How long a name's addresses are cached: a starting server is probed every few milliseconds, and a burst opens many
+/// How long resolved addresses are cached. A starting server is probed every few milliseconds, and a burst opens many
 /// connections at once.
 const NAME_LIFE: Duration = Duration::from_secs(2);
 
-/// Longest wait for a name server; `resolv.conf` may set less.
+/// The maximum wait for a DNS server. `resolv.conf` may set a shorter one.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) struct Pool {
@@ -49,7 +49,7 @@ pub(super) struct Pool {
     trust: Arc<Trust>,
     looked_up: RefCell<Option<(Instant, Vec<IpAddr>)>>,
     idle: RefCell<Vec<Idle>>,
-    /// Whether a sweeper is running. One is enough, however often the pool runs empty meanwhile.
+    /// Whether the [`sweep`] task is running, so that only one is started.
     swept: Cell<bool>,
 }
 
@@ -61,7 +61,7 @@ struct Idle {
 /// A connection in use.
 pub(crate) struct Lease {
     pool: Rc<Pool>,
-    /// `None` only while it is dropped.
+    /// `None` only while the lease is being dropped.
     link: Option<Box<Link>>,
 }
 
@@ -70,7 +70,7 @@ impl Lease {
         self.link.as_mut().expect("it is there until it is dropped")
     }
 
-    /// The number of bytes left in the response body, if known.
+    /// Returns the number of bytes left in the response body, if known.
     pub(super) fn remaining(&self) -> Option<u64> {
         self.link.as_ref()?.remaining()
     }
@@ -106,10 +106,10 @@ impl Pool {
         }
     }
 
-    /// The idle connection used last, of those that the server has not closed.
+    /// Takes the most recently used idle connection that is still open.
     pub(super) fn take(self: &Rc<Self>) -> Option<Lease> {
         let mut idle = self.idle.borrow_mut();
-        // All connections behind one that is too old are too old as well.
+        // The list is sorted by age, so stop at the first expired connection.
         while let Some(mut last) = idle.pop_if(|last| last.since.elapsed() < IDLE) {
             if last.link.is_reusable(|stream| stream) {
                 return Some(self.lease(last.link));
@@ -118,11 +118,11 @@ impl Pool {
         None
     }
 
-    /// Keeps a connection for the next request.
+    /// Returns a connection to the pool.
     fn put(self: &Rc<Self>, link: Box<Link>) {
         let mut idle = self.idle.borrow_mut();
         if idle.len() >= MOST_IDLE {
-            // The oldest is closed: rejecting this one would keep those that are too old to be used.
+            // Evict the oldest connection rather than the new one, because the oldest may already have expired.
             idle.remove(0);
         }
         if !self.swept.replace(true) {
@@ -134,19 +134,19 @@ impl Pool {
         });
     }
 
-    /// A new connection.
+    /// Opens a new pooled connection.
     ///
     /// # Errors
-    /// When the server does not listen, or its name is not known.
+    /// If the server is not listening, or its name cannot be resolved.
     pub(super) async fn connect(self: &Rc<Self>) -> io::Result<Lease> {
         let link = Connection::with_trust(self.reach().await?, HEAD_LIMIT, self.trust.clone());
         Ok(self.lease(Box::new(link)))
     }
 
-    /// A new connection that is not kept.
+    /// Opens a TCP connection outside the pool.
     ///
     /// # Errors
-    /// As [`Self::connect`].
+    /// See [`Self::connect`].
     pub(super) async fn reach(&self) -> io::Result<TcpStream> {
         let stream = match &self.host {
             Host::Addresses(hosts) => TcpStream::connect(self.at(hosts).as_slice()).await,
@@ -178,14 +178,14 @@ impl Pool {
     }
 }
 
-/// Closes connections that were idle too long, until none is left: at rest the pool costs nothing.
+/// Closes expired connections. Exits once the pool is empty, so that an idle watchdog uses no CPU.
 async fn sweep(pool: Rc<Pool>) {
     loop {
         tokio::time::sleep(IDLE).await;
         let mut idle = pool.idle.borrow_mut();
         idle.retain_mut(|one| one.link.is_quiet() && one.since.elapsed() < IDLE);
         if idle.is_empty() {
-            // The memory of the last burst is freed as well.
+            // Also release the list's capacity.
             *idle = Vec::new();
             pool.swept.set(false);
             return;

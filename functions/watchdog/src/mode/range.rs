@@ -1,18 +1,18 @@
-//! The `Range` header of RFC 9110, 14.2: selects a part of a file. Pure.
+//! Parses the `Range` header (RFC 9110, section 14.2).
 
 /// A part of content with a known length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Range {
-    /// Also for unsupported units, and for several parts at once: the whole is always a valid answer.
+    /// The whole content. Also used for unsupported units and multiple ranges, because a full response is always valid.
     Whole,
-    /// From the first to the last byte, both included.
+    /// An inclusive byte range.
     Part { first: u64, last: u64 },
-    /// It begins after the end.
+    /// The range starts beyond the end of the content.
     Outside,
 }
 
 impl Range {
-    /// Reads `bytes=0-99`, `bytes=100-` or `bytes=-50` of something `length` bytes long.
+    /// Parses `bytes=0-99`, `bytes=100-` or `bytes=-50` for content of `length` bytes.
     pub(super) fn parse(text: &str, length: u64) -> Self {
         Self::single(text, length).unwrap_or(Self::Whole)
     }

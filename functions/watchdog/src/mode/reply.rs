@@ -1,4 +1,4 @@
-//! The body of an answer from the server of http mode.
+//! Streams response bodies from the function's server in http mode.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -16,22 +16,23 @@ use tokio::time::timeout;
 
 use super::pool::Lease;
 
-/// Dropped before its end, it closes its connection.
+/// A response body from the function's server. Dropping it early closes its connection.
 pub(crate) enum Reply {
     /// The whole request has been sent.
     Direct(Lease),
-    /// The answer began before that. A task sends the rest, since a caller may read nothing until it has sent everything.
+    /// The response started before the request was fully sent. A task sends the rest, because a caller may not read
+    /// until it has sent everything.
     Early {
-        /// `None` is the end; without it, the answer broke off.
+        /// `None` marks the end of the body. If the channel closes without it, the response was interrupted.
         pieces: mpsc::Receiver<Option<Bytes>>,
         left: Option<u64>,
     },
-    /// On a connection of its own, which hyper drives.
+    /// The body arrives on a dedicated connection driven by hyper.
     Apart(Incoming),
 }
 
 impl Reply {
-    /// The body that follows the head which `lease` has just read.
+    /// Creates the body for the response whose headers `lease` has just read.
     pub(super) fn new(mut lease: Lease, write_timeout: Duration) -> Result<Self, Error> {
         let connection = lease.connection();
         if connection
@@ -46,7 +47,7 @@ impl Reply {
         Ok(Self::Early { pieces, left })
     }
 
-    /// The number of bytes left, if known.
+    /// Returns the number of bytes left, if known.
     fn left(&self) -> Option<u64> {
         match self {
             Self::Direct(lease) => lease.remaining(),
@@ -56,7 +57,8 @@ impl Reply {
     }
 }
 
-/// Sends the rest of the request, also while there is no room for the answer, and for `write_timeout` after its end.
+/// Forwards the response while sending the rest of the request. Sending continues while the channel is full, and for up
+/// to `write_timeout` after the response ends.
 async fn send_and_receive(
     mut lease: Lease,
     pieces: mpsc::Sender<Option<Bytes>>,

@@ -1,4 +1,4 @@
-//! `mode=serializing`: a process per request. The body is its standard input, its whole output is the answer.
+//! `mode=serializing` runs one process per request, with the body as its input and its complete output as the response.
 
 use std::io;
 use std::rc::Rc;
@@ -22,8 +22,8 @@ use crate::duration::GoDuration;
 use crate::log::{HumanSize, log};
 use crate::request::Request;
 
-/// Sizes of the first buffer for output, and of the next. Most answers are small; a pipe holds 64 KiB. Longer ones are
-/// [`BufferedAnswer`].
+/// The initial and maximum size of the output buffer. Most responses are small, and a pipe holds 64 KiB. Longer output
+/// goes to a [`BufferedResponse`].
 const FIRST: usize = 4 * 1024;
 const LARGEST: usize = 64 * 1024;
 
@@ -59,7 +59,7 @@ impl Serializing {
         }
     }
 
-    /// The complete output of the process. The process and its helpers are killed when this is dropped before its end.
+    /// Runs the process and returns its complete output. Dropping the future kills the process and its children.
     async fn output(&self, request: Request) -> Result<Content, Failure> {
         let Running {
             stdout,
@@ -96,7 +96,7 @@ impl Serializing {
         Ok((content, ended))
     }
 
-    /// Reads to the end.
+    /// Reads all output, spilling it to an in-memory file if it is large.
     async fn collect(&self, mut stdout: pipe::Receiver) -> Result<Content, Failure> {
         let mut piece = BytesMut::with_capacity(FIRST);
         let mut held = None;

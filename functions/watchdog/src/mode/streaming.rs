@@ -1,9 +1,8 @@
-//! `mode=streaming`: a process per request. The body is its standard input, and its output is sent at once.
+//! `mode=streaming` runs one process per request, with the body as its input, and streams its output.
 //!
-//! The status is sent before the process has written anything, so it is 200 whatever happens later: an answer that
-//! fails just ends, and the log shows 500. One that takes too long is cut instead, by its connection
-//! ([`crate::deadline`]), so that the caller can see that it is incomplete. Only a process that cannot be started at
-//! all is a 500 for the caller as well.
+//! The status is sent before any output, so it is 200 unless the process cannot be started. If the process fails later,
+//! the response simply ends and the log shows 500. On a timeout the connection is closed instead ([`crate::deadline`]),
+//! so that the caller can see that the response is incomplete.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -28,7 +27,7 @@ use crate::duration::GoDuration;
 use crate::log::log;
 use crate::request::Request;
 
-/// Largest piece passed on at once. A new buffer is begun when less than an eighth of it is left.
+/// The maximum chunk size. A new buffer is allocated when less than an eighth of this is left.
 const PIECE: usize = 16 * 1024;
 
 pub(crate) struct Streaming {
@@ -53,7 +52,7 @@ impl Streaming {
         };
         let when_body_begins = running.when_body_begins.take();
         let limit = self.fork.exec_timeout;
-        // A limit too far away to be represented is no limit.
+        // `Duration::MAX` acts as no limit.
         let most = limit.unwrap_or(Duration::MAX);
         let mut output = Box::new(Output {
             running: Some(running),
@@ -63,14 +62,14 @@ impl Streaming {
             failed: false,
         });
         if !wants_body {
-            // The pieces would not be read, and the process still has work to do.
+            // The body of a HEAD response is never polled, so drain the output here to let the process finish.
             let all = async { while poll_fn(|context| output.poll_piece(context)).await.is_some() {} };
             if timeout(most, all).await.is_err() {
                 output.fail(&Failure::TooLong(GoDuration(most)));
             }
         } else if let Some(begins) = when_body_begins {
-            // Once the head is out, no `100 Continue` can be sent any more. If this lasts too long, the connection cuts
-            // the answer.
+            // Delay the headers, because `100 Continue` cannot be sent after them. On a timeout, the connection aborts
+            // the response.
             let said = poll_fn(|context| output.poll_said(context));
             let either = async {
                 tokio::select! { _ = begins => {}, () = said => {} }
@@ -83,19 +82,19 @@ impl Streaming {
     }
 }
 
-/// The output of a process, until both have ended. Dropped before that, it kills the process and its helpers.
+/// A running process's output. Dropping it early kills the process and its children.
 pub(crate) struct Output {
-    /// `None` once it is over.
+    /// `None` once the process has finished or failed.
     running: Option<Running>,
     buffer: BytesMut,
-    /// Whether there may be more to read; after that only the end of the process itself is awaited.
+    /// Whether stdout is still open. After it closes, only the exit status is awaited.
     reading: bool,
     limit: Option<Limit>,
     failed: bool,
 }
 
 impl Output {
-    /// The next piece; `None` at the end, also after a failure.
+    /// Polls for the next chunk. Yields `None` at the end of the output or after a failure.
     pub(crate) fn poll_piece(&mut self, context: &mut Context<'_>) -> Poll<Option<Bytes>> {
         let Some(running) = &mut self.running else {
             return Poll::Ready(None);
@@ -131,7 +130,7 @@ impl Output {
         self.running = None;
     }
 
-    /// When the rest would be too late.
+    /// Returns the time limit while the process is still running.
     pub(crate) fn limit(&self) -> Option<Limit> {
         self.limit.filter(|_| !self.is_over())
     }

@@ -1,5 +1,5 @@
-//! A request of http mode that asks to switch protocols (WebSocket). It gets a connection of its own, which hyper
-//! drives, and a tunnel once the server agrees.
+//! Handles protocol upgrades such as WebSocket in http mode. Each request gets a dedicated hyper connection, which
+//! becomes a tunnel if the server accepts.
 
 use http1::Response;
 use hyper::StatusCode;
@@ -14,7 +14,7 @@ use crate::limit::Permit;
 use crate::server::{MOST_HEADER_BYTES, MOST_HEADERS};
 use crate::upload::Upload;
 
-/// Sends the request on `stream`, and waits for the head of the answer.
+/// Sends the request on `stream`, and waits for the response headers.
 pub(super) async fn send(
     stream: TcpStream,
     request: hyper::Request<Upload>,
@@ -26,7 +26,7 @@ pub(super) async fn send(
         .max_buf_size(MOST_HEADER_BYTES)
         .handshake(TokioIo::new(stream))
         .await?;
-    // Its errors reach the task that waits for the answer.
+    // Connection errors are reported through `send_request`.
     spawn_local(async { _ = connection.with_upgrades().await });
     let mut response = sender.send_request(request).await?;
     if let (Some(caller), StatusCode::SWITCHING_PROTOCOLS) = (caller, response.status()) {
@@ -35,11 +35,11 @@ pub(super) async fn send(
     Ok(response.map(Reply::Apart).into())
 }
 
-/// Copies bytes both ways until either side closes. It counts as an invocation under way for that long.
+/// Copies bytes in both directions until either side closes. The tunnel counts as an in-flight call until then.
 async fn tunnel(caller: OnUpgrade, server: OnUpgrade, permit: Permit) {
     if let (Ok(caller), Ok(server)) = tokio::join!(caller, server) {
         let (mut caller, mut server) = (TokioIo::new(caller), TokioIo::new(server));
-        // Either side may break off at any time; there is nothing left to report.
+        // Either side may disconnect at any time, so errors are not reported.
         _ = tokio::io::copy_bidirectional(&mut caller, &mut server).await;
     }
     drop(permit);

@@ -86,7 +86,7 @@ fn settings() -> io::Result<String> {
 fn sockets() -> io::Result<Vec<u64>> {
     let text = fs::read_to_string("/proc/net/sockstat")?;
     let words: Vec<_> = text.split_whitespace().collect();
-    // The other figures cover the whole machine.
+    // Only these counters are per container. The others cover the whole machine.
     let own = words
         .windows(2)
         .filter(|pair| matches!(pair[0], "used" | "inuse" | "tw"));

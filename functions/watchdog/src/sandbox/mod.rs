@@ -26,11 +26,11 @@ use tokio::signal::unix::{SignalKind, signal};
 use self::cleanup::Baseline;
 use crate::log_sink;
 
-/// Becomes the watchdog of the assigned function. Returns if the container is stopped first. A new container may
-/// already have its function.
+/// Waits for a function to be assigned, and then re-executes as its watchdog. Returns if the container is stopped
+/// first. A new container may already have a function.
 ///
 /// # Errors
-/// Fails if the node closed the pipe without completing the assignment.
+/// If the node closes the pipe without completing the assignment.
 pub(crate) fn wait(folder: &Path, is_new: bool) -> io::Result<()> {
     let environment = folder.join("environment");
     if !(is_new && environment.exists()) {
@@ -62,7 +62,7 @@ async fn is_assigned(folder: &Path) -> io::Result<bool> {
     // A container's first process ignores signals that it does not handle, which would delay a shutdown.
     let mut terminate = signal(SignalKind::terminate())?;
     let start = open(folder, "start")?;
-    // The node cannot test `start` for a reader without ending the wait.
+    // Signal vacancy on a separate pipe, because the node cannot check `start` for a reader without ending the wait.
     let _vacant = open(folder, "vacant");
     tokio::select! {
         closed = until_closed(start) => closed.map(|()| true),
@@ -95,7 +95,8 @@ impl Occupied {
         if let Ok(tag) = fs::read(folder.join("tag")) {
             log_sink::set_tag(tag);
         }
-        // Anywhere else, the clean-up would kill unrelated processes and delete their files.
+        // Only recycle as PID 1 of a container. Elsewhere, the clean-up would kill unrelated processes and delete their
+        // files.
         getpid().is_init().then_some(())?;
         // The function has the same user id, and must not be able to change this process's memory.
         set_dumpable_behavior(DumpableBehavior::NotDumpable).ok()?;
@@ -106,7 +107,7 @@ impl Occupied {
         })
     }
 
-    /// Waits until the node wants the sandbox back. Returns `None` if it never will.
+    /// Waits until the node reclaims the sandbox. Returns `None` if the `stop` pipe is unavailable.
     pub(crate) async fn recalled(&self) -> Option<()> {
         until_closed(open(&self.folder, "stop").ok()?).await.ok()
     }

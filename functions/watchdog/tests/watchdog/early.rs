@@ -1,5 +1,5 @@
-//! Tests a function of http mode that answers before it has read the whole request: because it is too large (413), or
-//! needs a password (401). The process that the watchdog forks is only `sleep`.
+//! Tests http mode with a function that responds before reading the whole request, as it might with 413 or 401. The
+//! function is a server in this process, and the watchdog only forks `sleep`.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use crate::support::{PATIENCE, Response, Watchdog, read_head, respond};
 
-/// Far more than all buffers between caller and function hold.
+/// Much larger than all the buffers between the caller and the function.
 const BODY: usize = 40 * 1024 * 1024;
 
-/// Reads the heads of requests only, answers each with `413` and this body, and ends the connection with `end`.
+/// Starts a server that reads only a request's headers, responds with 413 and `body`, and then calls `close`. Returns
+/// its URL.
 fn hasty(body: Vec<u8>, end: fn(&mut TcpStream)) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -24,7 +25,7 @@ fn hasty(body: Vec<u8>, end: fn(&mut TcpStream)) -> String {
                 let mut line = String::new();
                 while line != "\r\n" {
                     line.clear();
-                    // The watchdog probes whether the function listens; that is no request.
+                    // The watchdog's startup probe connects without sending a request.
                     if reader.read_line(&mut line).unwrap() == 0 {
                         return;
                     }
@@ -41,10 +42,10 @@ fn hasty(body: Vec<u8>, end: fn(&mut TcpStream)) -> String {
     url
 }
 
-/// Leaves the rest of the request unread, so that the system answers it with a reset.
+/// Leaves the rest of the request unread, so that closing the socket resets the connection.
 fn closes(_: &mut TcpStream) {}
 
-/// Announces the end of its answer, and reads the rest.
+/// Shuts down the write half and drains the rest of the request.
 fn closes_politely(stream: &mut TcpStream) {
     stream.shutdown(Shutdown::Write).unwrap();
     _ = std::io::copy(stream, &mut std::io::sink());
@@ -59,7 +60,7 @@ fn watchdog(url: &str, variables: &[(&str, &str)]) -> Watchdog {
     Watchdog::start(&[&own, variables].concat())
 }
 
-/// The answer to a caller that sends everything before it reads, as most do.
+/// Sends a large request in full before reading the response, as most clients do.
 fn answer_after_sending(watchdog: &Watchdog) -> Response {
     let mut stream = watchdog.connect();
     let head = format!("POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {BODY}\r\n\r\n");
@@ -74,7 +75,7 @@ fn answer_after_sending(watchdog: &Watchdog) -> Response {
 }
 
 #[test]
-fn an_early_answer_reaches_a_caller_who_sends_everything_first() {
+fn early_response_reaches_a_client_that_reads_after_sending() {
     for end in [closes, closes_politely] {
         let watchdog = watchdog(&hasty(b"at most 1 MB, please".to_vec(), end), &[]);
         for _ in 0..10 {
@@ -91,7 +92,7 @@ fn an_early_answer_reaches_a_caller_who_sends_everything_first() {
 }
 
 #[test]
-fn an_early_answer_that_is_long_comes_whole_to_a_caller_who_reads_late() {
+fn large_early_response_arrives_intact() {
     let long: Vec<u8> = (0..3_000_000_u32).map(|at| at.to_le_bytes()[0]).collect();
     let watchdog = watchdog(&hasty(long.clone(), closes_politely), &[]);
     for _ in 0..5 {
@@ -108,7 +109,7 @@ fn an_early_answer_that_is_long_comes_whole_to_a_caller_who_reads_late() {
 }
 
 #[test]
-fn a_function_that_reads_while_or_after_it_answers_gets_the_whole_request() {
+fn function_that_responds_early_still_receives_the_whole_request() {
     for length in [2, BODY] {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
@@ -133,7 +134,7 @@ fn a_function_that_reads_while_or_after_it_answers_gets_the_whole_request() {
 }
 
 #[test]
-fn a_connection_whose_early_answer_is_out_serves_the_next_request() {
+fn connection_is_reusable_after_an_early_response() {
     let watchdog = watchdog(&hasty(b"no".to_vec(), closes), &[]);
     let mut stream = watchdog.connect();
     for _ in 0..3 {
@@ -150,7 +151,7 @@ fn a_connection_whose_early_answer_is_out_serves_the_next_request() {
 }
 
 #[test]
-fn a_function_that_answers_and_never_reads_holds_its_caller_only_until_write_timeout() {
+fn unread_upload_blocks_the_client_only_until_write_timeout() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     thread::spawn(move || {
@@ -171,7 +172,7 @@ fn a_function_that_answers_and_never_reads_holds_its_caller_only_until_write_tim
 }
 
 #[test]
-fn a_504_reaches_a_caller_whose_body_the_function_never_read() {
+fn timeout_returns_504_even_if_the_body_is_unread() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let watchdog = watchdog(&url, &[("exec_timeout", "300ms")]);
@@ -180,7 +181,7 @@ fn a_504_reaches_a_caller_whose_body_the_function_never_read() {
 }
 
 #[test]
-fn a_function_that_closes_without_an_answer_is_still_a_500() {
+fn function_closing_during_upload_returns_500() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     thread::spawn(move || {

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use crate::support::{Watchdog, binary_body};
 
-/// A watchdog for a small site. The page `secret` lies beside it and not in it.
+/// Starts a watchdog that serves a small site. The file `secret` is just outside the site's root.
 fn site() -> (Watchdog, TempDir) {
     let folder = TempDir::new().unwrap();
     let root = folder.path().join("site");
@@ -37,11 +37,11 @@ fn site() -> (Watchdog, TempDir) {
     (watchdog, folder)
 }
 
-/// The modification time of `digits.txt`, in the format of a header.
+/// The modification time of `digits.txt`, as an HTTP date.
 const WRITTEN: &str = "Fri, 03 Jul 2026 10:31:07 GMT";
 
 #[test]
-fn files_are_answered_with_their_type_and_length() {
+fn files_are_served_with_content_type_and_length() {
     let (watchdog, _folder) = site();
 
     for (path, kind, text) in [
@@ -93,7 +93,7 @@ fn a_missing_file_or_one_outside_the_root_is_404() {
 }
 
 #[test]
-fn a_path_that_looks_absolute_stays_inside() {
+fn absolute_path_is_resolved_inside_the_root() {
     let (watchdog, folder) = site();
 
     let secret = folder.path().join("secret");
@@ -103,7 +103,7 @@ fn a_path_that_looks_absolute_stays_inside() {
 }
 
 #[test]
-fn a_folder_without_its_slash_is_a_redirect_that_works_behind_a_gateway() {
+fn folder_without_trailing_slash_gets_a_relative_redirect() {
     let (watchdog, _folder) = site();
 
     let response = watchdog.get("/docs?q=1");
@@ -113,7 +113,7 @@ fn a_folder_without_its_slash_is_a_redirect_that_works_behind_a_gateway() {
 }
 
 #[test]
-fn every_method_is_answered_because_functions_are_invoked_by_post() {
+fn files_are_served_for_post_and_head() {
     let (watchdog, _folder) = site();
 
     let posted = watchdog.request("POST", "/digits.txt", &[("Range", "bytes=0-1")], &binary_body());
@@ -186,7 +186,7 @@ fn a_client_with_a_current_copy_gets_304() {
 }
 
 #[test]
-fn large_files_arrive_intact_and_in_little_memory() {
+fn large_files_and_ranges_arrive_intact() {
     let (watchdog, folder) = site();
     let body = binary_body();
     fs::write(folder.path().join("site/large.bin"), &body).unwrap();
@@ -197,7 +197,7 @@ fn large_files_arrive_intact_and_in_little_memory() {
 }
 
 #[test]
-fn health_and_limits_are_those_of_every_mode() {
+fn static_mode_serves_health_and_readiness() {
     let (watchdog, _folder) = site();
 
     assert_eq!(watchdog.get("/_/health").text(), "OK");

@@ -1,4 +1,4 @@
-//! Tests a function in http mode that breaks HTTP's framing, and requests that are at the edge of its syntax.
+//! Tests http mode with a function that violates HTTP framing, and with unusual request syntax.
 
 use parking_lot::Mutex;
 use std::collections::HashSet;
@@ -8,8 +8,11 @@ use crate::support::{Response, Upstream, Watchdog, respond};
 
 const FORGED: &str = "HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nforged";
 
-/// A function that sends the response in the header `X-Send`, in which `|` ends a line, or else returns the request line. With
-/// `X-Surplus`, [`FORGED`] follows: `now`, or `late`, after the next request on that connection.
+/// Starts a function that sends the raw response given in `X-Send`, where `|` ends a line. Without that header, it
+/// echoes the request line.
+///
+/// `X-Surplus` makes it also send [`FORGED`], either immediately (`now`) or after the connection's next request
+/// (`late`).
 fn sloppy() -> (Watchdog, Upstream) {
     let owes_surplus = Mutex::new(HashSet::new());
     let upstream = Upstream::start(move |request, stream| {
@@ -37,7 +40,7 @@ fn sloppy() -> (Watchdog, Upstream) {
 }
 
 #[test]
-fn no_response_reaches_the_wrong_caller_when_a_server_sends_too_much() {
+fn surplus_response_never_reaches_another_caller() {
     let (watchdog, _upstream) = sloppy();
     for (method, body, response, when) in [
         ("HEAD", "", "200 OK|Content-Length: 44||", "late"),
@@ -47,7 +50,7 @@ fn no_response_reaches_the_wrong_caller_when_a_server_sends_too_much() {
         ("GET", "", "304 Not Modified|Content-Length: 44||", "late"),
         ("POST", FORGED, "200 OK|Content-Length: 2||hi", "late"),
         ("GET", "", "200 OK|Transfer-Encoding: chunked||2|hi|0||", "now"),
-        // It has been caught by now.
+        // By this point, the watchdog has detected the surplus data and no longer trusts the server.
         ("GET", "", "200 OK|Content-Length: 2||hi", "late"),
     ] {
         let headers = [("X-Send", response), ("X-Surplus", when)];
@@ -62,7 +65,7 @@ fn no_response_reaches_the_wrong_caller_when_a_server_sends_too_much() {
 }
 
 #[test]
-fn a_connection_to_pythons_server_is_not_reused_after_a_body_that_it_may_not_have_read() {
+fn python_base_http_connection_is_not_reused_after_a_body() {
     for (server, body, is_reused) in [
         ("BaseHTTP/0.6", "password", false),
         ("BaseHTTP/0.6", "", true),
@@ -94,7 +97,7 @@ fn a_connection_to_pythons_server_is_not_reused_after_a_body_that_it_may_not_hav
 }
 
 #[test]
-fn the_gateway_is_told_that_the_watchdog_frames_its_responses() {
+fn responses_have_the_x_bramble_framed_header() {
     let (watchdog, _upstream) = sloppy();
     assert_eq!(watchdog.get("/").header("x-bramble-framed"), Some("1"));
 }

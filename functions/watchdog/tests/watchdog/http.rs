@@ -23,7 +23,7 @@ fn watchdog(upstream: &Upstream, variables: &[(&str, &str)]) -> Watchdog {
     Watchdog::start(&[&own, variables].concat())
 }
 
-/// Answers with the request's own first line, Host and body.
+/// Responds with the request's method, target, `Host` and body.
 fn mirror(request: Received, stream: &mut TcpStream) {
     let host = request.header("host").unwrap_or_default();
     let body = [format!("{} {host} ", request.target()).as_bytes(), &request.body].concat();
@@ -36,7 +36,7 @@ fn mirror(request: Received, stream: &mut TcpStream) {
 }
 
 #[test]
-fn method_path_query_host_and_body_go_in_and_the_whole_answer_comes_out() {
+fn request_and_response_are_proxied_intact() {
     let watchdog = watchdog(&Upstream::start(mirror), &[]);
 
     let response = watchdog.request("PATCH", "/a%20b/c?q=1", &[("X-Call-Id", "1")], b"body");
@@ -50,7 +50,7 @@ fn method_path_query_host_and_body_go_in_and_the_whole_answer_comes_out() {
 }
 
 #[test]
-fn a_base_path_is_put_before_every_path() {
+fn base_path_is_prepended_to_request_paths() {
     let upstream = Upstream::start(mirror);
     let url = format!("{}/base/", upstream.url);
     let watchdog = Watchdog::start(&[
@@ -63,7 +63,7 @@ fn a_base_path_is_put_before_every_path() {
 }
 
 #[test]
-fn five_megabytes_go_both_ways_intact_with_and_without_buffering() {
+fn large_body_round_trips_with_and_without_buffering() {
     for buffered in ["false", "true"] {
         let upstream = Upstream::start(|request, stream| respond(stream, "200 OK", "", &request.body));
         let watchdog = watchdog(&upstream, &[("http_buffer_req_body", buffered)]);
@@ -74,7 +74,7 @@ fn five_megabytes_go_both_ways_intact_with_and_without_buffering() {
 }
 
 #[test]
-fn a_chunked_request_stays_chunked_unless_it_is_to_be_buffered() {
+fn chunked_request_stays_chunked_unless_buffered() {
     for (variable, buffered, length, encoding) in [
         ("http_buffer_req_body", "false", None, Some("chunked")),
         ("http_buffer_req_body", "true", Some("5"), None),
@@ -100,7 +100,7 @@ fn a_chunked_request_stays_chunked_unless_it_is_to_be_buffered() {
 }
 
 #[test]
-fn connections_are_kept_for_the_next_request() {
+fn upstream_connections_are_reused() {
     let upstream = Upstream::start(mirror);
     let watchdog = watchdog(&upstream, &[]);
 
@@ -155,13 +155,13 @@ fn a_redirect_is_passed_on_and_not_followed() {
     );
 }
 
-/// Sends nothing more until the watchdog has given up.
+/// Blocks until the watchdog closes the connection.
 fn hung_up_on(stream: &mut TcpStream) {
     _ = stream.read(&mut [0]);
 }
 
 #[test]
-fn a_function_that_takes_too_long_is_a_504_of_the_watchdog() {
+fn function_timeout_returns_504() {
     let upstream = Upstream::start(|_, stream| hung_up_on(stream));
     let watchdog = watchdog(&upstream, &[("exec_timeout", "200ms")]);
 
@@ -173,7 +173,7 @@ fn a_function_that_takes_too_long_is_a_504_of_the_watchdog() {
 }
 
 #[test]
-fn a_caller_can_shorten_the_limit_but_not_lengthen_it() {
+fn x_timeout_can_shorten_but_not_extend_the_limit() {
     let upstream = Upstream::start(|request, stream| match request.target() {
         "GET /hang" => hung_up_on(stream),
         _ => respond(stream, "200 OK", "", b"done"),
@@ -219,7 +219,7 @@ fn a_truncated_body_gives_the_same_message_with_and_without_buffering() {
 }
 
 #[test]
-fn a_status_without_a_name_is_logged_as_its_number() {
+fn custom_status_is_logged_without_a_reason_phrase() {
     let upstream = Upstream::start(|_, stream| respond(stream, "299 Odd", "", b"ok"));
     let watchdog = watchdog(&upstream, &[]);
 
@@ -231,7 +231,7 @@ fn a_status_without_a_name_is_logged_as_its_number() {
 }
 
 #[test]
-fn a_response_that_exceeds_the_time_limit_is_cut() {
+fn response_is_truncated_on_timeout() {
     let upstream = Upstream::start(|_, stream| {
         _ = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nbegun");
         hung_up_on(stream);
@@ -244,7 +244,7 @@ fn a_response_that_exceeds_the_time_limit_is_cut() {
 }
 
 #[test]
-fn a_function_that_does_not_listen_or_breaks_off_is_a_500_of_the_watchdog() {
+fn unreachable_or_disconnecting_function_returns_500() {
     let broken = Upstream::start(|_, stream| stream.shutdown(std::net::Shutdown::Both).unwrap());
     let nobody = free_port();
     for url in [broken.url, format!("http://127.0.0.1:{nobody}")] {
@@ -264,7 +264,7 @@ fn a_function_that_does_not_listen_or_breaks_off_is_a_500_of_the_watchdog() {
 }
 
 #[test]
-fn a_stream_of_events_is_passed_on_event_by_event_and_outlives_the_limit() {
+fn event_stream_is_unbuffered_and_outlives_exec_timeout() {
     let (heard_first, may_go_on) = mpsc::channel();
     let may_go_on = Mutex::new(may_go_on);
     let upstream = Upstream::start(move |_, stream| {
@@ -272,7 +272,7 @@ fn a_stream_of_events_is_passed_on_event_by_event_and_outlives_the_limit() {
         stream.write_all(head.as_bytes()).unwrap();
         for _ in 0..5 {
             stream.write_all(b"9\r\ndata: 1\n\n\r\n").unwrap();
-            // The second one follows when the first has reached the other end.
+            // Send no more events until the client has received the first.
             () = may_go_on.lock().recv().unwrap();
             thread::sleep(Duration::from_millis(700));
         }
@@ -300,7 +300,7 @@ fn a_stream_of_events_is_passed_on_event_by_event_and_outlives_the_limit() {
 }
 
 #[test]
-fn a_websocket_becomes_a_tunnel_that_counts_as_an_invocation() {
+fn websocket_is_tunnelled_and_counts_as_in_flight() {
     let upstream = Upstream::start(|request, stream| {
         assert_eq!(request.header("upgrade"), Some("websocket"));
         assert_eq!(
@@ -343,7 +343,7 @@ fn a_websocket_becomes_a_tunnel_that_counts_as_an_invocation() {
 }
 
 #[test]
-fn a_refused_upgrade_and_options_for_the_whole_server_are_passed_on() {
+fn declined_upgrade_and_options_asterisk_are_proxied() {
     let watchdog = watchdog(&Upstream::start(mirror), &[]);
     let upgrade = [("Connection", "Upgrade"), ("Upgrade", "websocket")];
 
@@ -392,7 +392,7 @@ fn the_watchdog_fails_when_its_function_exits() {
 }
 
 #[test]
-fn a_function_that_cannot_be_started_ends_the_watchdog_at_once() {
+fn watchdog_exits_if_the_function_cannot_start() {
     let output = std::process::Command::new(env!("CARGO_BIN_EXE_fwatchdog"))
         .envs([
             ("mode", "http"),
@@ -409,7 +409,7 @@ fn a_function_that_cannot_be_started_ends_the_watchdog_at_once() {
 }
 
 #[test]
-fn what_the_function_prints_is_logged_with_the_streams_name() {
+fn function_output_is_logged_with_the_stream_name() {
     let folder = tempfile::TempDir::new().unwrap();
     let fprocess = Watchdog::script(&folder, "echo to the log >&2; exec sleep 1000");
     let upstream = Upstream::start(mirror);
@@ -436,7 +436,7 @@ fn the_function_is_killed_with_the_watchdog() {
 }
 
 #[test]
-fn a_megabyte_of_headers_goes_in_and_comes_out() {
+fn headers_up_to_one_megabyte_are_proxied_both_ways() {
     let upstream = Upstream::start(|request, stream| {
         let lengths = request
             .head
@@ -461,14 +461,14 @@ fn a_megabyte_of_headers_goes_in_and_comes_out() {
     let response = watchdog.request("GET", "/", &headers, b"");
 
     assert_eq!(response.status, 200, "{}", response.text());
-    // With "1: " and "2: " before each.
+    // Each length includes the prefix "1: " or "2: ".
     assert_eq!(response.text(), format!("{} 900", 2 * (480_000 + 3)));
     assert_eq!(response.header("x-own-499"), Some("499"));
     assert_eq!(response.header("x-own-long").map(str::len), Some(700_000));
 }
 
 #[test]
-fn more_than_a_megabyte_of_headers_is_refused_as_such() {
+fn headers_over_one_megabyte_return_431() {
     let watchdog = watchdog(&Upstream::start(mirror), &[]);
     let mut stream = watchdog.connect();
     let long = "x".repeat(600_000);

@@ -1,4 +1,4 @@
-//! Tests start, health, readiness and end of the real binary.
+//! Tests the real binary's startup, health, readiness and shutdown.
 
 use std::fs;
 use std::io::{BufReader, Read, Write};
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use crate::support::{self, HELD, Response, Watchdog, read_head, runs, send};
 
-/// Runs the binary to its end.
+/// Runs the binary to completion.
 fn run(arguments: &[&str], variables: &[(&str, &str)]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_fwatchdog"));
     command
@@ -23,7 +23,7 @@ fn run(arguments: &[&str], variables: &[(&str, &str)]) -> Output {
 }
 
 #[test]
-fn health_is_ok_while_the_lock_file_is_there() {
+fn health_is_ok_only_while_the_lock_file_exists() {
     let watchdog = Watchdog::start(&[("fprocess", "cat")]);
     let health = watchdog.get("/_/health");
     assert_eq!((health.status, health.text()), (200, "OK"));
@@ -39,7 +39,7 @@ fn health_is_ok_while_the_lock_file_is_there() {
 }
 
 #[test]
-fn ready_path_is_a_request_to_the_function() {
+fn readiness_probe_calls_the_function_at_ready_path() {
     let watchdog = Watchdog::start(&[("fprocess", "printenv Http_Path"), ("ready_path", "/am-i")]);
 
     let ready = watchdog.get("/_/ready");
@@ -48,7 +48,7 @@ fn ready_path_is_a_request_to_the_function() {
 }
 
 #[test]
-fn a_suppressed_lock_is_not_written() {
+fn suppress_lock_skips_the_lock_file() {
     let watchdog = Watchdog::start_unready(&[("fprocess", "cat"), ("suppress_lock", "true")]);
     wait::until("the log line", || watchdog.log().contains("suppress_lock"));
 
@@ -58,7 +58,7 @@ fn a_suppressed_lock_is_not_written() {
 }
 
 #[test]
-fn the_health_check_of_the_binary_looks_for_the_lock_file() {
+fn run_healthcheck_flag_checks_the_lock_file() {
     let folder = TempDir::new().unwrap();
     let check = || {
         run(
@@ -125,7 +125,7 @@ fn invalid_settings_are_refused_with_a_message() {
 }
 
 #[test]
-fn sigterm_removes_the_lock_keeps_serving_for_the_quiet_time_and_drains() {
+fn sigterm_removes_the_lock_and_serves_for_healthcheck_interval() {
     let watchdog = Watchdog::start(&[("fprocess", "cat"), ("healthcheck_interval", "10m")]);
 
     watchdog.signal(Signal::TERM);
@@ -159,8 +159,8 @@ fn requests_in_progress_finish_before_exit() {
     assert!(watchdog.ended().success());
 }
 
-/// Sends a request on a connection of its own. `None` when the watchdog no longer listens: the connection is refused,
-/// or reset without an answer because it was not accepted before that.
+/// Sends a request on a new connection. Returns `None` if the connection is refused or reset because the watchdog has
+/// stopped listening.
 fn call(port: u16, body: &[u8]) -> Option<Response> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
     let head = format!(
@@ -171,10 +171,10 @@ fn call(port: u16, body: &[u8]) -> Option<Response> {
     Response::read(&mut stream)
 }
 
-/// Callers at full speed while the watchdog is asked to end: until the quiet time is over every request is answered,
-/// and after that every answer that begins is complete.
+/// Sends SIGTERM under full load. Every request must succeed until `healthcheck_interval` has passed, and every
+/// response started after that must be complete.
 #[test]
-fn under_load_every_accepted_request_is_answered_and_shutdown_is_on_time() {
+fn shutdown_under_load_completes_every_accepted_request() {
     let body = vec![b'x'; 10_000];
     for mode in ["streaming", "serializing", "static"] {
         let folder = TempDir::new().unwrap();
@@ -218,10 +218,10 @@ fn under_load_every_accepted_request_is_answered_and_shutdown_is_on_time() {
     }
 }
 
-/// Callers that keep their connections, as gateways do: the last answer on each announces that it is the last, so that
-/// no request is sent into a connection that is just being closed.
+/// Gateways reuse connections, so the last response must carry `Connection: close`. Otherwise a request could be sent
+/// on a connection that is closing.
 #[test]
-fn under_load_kept_connections_end_with_an_answer() {
+fn shutdown_sends_connection_close_on_busy_connections() {
     for mode in ["serializing", "static"] {
         let folder = TempDir::new().unwrap();
         fs::write(folder.path().join("index.html"), "x").unwrap();
@@ -249,7 +249,7 @@ fn under_load_kept_connections_end_with_an_answer() {
     }
 }
 
-/// Sends a request, and returns whether its answer announces that it is the last. `None` if there is no answer.
+/// Sends a request and returns whether the response has `Connection: close`, or `None` if there is no response.
 fn is_last_answer(stream: &mut TcpStream) -> Option<bool> {
     stream
         .write_all(b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx")
@@ -263,7 +263,7 @@ fn is_last_answer(stream: &mut TcpStream) -> Option<bool> {
     Some(header("connection").is_some_and(|(_, value)| value == "close"))
 }
 
-/// Sends one request after another until an answer announces that it is the last.
+/// Sends requests until a response has `Connection: close`.
 fn until_the_last_answer(mut stream: TcpStream, mut last_sent: Instant) {
     /// How long the watchdog waits for the next request before it closes a connection without notice.
     const NOTICE: Duration = Duration::from_millis(250);
@@ -272,7 +272,7 @@ fn until_the_last_answer(mut stream: TcpStream, mut last_sent: Instant) {
         match is_last_answer(&mut stream) {
             Some(false) => last_sent = sent,
             Some(true) => return,
-            // On a busy machine, a caller can be that late.
+            // On a busy machine, the next request may arrive after that delay.
             None => return assert!(last_sent.elapsed() >= NOTICE, "closed without notice"),
         }
     }
@@ -318,7 +318,7 @@ fn closing_standard_input_stops_the_watchdog_if_enabled() {
 }
 
 #[test]
-fn it_listens_only_on_the_configured_address() {
+fn watchdog_listens_only_on_the_configured_address() {
     let own = [("fprocess", "cat"), ("bramble_listen_address", "127.0.0.2")];
     let watchdog = Watchdog::start(&own);
 
@@ -333,10 +333,10 @@ fn the_watchdogs_own_settings_are_hidden_from_the_function() {
     assert!(!watchdog.get("/").text().contains("bramble_exit_with_stdin"));
 }
 
-/// As PID 1 of a container, the watchdog inherits orphans. A process namespace is such a container, where one can be
-/// created.
+/// The watchdog inherits orphans as PID 1 of a container. This test simulates that with a PID namespace, and is skipped
+/// if it cannot create one.
 #[test]
-fn as_the_first_process_it_collects_orphans() {
+fn watchdog_reaps_orphans_as_pid_1() {
     let unshare = ["--user", "--map-root-user", "--pid", "--fork", "--kill-child"];
     if !Command::new("unshare")
         .args(unshare)
@@ -350,7 +350,7 @@ fn as_the_first_process_it_collects_orphans() {
         return;
     }
     let folder = TempDir::new().unwrap();
-    // A grandchild that outlives its parent and then ends.
+    // The script starts a grandchild that outlives its parent.
     let fprocess = Watchdog::script(&folder, &format!("({HELD}) >/dev/null 2>&1 & echo started"));
     let port = support::free_port();
     let mut child = Command::new("unshare")

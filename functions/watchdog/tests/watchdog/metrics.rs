@@ -10,7 +10,7 @@ fn ask(port: u16, method: &str, path: &str) -> Response {
     Response::read(&mut stream).unwrap()
 }
 
-/// A watchdog and its metrics port.
+/// Starts a watchdog with metrics enabled, and returns it with the metrics port.
 fn measured(variables: &[(&str, &str)]) -> (Watchdog, u16) {
     let port = free_port();
     let own = [("bramble_metrics_port", port.to_string())];
@@ -50,7 +50,7 @@ fn requests_are_counted_by_code_and_method() {
 }
 
 #[test]
-fn active_and_rejected_requests_are_counted_too() {
+fn in_flight_and_rejected_requests_are_counted() {
     let own = [
         ("fprocess", "sleep 1000"),
         ("max_inflight", "1"),
@@ -73,7 +73,7 @@ fn active_and_rejected_requests_are_counted_too() {
 }
 
 #[test]
-fn a_streamed_answer_that_fails_later_counts_as_what_was_sent() {
+fn failed_streaming_call_is_counted_with_the_sent_status() {
     let (watchdog, port) = measured(&[("fprocess", "false")]);
 
     assert_eq!(watchdog.get("/").status, 200);
@@ -95,7 +95,7 @@ fn readiness_checks_of_the_function_are_not_counted() {
 }
 
 #[test]
-fn nothing_but_metrics_is_served_there_and_no_metrics_where_the_function_is() {
+fn metrics_and_function_are_served_on_separate_ports() {
     let (watchdog, port) = measured(&[("fprocess", "echo the function")]);
 
     assert_eq!(ask(port, "GET", "/").status, 404);
@@ -123,7 +123,7 @@ fn a_port_in_use_is_reported_and_is_not_fatal() {
 }
 
 #[test]
-fn metrics_are_served_to_the_very_end() {
+fn metrics_are_served_during_shutdown() {
     let (watchdog, port) = measured(&[("fprocess", "cat"), ("healthcheck_interval", "5s")]);
 
     watchdog.signal(rustix::process::Signal::TERM);

@@ -1,5 +1,5 @@
-//! Tests an upstream on another machine, whose name a name server knows: in a network of the test's own, where it plays
-//! the name server of `/etc/resolv.conf`.
+//! Tests resolving the upstream's host name through DNS. The test runs in its own network namespace, where it acts as
+//! the name server in `/etc/resolv.conf`.
 
 use std::io::Write;
 use std::net::{Ipv4Addr, UdpSocket};
@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::support::{Upstream, Watchdog, respond};
 
-/// Set in the test's own network namespace.
+/// The variable that is set when the test reruns itself inside the namespace.
 const INSIDE: &str = "BRAMBLE_TEST_INSIDE";
 
 #[test]
@@ -24,7 +24,7 @@ fn an_upstream_is_found_by_its_name() {
     let folder = TempDir::new().unwrap();
     let settings = folder.path().join("resolv.conf");
     fs::write(&settings, "nameserver 127.0.0.1\nsearch school.example\n").unwrap();
-    // Its own network and view of files, where port 53 is free and /etc has the test's content.
+    // Rerun in new network and mount namespaces, where port 53 is free and `/etc/resolv.conf` can be replaced.
     let script = format!(
         "ip link set lo up && mount --bind {} /etc/resolv.conf && exec {} --exact names::an_upstream_is_found_by_its_name --nocapture",
         settings.display(),
@@ -35,7 +35,7 @@ fn an_upstream_is_found_by_its_name() {
     let output = command.env(INSIDE, "1").output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
     if said.contains("unshare:") || !Path::new("/etc/resolv.conf").exists() {
-        // Not by `eprintln!`, which is only shown of tests that fail.
+        // Write to stderr directly, because `eprintln!` output is only shown for failing tests.
         let why = format!(
             "\nnot run: the watchdog's names (a test gets no network of its own here: {})\n",
             said.trim()

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::support::{self, Response, Watchdog, binary_body, runs, send};
 
-/// A watchdog for a shell script.
+/// Starts a watchdog in serializing mode for a shell script.
 fn script(text: &str, variables: &[(&str, &str)]) -> Watchdog {
     Watchdog::for_script(text, &[&[("mode", "serializing")], variables].concat())
 }
@@ -17,7 +17,7 @@ fn serializing(variables: &[(&str, &str)]) -> Watchdog {
 }
 
 #[test]
-fn the_body_goes_in_and_the_output_comes_out() {
+fn body_is_piped_to_stdin_and_stdout_is_returned() {
     let watchdog = serializing(&[("fprocess", "tr a-z A-Z")]);
 
     let response = watchdog.post(b"hello");
@@ -31,7 +31,7 @@ fn the_body_goes_in_and_the_output_comes_out() {
 }
 
 #[test]
-fn five_megabytes_of_anything_come_back_intact() {
+fn large_binary_body_round_trips() {
     let watchdog = serializing(&[("fprocess", "cat")]);
     let body = binary_body();
 
@@ -59,7 +59,7 @@ fn a_chunked_body_arrives_whole() {
 }
 
 #[test]
-fn a_chunked_body_is_announced_as_such() {
+fn chunked_body_sets_http_transfer_encoding() {
     let watchdog = serializing(&[("fprocess", "printenv Http_Transfer_Encoding")]);
     let mut stream = watchdog.connect();
     let head =
@@ -67,12 +67,12 @@ fn a_chunked_body_is_announced_as_such() {
     stream.write_all(head.as_bytes()).unwrap();
 
     assert_eq!(Response::read(&mut stream).unwrap().text(), "chunked\n");
-    // And only then: printenv fails where there is no such variable.
+    // Without chunking the variable is unset, so printenv fails.
     assert_eq!(watchdog.post(b"x").status, 500);
 }
 
 #[test]
-fn a_function_that_does_not_read_its_input_still_answers() {
+fn function_that_ignores_its_input_still_responds() {
     let body = binary_body();
     for (fprocess, expected) in [
         ("echo done", &b"done\n"[..]),
@@ -89,7 +89,7 @@ fn a_function_that_does_not_read_its_input_still_answers() {
 }
 
 #[test]
-fn a_function_that_prints_much_before_it_reads_is_no_deadlock() {
+fn large_output_before_reading_input_does_not_deadlock() {
     let watchdog = script("head -c 1000000 /dev/zero; cat | wc -c", &[]);
 
     let response = watchdog.post(&binary_body());
@@ -99,7 +99,7 @@ fn a_function_that_prints_much_before_it_reads_is_no_deadlock() {
 }
 
 #[test]
-fn without_a_body_the_input_is_empty_and_not_the_watchdogs_own() {
+fn request_without_a_body_gets_empty_stdin() {
     let watchdog = serializing(&[("fprocess", "cat")]);
 
     let response = watchdog.get("/");
@@ -108,7 +108,7 @@ fn without_a_body_the_input_is_empty_and_not_the_watchdogs_own() {
 }
 
 #[test]
-fn the_request_is_described_in_the_environment() {
+fn request_details_are_passed_as_environment_variables() {
     let watchdog = serializing(&[
         ("fprocess", "env"),
         ("own", "kept"),
@@ -141,7 +141,7 @@ fn the_request_is_described_in_the_environment() {
 }
 
 #[test]
-fn every_method_is_an_invocation() {
+fn every_http_method_calls_the_function() {
     let watchdog = serializing(&[("fprocess", "printenv Http_Method")]);
 
     for method in ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"] {
@@ -155,7 +155,7 @@ fn every_method_is_an_invocation() {
 }
 
 #[test]
-fn a_function_that_fails_is_a_500_with_its_status() {
+fn failing_function_returns_500_with_its_exit_status() {
     let watchdog = script("echo half an answer; echo the reason >&2; exit 3", &[]);
 
     let response = watchdog.post(b"x");
@@ -169,7 +169,7 @@ fn a_function_that_fails_is_a_500_with_its_status() {
 }
 
 #[test]
-fn a_function_that_takes_too_long_is_killed_with_all_its_helpers() {
+fn timeout_kills_the_function_and_its_children() {
     let text = "echo $$ >> $TMPDIR/ids; sleep 1000 & echo $! >> $TMPDIR/ids; wait";
     let watchdog = script(text, &[("exec_timeout", support::AFTER_START)]);
 
@@ -188,7 +188,7 @@ fn a_function_that_takes_too_long_is_killed_with_all_its_helpers() {
 }
 
 #[test]
-fn a_helper_left_behind_that_holds_the_output_is_killed_at_the_limit() {
+fn timeout_kills_an_orphan_that_holds_stdout_open() {
     let watchdog = script(
         "sleep 1000 & echo $! >> $TMPDIR/ids",
         &[("exec_timeout", support::AFTER_START)],
@@ -202,7 +202,7 @@ fn a_helper_left_behind_that_holds_the_output_is_killed_at_the_limit() {
 }
 
 #[test]
-fn half_a_body_is_never_taken_for_a_whole_one() {
+fn incomplete_body_kills_the_function_and_returns_408() {
     let watchdog = script(
         "cat > /dev/null; echo ended > $TMPDIR/ended",
         &[("read_timeout", support::AFTER_START)],
@@ -220,7 +220,7 @@ fn half_a_body_is_never_taken_for_a_whole_one() {
 }
 
 #[test]
-fn an_answer_that_is_not_there_in_time_cuts_the_connection() {
+fn write_timeout_closes_the_connection() {
     let watchdog = script("sleep 1000", &[("exec_timeout", "0"), ("write_timeout", "300ms")]);
     let mut stream = watchdog.connect();
     send(&mut stream, "POST", "/", &[], b"x");
@@ -275,8 +275,8 @@ fn requests_above_max_inflight_are_rejected() {
 }
 
 #[test]
-fn requests_run_side_by_side() {
-    // None of them ends before all are running.
+fn requests_run_concurrently() {
+    // Each call waits until all ten are running.
     let text = "echo >> $TMPDIR/there; until [ $(wc -l < $TMPDIR/there) = 10 ]; do sleep 0.05; done; cat";
     let watchdog = script(text, &[]);
 
@@ -292,7 +292,7 @@ fn requests_run_side_by_side() {
 }
 
 #[test]
-fn a_request_is_logged_as_upstream_logs_it() {
+fn log_format_matches_of_watchdog() {
     // Empty values select the default time limits.
     let watchdog = serializing(&[
         ("fprocess", "cat"),
@@ -341,7 +341,7 @@ fn without_prefixes_the_functions_output_is_logged_unchanged() {
     wait::until("it to be passed on", || watchdog.log().contains("\nas it is20"));
 }
 
-/// The watchdog's own memory in use, in KiB.
+/// Returns the watchdog's resident anonymous memory in KiB.
 fn memory_kib(watchdog: &Watchdog) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", watchdog.pid().as_raw_nonzero())).unwrap();
     let line = status
@@ -352,13 +352,13 @@ fn memory_kib(watchdog: &Watchdog) -> u64 {
 }
 
 #[test]
-fn the_memory_of_large_answers_is_given_back() {
+fn memory_is_released_after_large_responses() {
     let watchdog = serializing(&[("fprocess", "head -c 50000000 /dev/zero")]);
     watchdog.request("HEAD", "/", &[], b"");
     let before = memory_kib(&watchdog);
 
     for _ in 0..3 {
-        // Other answers are sent meanwhile, as usual.
+        // Overlap the responses, as real traffic would.
         thread::scope(|scope| {
             for _ in 0..2 {
                 scope.spawn(|| assert_eq!(watchdog.get("/").body.len(), 50_000_000));
@@ -379,7 +379,7 @@ fn the_memory_of_large_answers_is_given_back() {
 
 #[test]
 fn a_response_above_the_memory_limit_is_refused_with_a_message() {
-    // Half of this is for answers.
+    // Half of the memory limit is available for responses.
     let own = [("mode", "serializing"), ("fprocess", "yes")];
     let function = Watchdog::start_with_kib(200_000, &own);
 

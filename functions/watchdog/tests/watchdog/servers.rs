@@ -1,4 +1,4 @@
-//! Tests that a caller cannot tell which server has its connection: `http1`, for ordinary requests, or hyper.
+//! Tests that the watchdog behaves the same whether `http1` or hyper serves the connection.
 
 use std::fs;
 use std::io::{BufReader, Read, Write};
@@ -11,10 +11,10 @@ use tempfile::TempDir;
 
 use crate::support::{HELD, Response, Upstream, Watchdog, read_head, respond, send};
 
-/// A connection to each of them.
+/// Functions that open a connection served by `http1` and by hyper, respectively.
 const BOTH: [fn(&Watchdog) -> TcpStream; 2] = [Watchdog::connect, to_hyper];
 
-/// A connection that has carried a request which is not ordinary.
+/// Opens a connection and sends an unusual request, so that hyper takes it over.
 fn to_hyper(watchdog: &Watchdog) -> TcpStream {
     let mut stream = watchdog.connect();
     let request = "POST /_/health HTTP/1.1\r\nHost: x\r\nExpect: nothing\r\n\r\n";
@@ -23,7 +23,7 @@ fn to_hyper(watchdog: &Watchdog) -> TcpStream {
     stream
 }
 
-/// The answer's status, sorted headers and body, without the times.
+/// Reads a response's status, sorted headers and body, with the date and duration blanked.
 fn timeless(stream: TcpStream) -> (u16, Vec<(String, String)>, String) {
     let mut reader = BufReader::new(stream);
     let (status, mut headers) = read_head(&mut reader).unwrap();
@@ -39,7 +39,7 @@ fn timeless(stream: TcpStream) -> (u16, Vec<(String, String)>, String) {
 }
 
 #[test]
-fn answers_and_log_lines_are_the_same() {
+fn http1_and_hyper_give_the_same_responses_and_logs() {
     let folder = TempDir::new().unwrap();
     fs::write(folder.path().join("index.html"), "page").unwrap();
     let upstream = Upstream::start(|request, stream| match request.target() {
@@ -90,7 +90,7 @@ fn answers_and_log_lines_are_the_same() {
 }
 
 #[test]
-fn a_connection_without_a_whole_head_ends_after_read_timeout() {
+fn incomplete_headers_close_the_connection_after_read_timeout() {
     let watchdog = Watchdog::start(&[("fprocess", "cat"), ("read_timeout", "500ms")]);
     for connect in BOTH {
         for said in ["", "GET / HTTP/1.1\r\nHo"] {
@@ -106,7 +106,7 @@ fn a_connection_without_a_whole_head_ends_after_read_timeout() {
 }
 
 #[test]
-fn a_late_answer_is_cut_and_logged_after_the_reason() {
+fn write_timeout_is_logged_before_the_failed_request() {
     for connect in BOTH {
         let watchdog = Watchdog::start(&[
             ("mode", "serializing"),
@@ -127,7 +127,7 @@ fn a_late_answer_is_cut_and_logged_after_the_reason() {
 }
 
 #[test]
-fn a_caller_who_leaves_ends_the_function() {
+fn client_disconnect_kills_the_function() {
     let watchdog = Watchdog::start(&[("fprocess", "sleep 1000"), ("exec_timeout", "0")]);
     for connect in BOTH {
         let mut stream = connect(&watchdog);
@@ -141,7 +141,7 @@ fn a_caller_who_leaves_ends_the_function() {
 }
 
 #[test]
-fn at_shutdown_idle_connections_close_and_started_requests_get_a_final_response() {
+fn shutdown_closes_idle_connections_and_finishes_started_requests() {
     for connect in BOTH {
         let mut watchdog =
             Watchdog::for_script(HELD, &[("mode", "serializing"), ("healthcheck_interval", "0")]);
@@ -169,7 +169,7 @@ fn at_shutdown_idle_connections_close_and_started_requests_get_a_final_response(
 }
 
 #[test]
-fn requests_that_are_sent_together_are_answered_and_logged_in_order_across_the_change_of_servers() {
+fn pipelined_requests_stay_in_order_across_handover_to_hyper() {
     let folder = TempDir::new().unwrap();
     let watchdog = Watchdog::start(&[
         ("mode", "static"),

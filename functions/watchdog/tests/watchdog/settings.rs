@@ -1,11 +1,11 @@
-//! Invalid variables, and the effects of variables that no other module covers.
+//! Tests invalid variables, and variables that no other module covers.
 
 use std::process::Command;
 
 use crate::support::Watchdog;
 
 #[test]
-fn every_spelling_of_jwt_auth_prevents_the_start() {
+fn any_truthy_jwt_auth_value_prevents_startup() {
     for value in ["true", "True", "TRUE", " true ", "1", "t", "T", "yes", "Y", "on"] {
         // Without `fprocess`, a watchdog that overlooks the variable also exits, but with another message.
         let mut command = Command::new(env!("CARGO_BIN_EXE_fwatchdog"));
@@ -68,7 +68,7 @@ fn function_process_runs_instead_of_fprocess() {
 }
 
 #[test]
-fn output_above_the_log_rate_is_dropped_except_for_its_end() {
+fn log_rate_drops_excess_output_but_keeps_the_last_lines() {
     let watchdog = Watchdog::for_script("seq 30000 >&2; echo finished >&2", &[("bramble_log_rate", "200")]);
 
     watchdog.get("/");

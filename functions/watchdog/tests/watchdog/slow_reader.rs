@@ -1,5 +1,4 @@
-//! Tests that `exec_timeout` holds whatever the caller does: one that reads slowly, or not at all, does not keep a
-//! function alive.
+//! Tests that a client cannot keep a function running past `exec_timeout` by reading slowly or not at all.
 
 use std::net::TcpStream;
 use std::thread;
@@ -7,10 +6,10 @@ use std::time::Duration;
 
 use crate::support::{self, AFTER_START, Response, Upstream, Watchdog, free_port, read_rest, send};
 
-/// More than all buffers between caller and function hold.
+/// Larger than all the buffers between the caller and the function.
 const LONG: usize = 300_000_000;
 
-/// A watchdog and its metrics port.
+/// Starts a watchdog with metrics enabled, and returns it with the metrics port.
 fn measured(variables: &[(&str, &str)]) -> (Watchdog, u16) {
     let port = free_port();
     let text = port.to_string();
@@ -29,7 +28,7 @@ fn counted(port: u16) -> String {
 }
 
 #[test]
-fn a_process_is_killed_at_its_limit_even_if_the_caller_does_not_read() {
+fn timeout_kills_the_process_even_if_the_client_does_not_read() {
     let endless = format!("head -c {LONG} /dev/zero");
     let (watchdog, port) = measured(&[("fprocess", &endless), ("exec_timeout", AFTER_START)]);
     let mut stream = watchdog.connect();
@@ -59,7 +58,7 @@ fn a_process_is_killed_at_its_limit_even_if_the_caller_does_not_read() {
 }
 
 #[test]
-fn a_process_is_ended_at_its_limit_although_its_output_never_pauses() {
+fn timeout_kills_a_process_that_writes_continuously() {
     let (watchdog, port) = measured(&[
         ("fprocess", "yes"),
         ("exec_timeout", "500ms"),
@@ -81,7 +80,7 @@ fn a_process_is_ended_at_its_limit_although_its_output_never_pauses() {
 }
 
 #[test]
-fn a_process_that_goes_silent_ends_with_a_visibly_incomplete_response() {
+fn timed_out_response_has_no_terminating_chunk() {
     let folder = tempfile::TempDir::new().unwrap();
     let fprocess = Watchdog::script(&folder, "echo begun; sleep 1000");
     let watchdog = Watchdog::start_in(folder, &[("fprocess", &fprocess), ("exec_timeout", AFTER_START)]);
@@ -94,8 +93,8 @@ fn a_process_that_goes_silent_ends_with_a_visibly_incomplete_response() {
 }
 
 #[test]
-fn a_servers_response_is_cut_at_the_limit_even_if_the_caller_does_not_read() {
-    // Created before the time runs.
+fn proxied_response_times_out_even_if_the_client_does_not_read() {
+    // Allocate the body first, so that this does not count towards the timeout.
     let long = vec![b'x'; LONG];
     let upstream = Upstream::start(move |_, stream| support::respond(stream, "200 OK", "", &long));
     for (limit, headers) in [(AFTER_START, &[][..]), ("10m", &[("X-Timeout", AFTER_START)])] {
@@ -132,7 +131,7 @@ fn a_servers_response_is_cut_at_the_limit_even_if_the_caller_does_not_read() {
 }
 
 #[test]
-fn a_response_cut_at_write_timeout_is_reported_as_such() {
+fn write_timeout_is_logged_and_counted_as_500() {
     let endless = format!("head -c {LONG} /dev/zero");
     let own = [
         ("fprocess", endless.as_str()),

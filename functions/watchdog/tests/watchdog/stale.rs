@@ -1,5 +1,5 @@
-//! Tests a function of http mode that closes a kept connection at the moment it is used again. The process that the
-//! watchdog forks is only `sleep`.
+//! Tests http mode with a function that closes a pooled connection just as it is reused. The function is a server in
+//! this process, and the watchdog only forks `sleep`.
 
 use std::collections::HashSet;
 use std::io::Write;
@@ -11,11 +11,11 @@ use parking_lot::Mutex;
 
 use crate::support::{Upstream, Watchdog, respond};
 
-/// The requests that the function received.
+/// Counts the requests that the function has received.
 #[derive(Default)]
 struct Asked {
     in_all: AtomicUsize,
-    /// Over a connection that had carried a request before.
+    /// Requests that arrived on a reused connection.
     again: AtomicUsize,
 }
 
@@ -28,7 +28,8 @@ impl Asked {
     }
 }
 
-/// Answers the first request of a connection, unless that is for `/never`; to another it sends `last_words` and closes.
+/// Starts a function that responds only to the first request on each connection. For later requests, and for `/never`,
+/// it sends `final_bytes` and closes the connection.
 fn tired(last_words: &'static [u8]) -> (Watchdog, Arc<Asked>) {
     let asked = Arc::new(Asked::default());
     let counted = asked.clone();
@@ -55,12 +56,12 @@ fn tired(last_words: &'static [u8]) -> (Watchdog, Arc<Asked>) {
 }
 
 #[test]
-fn a_safe_request_is_retried_if_a_kept_connection_was_just_closed() {
+fn safe_request_is_retried_after_a_stale_connection() {
     for method in ["GET", "HEAD", "OPTIONS", "TRACE"] {
         let (watchdog, asked) = tired(b"");
         let mut sent = 0;
         while asked.figures().1 < 2 {
-            // No connection is kept after HEAD, so another request has to open one.
+            // Connections are not reused after HEAD, so another request has to open one.
             if method == "HEAD" {
                 watchdog.get("/");
                 sent += 1;
@@ -78,7 +79,7 @@ fn a_safe_request_is_retried_if_a_kept_connection_was_just_closed() {
 }
 
 #[test]
-fn no_other_request_is_retried() {
+fn no_retry_for_unsafe_method_request_body_or_partial_response() {
     for (method, body, last_words) in [
         ("POST", &b""[..], &b""[..]),
         ("POST", b"x", b""),
@@ -86,7 +87,7 @@ fn no_other_request_is_retried() {
         ("DELETE", b"", b""),
         ("PATCH", b"", b""),
         ("GET", b"x", b""),
-        // It has begun to answer.
+        // The function has already started to respond.
         ("GET", b"", b"HTTP/1.1 2"),
     ] {
         let (watchdog, asked) = tired(last_words);

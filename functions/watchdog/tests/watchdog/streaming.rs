@@ -1,4 +1,4 @@
-//! Tests `mode=streaming`, the default, of the real binary (docs/reference/openfaas.md, "The watchdog").
+//! Tests the real binary in its default mode, `streaming` (docs/reference/openfaas.md, "The watchdog").
 
 use std::io::{BufReader, Read, Write};
 use std::net::Shutdown;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::support::{AFTER_START, Response, Watchdog, binary_body, read_head, runs, send};
 
 #[test]
-fn without_a_mode_it_is_streaming() {
+fn default_mode_is_streaming() {
     let watchdog = Watchdog::start(&[("fprocess", "tr a-z A-Z")]);
 
     let response = watchdog.post(b"hello");
@@ -43,7 +43,7 @@ fn output_is_sent_while_the_function_still_runs() {
 }
 
 #[test]
-fn the_head_is_sent_before_the_function_prints_anything() {
+fn headers_are_sent_before_any_output() {
     let watchdog = Watchdog::for_script("sleep 1000", &[]);
     let mut stream = watchdog.connect();
     send(&mut stream, "GET", "/", &[], b"");
@@ -52,14 +52,14 @@ fn the_head_is_sent_before_the_function_prints_anything() {
 }
 
 #[test]
-fn the_body_goes_in_as_it_comes() {
+fn request_body_is_streamed_to_the_function() {
     let watchdog = Watchdog::start(&[("fprocess", "cat")]);
     let mut stream = watchdog.connect();
     let head = "POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n";
     stream.write_all(head.as_bytes()).unwrap();
     let mut reader = BufReader::new(stream.try_clone().unwrap());
 
-    // Each piece is answered before the next is sent.
+    // Each chunk is echoed before the next is sent.
     stream.write_all(b"5\r\nhello\r\n").unwrap();
     read_head(&mut reader).unwrap();
     let mut answer = [0; 10];
@@ -73,7 +73,7 @@ fn the_body_goes_in_as_it_comes() {
 }
 
 #[test]
-fn five_megabytes_of_anything_come_back_intact() {
+fn large_binary_body_round_trips() {
     let watchdog = Watchdog::start(&[("fprocess", "cat")]);
     let body = binary_body();
 
@@ -81,7 +81,7 @@ fn five_megabytes_of_anything_come_back_intact() {
 }
 
 #[test]
-fn a_function_that_does_not_read_its_input_still_answers() {
+fn function_that_ignores_its_input_still_responds() {
     let body = binary_body();
     for (fprocess, expected) in [
         ("echo done", &b"done\n"[..]),
@@ -101,7 +101,7 @@ fn a_function_that_does_not_read_its_input_still_answers() {
 }
 
 #[test]
-fn the_request_is_described_in_the_environment() {
+fn request_details_are_passed_as_environment_variables() {
     let watchdog = Watchdog::start(&[("fprocess", "env"), ("bramble_metrics_port", "0")]);
 
     let headers = [("X-Call-Id", "abc-1"), ("Content-Type", "text/csv")];
@@ -121,7 +121,7 @@ fn the_request_is_described_in_the_environment() {
 }
 
 #[test]
-fn a_function_that_fails_just_ends_and_the_log_shows_500() {
+fn failing_function_returns_200_but_is_logged_as_500() {
     let watchdog = Watchdog::for_script("echo begun; echo the reason >&2; exit 3", &[]);
 
     let response = watchdog.post(b"x");
@@ -136,7 +136,7 @@ fn a_function_that_fails_just_ends_and_the_log_shows_500() {
 }
 
 #[test]
-fn a_function_that_takes_too_long_is_killed_with_all_its_helpers_and_just_ends() {
+fn timeout_kills_the_function_and_its_children() {
     let text = "echo begun; echo $$ >> $TMPDIR/ids; sleep 1000 & echo $! >> $TMPDIR/ids; wait";
     let watchdog = Watchdog::for_script(text, &[("exec_timeout", AFTER_START)]);
 
@@ -151,7 +151,7 @@ fn a_function_that_takes_too_long_is_killed_with_all_its_helpers_and_just_ends()
 }
 
 #[test]
-fn a_function_that_cannot_be_started_is_a_500_that_names_it() {
+fn missing_program_returns_500_with_its_name() {
     for mode in ["streaming", "serializing"] {
         let watchdog = Watchdog::start(&[("fprocess", "no-such-program x"), ("mode", mode)]);
 
@@ -163,7 +163,7 @@ fn a_function_that_cannot_be_started_is_a_500_that_names_it() {
 }
 
 #[test]
-fn a_caller_who_goes_away_ends_the_function() {
+fn client_disconnect_kills_the_function_and_its_children() {
     for mode in ["streaming", "serializing"] {
         let text = "echo begun; echo $$ >> $TMPDIR/ids; sleep 1000 & echo $! >> $TMPDIR/ids; wait";
         let watchdog = Watchdog::for_script(text, &[("mode", mode)]);
@@ -181,7 +181,7 @@ fn a_caller_who_goes_away_ends_the_function() {
 }
 
 #[test]
-fn half_a_body_is_never_taken_for_a_whole_one() {
+fn incomplete_body_kills_the_function() {
     let watchdog = Watchdog::for_script(
         "cat > /dev/null; echo ended > $TMPDIR/ended",
         &[("read_timeout", AFTER_START)],
@@ -198,7 +198,7 @@ fn half_a_body_is_never_taken_for_a_whole_one() {
 }
 
 #[test]
-fn a_read_timeout_of_zero_is_no_limit() {
+fn zero_read_timeout_disables_the_limit() {
     for mode in ["streaming", "serializing"] {
         let watchdog = Watchdog::start(&[("fprocess", "cat"), ("read_timeout", "0"), ("mode", mode)]);
         let mut stream = watchdog.connect();
@@ -217,7 +217,7 @@ fn a_read_timeout_of_zero_is_no_limit() {
     }
 }
 
-/// Sends the head of a request whose body waits for `100 Continue`.
+/// Sends a request's headers with `Expect: 100-continue`, but not its body.
 fn waits_for_continue(watchdog: &Watchdog) -> BufReader<std::net::TcpStream> {
     let mut stream = watchdog.connect();
     let head = "POST / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n";
@@ -238,7 +238,7 @@ fn a_caller_gets_100_continue_before_the_response_begins() {
 }
 
 #[test]
-fn a_response_without_reading_the_body_reaches_a_caller_that_waits_to_send_it() {
+fn early_output_reaches_a_client_that_expects_100_continue() {
     let watchdog = Watchdog::for_script("echo no; exec sleep 1000", &[]);
     let mut reader = waits_for_continue(&watchdog);
 
@@ -253,7 +253,7 @@ fn a_response_without_reading_the_body_reaches_a_caller_that_waits_to_send_it() 
 }
 
 #[test]
-fn a_caller_who_never_sends_the_body_does_not_keep_the_function_beyond_its_limit() {
+fn exec_timeout_applies_while_waiting_for_the_body() {
     let watchdog = Watchdog::for_script(
         "echo $$ > \"$(dirname \"$0\")/ids\"; exec sleep 1000",
         &[("exec_timeout", AFTER_START)],
@@ -273,7 +273,7 @@ fn a_caller_who_never_sends_the_body_does_not_keep_the_function_beyond_its_limit
 }
 
 #[test]
-fn a_response_that_exceeds_write_timeout_is_cut() {
+fn response_is_truncated_at_write_timeout() {
     let watchdog = Watchdog::for_script(
         "while echo more; do sleep 0.1; done",
         &[("exec_timeout", "0"), ("write_timeout", AFTER_START)],
@@ -286,7 +286,7 @@ fn a_response_that_exceeds_write_timeout_is_cut() {
 }
 
 #[test]
-fn head_runs_the_function_to_its_end_and_sends_nothing() {
+fn head_request_runs_the_function_to_completion() {
     let watchdog = Watchdog::for_script("sleep 0.2; echo printed; echo ended > $TMPDIR/ended", &[]);
 
     let response = watchdog.request("HEAD", "/", &[], b"");
@@ -332,8 +332,8 @@ fn requests_above_max_inflight_are_rejected_while_a_response_streams() {
 }
 
 #[test]
-fn many_answers_stream_side_by_side() {
-    // None of them ends before all are running.
+fn responses_stream_concurrently() {
+    // Each call waits until all ten are running.
     let text =
         "cat; echo >> $TMPDIR/there; until [ $(wc -l < $TMPDIR/there) = 10 ]; do sleep 0.05; done; echo end";
     let watchdog = Watchdog::for_script(text, &[]);
@@ -368,7 +368,7 @@ fn a_connection_serves_many_requests() {
 }
 
 #[test]
-fn lines_longer_than_log_buffer_size_are_logged_in_pieces() {
+fn lines_longer_than_log_buffer_size_are_split() {
     for (size, expected) in [
         ("10", "stderr: 0123456789\n"),
         ("-1", "stderr: 0123456789abcde\n"),
@@ -382,7 +382,7 @@ fn lines_longer_than_log_buffer_size_are_logged_in_pieces() {
 }
 
 #[test]
-fn an_http_1_0_caller_gets_its_answer_without_chunks() {
+fn http_1_0_response_is_not_chunked() {
     let watchdog = Watchdog::start(&[("fprocess", "echo plain")]);
     let mut stream = watchdog.connect();
     stream.write_all(b"GET / HTTP/1.0\r\n\r\n").unwrap();

@@ -1,5 +1,4 @@
-//! Shared parts of the real binary's tests: a watchdog on a free port, a client that sends exactly the bytes of a test,
-//! and a server that plays the function of http mode.
+//! Test helpers: a watchdog on a free port, a raw HTTP client, and a mock function server for http mode.
 
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -16,10 +15,10 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
 
-/// Nothing here takes nearly as long; a test that waits this long has failed.
+/// A generous I/O timeout, which only failing tests reach.
 pub const PATIENCE: Duration = wait::LIMIT;
 
-/// A time limit that a test waits for, but before which the function must have started and written its first output.
+/// A timeout that is short enough to wait for, but long enough for the function to start and write its first output.
 pub const AFTER_START: &str = "3s";
 
 /// A script that runs until [`Watchdog::release`].
@@ -29,7 +28,7 @@ pub const HELD: &str = "until [ -e $TMPDIR/go ]; do sleep 0.05; done";
 pub fn free_port() -> u16 {
     static ASKED: AtomicU16 = AtomicU16::new(0);
     let ports = 10_000..30_000;
-    // Tests that run at the same time start at distant ports.
+    // Concurrent test processes start at different offsets in the range.
     let first = u64::from(std::process::id()) * 64;
     loop {
         let next = first + u64::from(ASKED.fetch_add(1, Ordering::Relaxed));
@@ -44,7 +43,7 @@ pub fn free_port() -> u16 {
     }
 }
 
-/// A running `fwatchdog` with a temporary directory of its own.
+/// A running `fwatchdog` with its own temporary directory.
 pub struct Watchdog {
     pub port: u16,
     pub folder: TempDir,
@@ -55,14 +54,14 @@ pub struct Watchdog {
 }
 
 impl Watchdog {
-    /// Starts one with these variables and waits until it listens and has written its lock file.
+    /// Starts a watchdog, and waits until it is listening and has written its lock file.
     pub fn start(variables: &[(&str, &str)]) -> Self {
         let watchdog = Self::start_unready(variables);
         wait::until("the lock file to be written", || watchdog.lock_file().exists());
         watchdog
     }
 
-    /// Starts one and waits only until it listens.
+    /// Starts a watchdog, and waits only until it is listening.
     pub fn start_unready(variables: &[(&str, &str)]) -> Self {
         Self::start_in(TempDir::new().unwrap(), variables)
     }
@@ -71,7 +70,7 @@ impl Watchdog {
         Self::start_as(Command::new(env!("CARGO_BIN_EXE_fwatchdog")), folder, variables)
     }
 
-    /// Starts one that may use this much memory of its own.
+    /// Starts a watchdog whose data segment is limited to `limit_kib`.
     pub fn start_with_kib(most: u32, variables: &[(&str, &str)]) -> Self {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("ulimit -d {most} && exec \"$0\"")]);
@@ -86,9 +85,9 @@ impl Watchdog {
         command
             .env("TMPDIR", folder.path())
             .env("port", "0")
-            // All tests run on one host: those that need metrics set a port.
+            // Metrics are off unless a test sets a port, because all tests share one host.
             .env("bramble_metrics_port", "0")
-            // Far beyond `PATIENCE`, so that only the limits that a test sets can end a call.
+            // These are much longer than `TIMEOUT`, so only the limits that a test sets can end a call.
             .envs(["read_timeout", "write_timeout", "exec_timeout"].map(|name| (name, "10m")))
             .envs(variables.iter().copied());
         let mut child = command
@@ -152,7 +151,7 @@ impl Watchdog {
         self.stdin = None;
     }
 
-    /// Lets the scripts that run [`HELD`] finish.
+    /// Lets the calls that run [`BLOCKING_SCRIPT`] finish.
     pub fn release(&self) {
         fs::write(self.folder.path().join("go"), "").unwrap();
     }
@@ -161,14 +160,14 @@ impl Watchdog {
         self.child.try_wait().unwrap().is_some()
     }
 
-    /// Waits until it has ended, and all its output is in the log.
+    /// Waits until the watchdog has exited and all its output is in the log.
     pub fn ended(&mut self) -> ExitStatus {
         let status = wait::until("the watchdog to exit", || self.child.try_wait().unwrap());
         wait::until("the end of the log", || self.reader.is_finished());
         status
     }
 
-    /// Opens a connection to it.
+    /// Opens a connection to the watchdog.
     pub fn connect(&self) -> TcpStream {
         let stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -176,7 +175,7 @@ impl Watchdog {
         stream
     }
 
-    /// One request on a connection of its own.
+    /// Sends a request on a new connection and returns the response.
     pub fn request(&self, method: &str, target: &str, headers: &[(&str, &str)], body: &[u8]) -> Response {
         let mut stream = self.connect();
         send(&mut stream, method, target, headers, body);
@@ -198,7 +197,7 @@ impl Watchdog {
         format!("sh {}", path.display())
     }
 
-    /// Starts one for a shell script, and waits until it is ready.
+    /// Starts a watchdog for a shell script, and waits until it is ready.
     pub fn for_script(text: &str, variables: &[(&str, &str)]) -> Self {
         let folder = TempDir::new().unwrap();
         let fprocess = Self::script(&folder, text);
@@ -207,7 +206,7 @@ impl Watchdog {
         watchdog
     }
 
-    /// The process ids that a script wrote into the file `ids`, once there are `count`.
+    /// Waits until a script has written `count` pids to the file `ids`, and returns them.
     pub fn noted_ids(&self, count: usize) -> Vec<i32> {
         let file = self.folder.path().join("ids");
         wait::until("the function's process ids", || {
@@ -217,7 +216,7 @@ impl Watchdog {
         })
     }
 
-    /// The processes whose parent is the watchdog, as (id, state).
+    /// Returns the pid and state of each of the watchdog's children.
     pub fn children(&self) -> Vec<(i32, char)> {
         let parent = self.pid().as_raw_nonzero().get();
         processes()
@@ -235,7 +234,7 @@ impl Drop for Watchdog {
     }
 }
 
-/// Sends a request that asks for the connection to be closed after it.
+/// Sends a request with `Connection: close`.
 pub fn send(stream: &mut TcpStream, method: &str, target: &str, headers: &[(&str, &str)], body: &[u8]) {
     let mut head = format!("{method} {target} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n");
     for (name, value) in headers {
@@ -246,7 +245,7 @@ pub fn send(stream: &mut TcpStream, method: &str, target: &str, headers: &[(&str
     }
     head.push_str("\r\n");
     stream.write_all(head.as_bytes()).unwrap();
-    // From another thread, as a real client may: an answer can come before the whole request is sent.
+    // Send a large body from another thread, because the response may start before the request is complete.
     if body.len() > 64 * 1024 {
         let (mut stream, body) = (stream.try_clone().unwrap(), body.to_vec());
         thread::spawn(move || stream.write_all(&body));
@@ -255,7 +254,7 @@ pub fn send(stream: &mut TcpStream, method: &str, target: &str, headers: &[(&str
     }
 }
 
-/// A complete answer.
+/// A parsed HTTP response.
 #[derive(Debug)]
 pub struct Response {
     pub status: u16,
@@ -264,7 +263,7 @@ pub struct Response {
 }
 
 impl Response {
-    /// Reads an answer up to the end of the connection. `None` when the connection ends before the head.
+    /// Reads a response until the connection closes. Returns `None` if it closes before the headers are complete.
     pub fn read(stream: &mut TcpStream) -> Option<Self> {
         let mut reader = BufReader::new(stream);
         let (status, headers) = read_head(&mut reader)?;
@@ -302,7 +301,7 @@ pub fn read_rest(mut reader: impl Read) -> Vec<u8> {
     rest
 }
 
-/// Keeps a read that timed out from passing for a connection that the watchdog has cut.
+/// Panics on a read timeout, so that it is not mistaken for a closed connection.
 fn assert_closed(error: &io::Error) {
     assert_ne!(
         error.kind(),
@@ -311,7 +310,7 @@ fn assert_closed(error: &io::Error) {
     );
 }
 
-/// Status and headers of an answer.
+/// Reads a response's status and headers.
 pub fn read_head(reader: &mut impl BufRead) -> Option<(u16, Vec<(String, String)>)> {
     let mut lines = Vec::new();
     loop {
@@ -348,7 +347,7 @@ fn unchunked(mut rest: &[u8]) -> Vec<u8> {
     body
 }
 
-/// Five million bytes of everything, the same in every run.
+/// Returns 5 MiB of deterministic pseudo-random bytes.
 pub fn binary_body() -> Vec<u8> {
     let mut state = 0x2545_f491_u32;
     let mut next = || {
@@ -360,20 +359,20 @@ pub fn binary_body() -> Vec<u8> {
     (0..5 * 1024 * 1024).map(|_| next()).collect()
 }
 
-/// A server in this process that plays the function of http mode.
+/// An in-process mock of the function's server in http mode.
 pub struct Upstream {
     pub url: String,
     connections: Arc<AtomicUsize>,
 }
 
-/// A request as that server received it.
+/// A request received by an [`Upstream`].
 pub struct Received {
     pub head: String,
     pub body: Vec<u8>,
 }
 
 impl Upstream {
-    /// Answers every request, each with what `answer` writes into the connection. The connection is kept.
+    /// Starts a keep-alive server that calls `handler` to write each response.
     pub fn start(answer: impl Fn(Received, &mut TcpStream) + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
@@ -387,7 +386,7 @@ impl Upstream {
                     let mut reader = BufReader::new(stream.try_clone().unwrap());
                     let mut is_first = true;
                     while let Some(received) = Received::read(&mut reader) {
-                        // The watchdog probes whether the server listens; that is no connection for requests.
+                        // Count a connection on its first request, which excludes the watchdog's startup probes.
                         counted.fetch_add(usize::from(is_first), Ordering::SeqCst);
                         is_first = false;
                         answer(received, &mut stream);
@@ -398,7 +397,7 @@ impl Upstream {
         Self { url, connections }
     }
 
-    /// How many connections have carried requests.
+    /// Returns the number of connections that have carried a request.
     pub fn connections(&self) -> usize {
         self.connections.load(Ordering::SeqCst)
     }
@@ -436,19 +435,19 @@ impl Received {
         found.next().map(|(_, value)| value.trim())
     }
 
-    /// The first line without the version.
+    /// Returns the request line without the HTTP version.
     pub fn target(&self) -> &str {
         self.head.lines().next().unwrap().trim_end_matches(" HTTP/1.1")
     }
 }
 
-/// Writes an answer with a Content-Length.
+/// Writes a response with a `Content-Length` header.
 pub fn respond(stream: &mut TcpStream, status: &str, headers: &str, body: &[u8]) {
     let head = format!(
         "HTTP/1.1 {status}\r\n{headers}Content-Length: {}\r\n\r\n",
         body.len()
     );
-    // The watchdog may have given up on it, which some tests want.
+    // Ignore errors, because some tests expect the watchdog to disconnect.
     _ = stream
         .write_all(head.as_bytes())
         .and_then(|()| stream.write_all(body));
@@ -460,13 +459,13 @@ pub struct Process {
     pub state: char,
 }
 
-/// All processes of this machine.
+/// Lists all processes on this machine.
 pub fn processes() -> Vec<Process> {
     let folders = fs::read_dir("/proc").unwrap().filter_map(Result::ok);
     let ids = folders.filter_map(|folder| folder.file_name().to_str()?.parse().ok());
     ids.filter_map(|id: i32| {
         let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
-        // "42 (name) S 1 …": the name may hold anything, so look behind its last parenthesis.
+        // The format is "42 (name) S 1 …". The name can contain anything, so split at the last parenthesis.
         let mut fields = stat.rsplit_once(") ")?.1.split(' ');
         Some(Process {
             id,
@@ -477,7 +476,7 @@ pub fn processes() -> Vec<Process> {
     .collect()
 }
 
-/// Whether that process runs (a zombie does not).
+/// Whether the process exists and is not a zombie.
 pub fn runs(id: i32) -> bool {
     processes()
         .iter()

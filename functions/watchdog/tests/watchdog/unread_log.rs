@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::support::{PATIENCE, Response, Watchdog, read_head, send};
 
-/// A watchdog whose log is read only when a test does so.
+/// A watchdog whose log is not drained automatically.
 struct Unread {
     port: u16,
     child: Child,
@@ -47,7 +47,7 @@ impl Unread {
         }
     }
 
-    /// One whose only work is to log, and which is ready.
+    /// Starts a watchdog in static mode, where requests do little besides logging, and waits until it is ready.
     fn of_files() -> Self {
         let folder = TempDir::new().unwrap();
         let path = folder.path().to_str().unwrap().to_owned();
@@ -68,7 +68,7 @@ impl Unread {
         Response::read(&mut stream).expect("there is an answer").status
     }
 
-    /// Requests with these numbers, each of which is a line of a kilobyte.
+    /// Sends numbered requests, each of which logs a line of about 1 KB.
     fn log_lines(&self, numbers: std::ops::Range<usize>) {
         let filling = "x".repeat(1000);
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
@@ -93,7 +93,7 @@ impl Drop for Unread {
     }
 }
 
-/// The number of the request that a line is about.
+/// Extracts the request number from a log line.
 fn number(line: &str) -> Option<usize> {
     line.split("HEAD /").nth(1)?.split('?').next()?.parse().ok()
 }
@@ -166,7 +166,7 @@ fn a_late_reader_gets_all_of_a_functions_output() {
     let mut line = String::new();
     for expected in 1..=100_000 {
         line.clear();
-        // The watchdog's own lines come in between.
+        // Skip the watchdog's own lines.
         while !line.contains("stderr: ") {
             line.clear();
             assert_ne!(watchdog.log.read_line(&mut line).unwrap(), 0);

@@ -1,13 +1,13 @@
-//! Detects whether a table's columns hold texts or numbers, and how the numbers are written. Pure.
+//! Detects whether each column of a table holds text or numbers, and which decimal mark it uses. Does no I/O.
 //!
-//! A column is of one kind. `1,75` and `1.234,50` are numbers with a decimal comma, `1.5` and `1,234.50` with a point;
-//! `1.234` may be either, which is decided by other numbers of the table.
+//! `1,75` and `1.234,50` use a decimal comma, while `1.5` and `1,234.50` use a point. `1.234` could be either, so the
+//! table's other numbers decide.
 
 use std::net::Ipv4Addr;
 
 use csv::StringRecord;
 
-/// The sign before the decimals of a number.
+/// A decimal mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decimal {
     Point,
@@ -25,22 +25,23 @@ pub(super) enum Kind {
 /// A number that can be read in two ways.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Ambiguous {
-    /// Index of its row.
+    /// The index of the number's row.
     pub(super) row: usize,
     pub(super) number: String,
 }
 
-/// The facts known about one column.
+/// A summary of the values in one column.
 #[derive(Default)]
 struct Clues {
     has_texts: bool,
     has_numbers: bool,
-    /// Numbers that can only be written with a point, and with a comma.
+    /// Whether any number is valid only with a decimal point (index 0) or only with a decimal comma (index 1).
     only: [bool; 2],
     either: Option<Ambiguous>,
 }
 
-/// The kind of each column in `rows`. `usual` is the decimal sign where the numbers do not decide.
+/// Returns the kind of each column. `requested` is the decimal mark that the caller chose, and `fallback` applies if no
+/// number reveals the mark.
 pub(super) fn kinds(
     rows: &[StringRecord],
     columns: usize,
@@ -98,8 +99,8 @@ fn clues(rows: &[StringRecord], column: usize) -> Clues {
     clues
 }
 
-/// `text` as a JSON number, where it is one with this decimal sign. Every digit stays: long numbers, such as those of
-/// accounts, would lose some if they were parsed. A text with an unnecessary leading 0 is no number but a postcode.
+/// Converts `text` to a JSON number, if it is valid with this decimal mark. Works on the digits as text, so that long
+/// numbers lose no precision. A value with a redundant leading zero, such as a postcode, is not a number.
 pub(super) fn number(text: &str, decimal: Decimal) -> Option<String> {
     let (point, group) = match decimal {
         Decimal::Point => ('.', ','),
@@ -109,7 +110,7 @@ pub(super) fn number(text: &str, decimal: Decimal) -> Option<String> {
         Some((whole, decimals)) => (whole, Some(decimals)),
         None => (text, None),
     };
-    // France puts narrow spaces between thousands, Switzerland apostrophes.
+    // Thousands are separated by narrow spaces in France, and by apostrophes in Switzerland.
     let mut groups = whole.split([group, '\u{a0}', '\u{202f}', '\'', '’']);
     let first = groups.next()?;
     let mut number = first.to_owned();
@@ -132,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_is_read_with_the_decimal_sign_of_its_country() {
+    fn numbers_are_parsed_with_either_decimal_mark() {
         for (text, point, comma) in [
             ("1024", Some("1024"), Some("1024")),
             ("1,75", None, Some("1.75")),

@@ -1,4 +1,4 @@
-//! The file system. A failure throws the number of the system's error, which node/fs.js turns into an `Error`.
+//! File system access. Failures throw the OS error number, which node/fs.js turns into an `Error`.
 
 use std::fs::{self, Metadata, OpenOptions};
 use std::io::{self, Write};

@@ -1,4 +1,4 @@
-//! URLs and requests.
+//! Host functions for parsing URLs and sending HTTP requests.
 
 use std::io::Read;
 use std::rc::Rc;
@@ -16,10 +16,10 @@ use super::Content;
 use super::tasks::Tasks;
 use crate::builtin::network::exchange;
 
-/// The largest response of another server, before and after decompression.
+/// The size limit for fetched responses, both before and after decompression.
 const LARGEST: usize = 16 * 1024 * 1024;
 
-/// The response of another server.
+/// A response from another server.
 pub(super) struct Fetched {
     pub(super) status: u16,
     pub(super) reason: String,

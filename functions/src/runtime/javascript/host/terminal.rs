@@ -48,7 +48,8 @@ pub(super) fn add_to(host: &Object<'_>, tasks: Rc<Tasks>, console: Console) -> R
     host.set("terminal", terminal)
 }
 
-/// Leaves the input in blocking mode, which a terminal shares with the output.
+/// Waits until standard input is readable. Keeps it in blocking mode, because a terminal shares that mode with the
+/// output.
 async fn input_is_ready() -> io::Result<()> {
     let input = Receiver::from_owned_fd_unchecked(io::stdin().as_fd().try_clone_to_owned()?)?;
     input.readable().await

@@ -22,7 +22,7 @@ pub(super) fn add_to(host: &Object<'_>) -> Result<(), Error> {
         LOCALES.lines().find(|line| line.starts_with(&start))
     };
     host.set("locale", Func::from(locale))?;
-    // Saves reading the file again for each date.
+    // Cache the last zone, to avoid reading its file for each date.
     let last: RefCell<Option<(String, TimeZone)>> = RefCell::default();
     let offset = move |name: String, second: i64| {
         let mut last = last.borrow_mut();

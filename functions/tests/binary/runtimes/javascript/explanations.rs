@@ -1,4 +1,4 @@
-//! Typical mistakes are explained, in English and German, and other errors stay as they are.
+//! Tests that common mistakes are explained in English and German, and that other errors are left unchanged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use super::super::{Written, told};
 const ENGLISH: &str = include_str!("../../../../src/runtime/javascript/calls/messages.js");
 const GERMAN: &str = include_str!("../../../../../web/texts/de/runtime/javascript.toml");
 
-/// The code, the line of the error, the explanation's id (empty if there is none), and a part of the sentence.
+/// Each case has the code, the error's line, the explanation's id (empty if there is none) and part of the message.
 #[rustfmt::skip]
 const MISTAKES: &[(&str, u32, &str, &str)] = &[
     ("console.log(Hello) // hello", 1, "not-defined", "`Hello` is not defined"),

@@ -1,4 +1,4 @@
-//! The editor can tell which lines of the log a call wrote.
+//! Tests that log lines are tagged with their call, so that the editor can filter them.
 
 use std::thread;
 
@@ -11,7 +11,7 @@ fn lines_of<'a>(log: &'a str, run: &str) -> Vec<&'a str> {
 }
 
 #[test]
-fn each_line_is_tagged_with_its_own_call_even_if_calls_wait_for_each_other() {
+fn interleaved_calls_tag_their_own_log_lines() {
     let handler = r#"
 const gate = Promise.withResolvers();
 let arrived = 0;
@@ -56,7 +56,7 @@ module.exports = async ({ body }) => {
 }
 
 #[test]
-fn a_script_that_fails_logs_what_it_printed_and_its_error() {
+fn failing_script_logs_its_output_and_error() {
     let function = start(
         &[],
         &[("handler.js", "console.log('before');\nif (prompt()) missing();\n")],

@@ -1,4 +1,4 @@
-//! Compares `bramble.map` with the `map` of arrays, using a stand-in for the node that coordinates jobs.
+//! Compares `bramble.map` with `Array.prototype.map`, using a mock job coordinator.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
@@ -15,13 +15,14 @@ const SETTINGS: (&str, &str) = (
     "exports.n = 1; exports.times = (x) => x * exports.n;",
 );
 
-/// The start of each case. `check` maps on the workers first, so that the reference cannot affect them.
+/// The prelude of each case. `check` runs the workers first, so that computing the expected result cannot affect them.
 const CHECK: &str = "const bramble = require('bramble'); \
     async function check(work, items = [1, 2, 3]) { \
       const found = await bramble.map(work, items, { chunkSize: 2 }); \
       require('assert').deepStrictEqual(found, await Promise.all(items.map(work))); console.log(true) }";
 
-/// Passes each chunk to `work`, with the job's id and version. Returns the value for `kv_url`.
+/// Starts a mock coordinator that passes each chunk to `work`, with the job's id and version. Returns the value for
+/// `kv_url`.
 fn coordinator(work: impl Fn(&str, &str, &str) -> (u16, String) + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}/kv", listener.local_addr().unwrap());
@@ -79,7 +80,7 @@ impl Pair {
         }
     }
 
-    /// Returns what a program logs, followed by its response.
+    /// Runs a program and returns its log output, followed by its response.
     fn run(&mut self, program: &str) -> String {
         self.version += 1;
         for replica in [&self.caller, &*self.worker] {
@@ -109,7 +110,7 @@ fn check_cases(mode: &str) {
 }
 
 #[test]
-fn exact_mode_agrees_with_the_map_of_arrays_or_refuses() {
+fn exact_mode_matches_array_map_or_fails() {
     check_cases("exact");
 }
 
@@ -119,7 +120,7 @@ fn without_exact_mode_values_are_converted_with_a_notice() {
 }
 
 #[test]
-fn seeded_random_values_and_functions_agree_with_the_map_of_arrays() {
+fn random_jobs_match_array_map() {
     assert_eq!(
         Pair::start("exact").run(include_str!("random_maps.js")),
         "40 jobs agree\n"
@@ -127,7 +128,7 @@ fn seeded_random_values_and_functions_agree_with_the_map_of_arrays() {
 }
 
 #[test]
-fn a_worker_runs_the_tasks_of_version_0_7() {
+fn worker_accepts_tasks_in_the_0_7_format() {
     let main = json!({"$function": {"file": "handler.js", "line": 1, "text": "(x) => x * k", "hidden": []}});
     let task = json!({"main": main.to_string(), "files": {"handler.js": {"k": "3"}}});
     let chunk = json!({"task": task.to_string(), "items": [1, 2]});
@@ -138,7 +139,7 @@ fn a_worker_runs_the_tasks_of_version_0_7() {
 }
 
 #[test]
-fn the_caller_runs_the_items_that_a_worker_of_version_0_7_skips() {
+fn caller_runs_items_skipped_by_a_0_7_worker() {
     let worker = Arc::new(Written::javascript(""));
     let weak = Arc::downgrade(&worker);
     let address = coordinator(move |job, version, chunk| {

@@ -1,4 +1,4 @@
-//! A file without a handler runs from top to bottom on every call.
+//! Tests scripts, which have no handler and run from top to bottom on every call.
 
 use std::thread;
 
@@ -6,7 +6,7 @@ use super::super::{Written, told};
 use super::{log_until, start};
 
 #[test]
-fn a_script_responds_with_what_it_prints() {
+fn script_output_becomes_the_response() {
     let function = Written::javascript("");
     assert_eq!(told(&function.running.get("")), (200, "", String::new()));
     let cases = [
@@ -90,7 +90,7 @@ fn a_script_responds_with_what_it_prints() {
 }
 
 #[test]
-fn a_script_runs_once_per_call_and_never_while_it_is_loaded() {
+fn script_runs_once_per_call_and_not_at_load_time() {
     let function = Written::javascript("kv.add('runs').then(console.log)");
     for runs in ["1\n", "2\n"] {
         assert_eq!(function.running.get("").text(), runs);
@@ -114,7 +114,7 @@ console.log(all.join(), seen.join(), input());
         &[("handler.js", script), ("seen.js", "module.exports = [];")],
     );
     thread::scope(|scope| {
-        // More calls than a replica runs at once.
+        // Send more calls than a replica can run concurrently.
         for number in 0..36 {
             let function = &function;
             scope.spawn(move || {
@@ -130,7 +130,7 @@ console.log(all.join(), seen.join(), input());
 }
 
 #[test]
-fn a_script_that_takes_too_long_or_prints_too_much_is_stopped_with_its_line() {
+fn time_and_output_limits_stop_a_script_and_report_the_line() {
     let script = r#"const task = input();
 console.log("started", task);
 if (task === "wait") await new Promise((done) => setTimeout(done, 1e6));

@@ -1,4 +1,4 @@
-//! Requests and responses, with and without `handler_template`.
+//! Tests how `handler_template` affects requests and responses.
 
 use super::super::{Written, told};
 use super::start;
@@ -62,7 +62,7 @@ fn the_template_decides_how_a_body_is_parsed() {
 }
 
 #[test]
-fn raw_body_is_the_exact_bytes() {
+fn raw_body_is_passed_unchanged() {
     let handler = "module.exports = async (event) => event.body.toString('base64')";
     let function = start(&[("RAW_BODY", "true")], &[("handler.js", handler)]);
     assert_eq!(post(&function, JSON, b"{oops"), "e29vcHM=");
@@ -92,7 +92,7 @@ fn a_handler_gets_the_fields_and_files_of_a_form() {
 }
 
 #[test]
-fn content_types_are_only_detected_if_the_deployment_selects_it() {
+fn content_type_detection_depends_on_the_template() {
     let handler = "module.exports = async (event, context) => eval(event.body)";
     let functions = [
         Written::javascript(handler),
@@ -135,7 +135,7 @@ fn a_failure_keeps_the_status_that_the_handler_set() {
 }
 
 #[test]
-fn classic_handlers_get_the_body_and_variables_and_others_keep_their_event() {
+fn classic_handlers_receive_the_body_and_others_the_event() {
     let functions = [Written::javascript(""), with("node", "")];
     let cases = [
         (
@@ -181,7 +181,7 @@ fn classic_handlers_get_the_body_and_variables_and_others_keep_their_event() {
 }
 
 #[test]
-fn a_handler_can_be_exported_in_several_ways_and_keeps_its_variables() {
+fn handler_keeps_state_between_calls_with_any_export_style() {
     let function = Written::javascript("");
     let forms = [
         "module['exports'] = count",
@@ -205,7 +205,7 @@ fn a_handler_can_be_exported_in_several_ways_and_keeps_its_variables() {
 }
 
 #[test]
-fn a_second_parameter_that_is_not_called_is_the_context() {
+fn second_parameter_is_the_context_unless_used_as_a_callback() {
     let function = Written::javascript("");
     let cases = [
         ("(event, callback) => {}", ""),
@@ -222,7 +222,7 @@ fn a_second_parameter_that_is_not_called_is_the_context() {
 }
 
 #[test]
-fn bytes_behave_as_in_the_release_unless_a_template_is_selected() {
+fn byte_arrays_keep_legacy_behaviour_without_a_template() {
     let handler = r#"module.exports = async (event) => event.method === "GET" ? Int8Array.of(65) : [
   event.body.slice().reverse() && event.body[0],
   require("fs").readFileSync("handler.js").subarray(0, 1),
@@ -245,7 +245,7 @@ fn a_template_for_another_language_is_an_error() {
 }
 
 #[test]
-fn files_are_found_as_in_the_layout_of_the_templates() {
+fn paths_resolve_as_in_openfaas_templates() {
     let handler = r#"module.exports = () => [
   require("fs").readFileSync("./function/page.html", "utf8"),
   require("../function/dice"),

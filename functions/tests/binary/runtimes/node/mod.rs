@@ -1,4 +1,4 @@
-//! Tests the parts of Node.js that JavaScript functions get, mostly by comparing them with Node.js itself.
+//! Tests the Node.js APIs available to JavaScript functions, mostly by comparison with Node.js itself.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -15,7 +15,7 @@ use super::{Written, save, told};
 use crate::programs::{Programs, Running};
 use crate::servers;
 
-/// Starts a runtime with environment variables. The function lasts as long as the result.
+/// Starts a runtime with environment variables. The function runs until the result is dropped.
 fn start(runtime: &str, variables: &[(&str, &str)], files: &[(&str, &str)]) -> (Running, TempDir, Programs) {
     let folder = TempDir::new().unwrap();
     save(&folder, 1, files);
@@ -92,7 +92,7 @@ module.exports = () => ["it", "nl", "en-CA"].map((locale) => date.toLocaleString
 }
 
 #[test]
-fn a_handler_can_be_an_es_module_and_mix_both_styles() {
+fn handler_can_mix_es_modules_and_commonjs() {
     let handler = r#"
 import data from "./data.json" with { type: "json" };
 import { twice } from "./maths";
@@ -157,7 +157,7 @@ fn errors_in_modules_name_the_line_and_the_cause() {
 }
 
 #[test]
-fn paths_from_the_templates_of_openfaas_lead_to_the_functions_folder() {
+fn openfaas_template_paths_resolve_to_the_function_folder() {
     let handler = r#"
 const paths = ["./function/page.html", "function/page.html", `${process.cwd()}/function/page.html`, "/home/app/function/page.html"];
 module.exports = () => paths.map((path) => require("fs").readFileSync(path, "utf8")).join("");
@@ -171,7 +171,7 @@ module.exports = () => paths.map((path) => require("fs").readFileSync(path, "utf
 }
 
 #[test]
-fn the_variable_tz_selects_the_time_zone() {
+fn tz_variable_selects_the_time_zone() {
     let javascript =
         "module.exports = () => [new Date(0).getHours(), new Date(0).toLocaleTimeString('de-DE')]";
     let shell = "date -d @0; date -d @0 -Iseconds; date -u -d @0 +%H";
@@ -201,7 +201,7 @@ fn the_variable_tz_selects_the_time_zone() {
 }
 
 #[test]
-fn fetch_accepts_some_code_that_node_js_refuses() {
+fn fetch_allows_url_credentials_get_bodies_and_repeated_reads() {
     let function = Written::javascript(&format!(
         "module.exports = async () => {{
           const response = await fetch('http://ada:p%40ss@127.0.0.1:{}/echo', {{ body: 'sent with GET' }});

@@ -1,11 +1,11 @@
-//! The runtime image has the runtime's modules as byte code.
+//! Tests loading the runtime's modules from the precompiled byte code in its image.
 
 use std::fs;
 
 use super::Runtime;
 use crate::programs::Programs;
 
-/// Responds with whether the runtime has compiled its modules itself.
+/// A handler that reports whether the runtime compiled its modules from source.
 const CODE: &str = "
 import sys
 def handle(req):
@@ -13,7 +13,7 @@ def handle(req):
 ";
 
 #[test]
-fn byte_code_is_used_only_if_it_fits() {
+fn byte_code_is_used_only_for_a_matching_python_version() {
     let mut command = Programs::find().functions();
     let output = command.args(["runtime", "python-byte-code"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");

@@ -1,4 +1,4 @@
-//! Programs under a task's checks.
+//! Tests running a task's checks against Python programs.
 
 use std::fs;
 use std::io::Read;
@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::{KIT, functions};
 
-/// Returns `passes`, `no proof` or the explanation, and the output.
+/// Runs a check and returns the verdict (`passes`, `no proof` or an explanation) and the program's output.
 fn check(program: &str, assertions: Option<&str>) -> (String, String) {
     let folder = TempDir::new().unwrap();
     let [code, socket, check, input] =
@@ -45,7 +45,7 @@ fn check(program: &str, assertions: Option<&str>) -> (String, String) {
 }
 
 #[test]
-fn assertions_pass_or_are_explained_and_cannot_be_skipped() {
+fn assertions_explain_failures_and_cannot_be_bypassed() {
     for case in include_str!("checks.txt").split("\n== ").skip(1) {
         let (expected, rest) = case.split_once('\n').unwrap();
         let (program, assertions) = rest.split_once("\n--\n").unwrap();
@@ -55,7 +55,7 @@ fn assertions_pass_or_are_explained_and_cannot_be_skipped() {
 }
 
 #[test]
-fn the_output_has_neither_prompts_nor_what_assertions_print() {
+fn output_excludes_prompts_and_assertion_output() {
     let program = "def greet(): print('Hello,', name)\nname = input('Name? ')\ngreet()\nexit()";
     for assertions in [None, Some("greet()")] {
         assert_eq!(check(program, assertions).1, "Hello, Ada\n");

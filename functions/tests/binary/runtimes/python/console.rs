@@ -94,7 +94,7 @@ impl Console {
         kill_process_group(Pid::from_child(&self.child), Signal::INT).unwrap();
     }
 
-    /// Ends the input, checks the exit code and returns the output.
+    /// Closes stdin, checks the exit code and returns the output.
     pub(super) fn exits_with(&mut self, code: i32) -> String {
         self.child.stdin = None;
         let status = wait::until("the program to exit", || self.child.try_wait().unwrap());
@@ -112,7 +112,7 @@ impl Drop for Console {
 }
 
 #[test]
-fn a_program_converses_saves_a_file_and_returns_its_exit_code() {
+fn program_reads_input_saves_a_file_and_sets_the_exit_code() {
     let code = "
 import sys
 print(__name__, sys.argv[1:], end=' ')

@@ -1,4 +1,4 @@
-//! Drawings, charts and pins in the console.
+//! Tests drawings, charts and GPIO pins in the console.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::console::Console;
 use super::functions;
 
-/// Returns the next picture's last event, and its content.
+/// Reads the next picture and returns its final event and its content.
 fn picture(console: &mut Console) -> (Value, String) {
     let mut data = String::new();
     loop {
@@ -34,7 +34,7 @@ fn tap(console: &mut Console, key: &str) {
 }
 
 #[test]
-fn a_drawing_appears_before_each_question_and_at_the_end() {
+fn drawing_is_shown_before_each_prompt_and_at_exit() {
     let mut console =
         Console::new("from turtle import *\nfd(30)\nsety(numinput('', 'Height?', maxval=50))\nexitonclick()");
     assert_eq!(draws(&mut console, "\"0,0 30,0\"")["listens"], false);
@@ -69,7 +69,7 @@ for frame in range(10 ** 9):
 }
 
 #[test]
-fn keys_clicks_and_timers_run_their_functions() {
+fn keys_clicks_and_timers_run_their_callbacks() {
     let code = "
 from turtle import *
 def play():
@@ -134,7 +134,7 @@ Image.frombytes('RGB', (800, 800), os.urandom(800 * 800 * 3)).show()
 
 #[test]
 fn a_simulated_button_switches_a_simulated_led() {
-    // The machine that runs this test may have pins.
+    // Hide any real GPIO devices on the test machine.
     let code = "
 import glob, signal
 from gpiozero import LED, Button

@@ -50,7 +50,7 @@ fn results_become_responses() {
 }
 
 #[test]
-fn content_is_detected_only_if_the_deployment_selects_that() {
+fn content_type_detection_depends_on_the_template() {
     let (mut plain, mut detecting) = (Runtime::new(EVALUATES), with_template("bramble", EVALUATES));
     let bytes = "application/octet-stream";
     for (result, before, detected) in [
@@ -127,7 +127,7 @@ def handle(req):
 }
 
 #[test]
-fn a_caller_cannot_choose_the_proxy() {
+fn proxy_request_header_does_not_set_the_http_proxy() {
     let script = "import urllib.request\nprint(urllib.request.getproxies())";
     let classic = "import urllib.request\ndef handle(req):\n  print(urllib.request.getproxies())";
     let handler = "import urllib.request\ndef handle(req):\n  return f'{urllib.request.getproxies()}\\n'";
@@ -160,7 +160,7 @@ fn templates_pass_the_body_as_they_do_in_openfaas() {
 }
 
 #[test]
-fn own_files_are_found_and_do_not_break_the_standard_library() {
+fn user_modules_load_without_breaking_the_standard_library() {
     let code = "
 import email.parser, urllib.request, secrets
 from .email import SUBJECT
@@ -188,7 +188,7 @@ fn an_idle_replica_imports_no_large_module() {
 }
 
 #[test]
-fn images_and_charts_of_the_kit_become_pictures() {
+fn pillow_images_and_pygal_charts_become_image_responses() {
     let start =
         "from PIL import Image\nimport pygal\nimage = Image.new('RGB', (2, 2))\nchart = pygal.Bar()\n";
     let kit = [("BRAMBLE_PYTHON_KIT", "/usr/lib/python3/dist-packages")];

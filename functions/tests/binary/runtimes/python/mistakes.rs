@@ -1,4 +1,4 @@
-//! Typical mistakes get the right explanation, in English and German.
+//! Tests that common mistakes get the right explanation, in English and German.
 
 use std::collections::{BTreeMap, BTreeSet};
 

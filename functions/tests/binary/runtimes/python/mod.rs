@@ -1,4 +1,4 @@
-//! Tests the Python runtime. Most tests exchange the watchdog's messages with it directly, which lets them read its log.
+//! Tests the Python runtime. Most tests use the watchdog protocol directly, so that they can read the runtime's log.
 
 mod byte_code;
 mod checks;

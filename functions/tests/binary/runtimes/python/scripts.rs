@@ -1,4 +1,4 @@
-//! A file without a handler runs from top to bottom on each call.
+//! Tests scripts, which have no handler and run from top to bottom on every call.
 
 use std::fs;
 
@@ -118,7 +118,7 @@ print(random.random())
 }
 
 #[test]
-fn calls_beyond_the_capacity_take_turns() {
+fn calls_beyond_the_concurrency_limit_are_queued() {
     let mut function = Runtime::new("print(input())");
     for number in 1..=50 {
         function.begin("/", &[], &number.to_string());
@@ -144,7 +144,7 @@ fn output_is_logged_only_when_the_script_fails() {
 }
 
 #[test]
-fn a_script_that_exceeds_a_limit_is_stopped_with_its_line() {
+fn time_and_output_limits_stop_a_script_and_report_the_line() {
     let response = Runtime::new("\nwhile True: print('x' * 100_000)").post("");
     assert!(
         response
@@ -203,7 +203,7 @@ fn a_script_may_have_a_subroutine_called_handle() {
             "def handle():\n  print(1)\nif __name__ == '__main__':\n  handle()",
             "1\n",
         ),
-        // These are handlers that test themselves.
+        // The remaining cases are real handlers, which the file also calls as a quick test.
         ("def handle(name):\n  return name\nprint(handle('test'))", "a"),
         ("def handle(req):\n  print(req)\nhandle('test')", ""),
         (
@@ -221,7 +221,7 @@ fn a_script_may_have_a_subroutine_called_handle() {
 }
 
 #[test]
-fn a_script_can_ask_for_help() {
+fn help_builtin_works_in_a_script() {
     let body = Runtime::new("help(len)").post("").body;
     assert!(body.starts_with("Help on built-in function len"), "{body}");
 }

@@ -1,4 +1,4 @@
-//! A call of a script can write files and start processes, and leaves neither behind.
+//! Tests that scripts can write files and start processes, and that both are cleaned up after each call.
 
 use std::fs;
 
@@ -109,7 +109,7 @@ fn nothing_is_copied_for_a_call_that_only_reads() {
 }
 
 #[test]
-fn a_copy_is_private_and_is_removed_when_its_call_is_killed() {
+fn workspace_is_private_and_removed_when_its_call_is_killed() {
     let mut function = start(
         "open('new', 'x')\nif input() == 'kill':\n  os.kill(os.getpid(), 9)\nprint('written', file=sys.stderr)\n\
          import signal\nsignal.pause()",
@@ -135,7 +135,7 @@ fn is_running(pid: &str) -> bool {
 }
 
 #[test]
-fn a_scripts_processes_end_with_its_call() {
+fn child_processes_are_killed_when_the_call_ends() {
     for code in [
         "print(subprocess.Popen(['sleep', '600'], start_new_session=True, env={}).pid)",
         "os.system('sleep 600 & echo $!')",
@@ -148,7 +148,7 @@ fn a_scripts_processes_end_with_its_call() {
 }
 
 #[test]
-fn the_end_of_a_call_spares_the_processes_of_other_calls() {
+fn finished_call_does_not_kill_processes_of_other_calls() {
     let mut function = start(
         "child = subprocess.Popen(['sleep', '600'])\nif input() == 'wait':\n  print(child.pid, file=sys.stderr)\n  child.wait()",
     );

@@ -1,6 +1,6 @@
 //! The errors that the watchdog reports when an interpreter gives no usable response.
 //!
-//! The reader may be the author of the code, so the editor translates them using `web/texts/de/runtime/watchdog.toml`.
+//! The editor shows them to the code's author, and translates them using `web/texts/de/runtime/watchdog.toml`.
 
 use std::fmt::{self, Write as _};
 use std::io;
@@ -13,7 +13,7 @@ use crate::duration::GoDuration;
 /// The maximum length of an argument in `x-function-error-i18n`, in characters.
 const LONGEST_ARGUMENT: usize = 200;
 
-/// The maximum length of that header's value, in bytes.
+/// The maximum length of the `x-function-error-i18n` value, in bytes.
 const LONGEST_HEADER: usize = 2 << 10;
 
 #[derive(Debug)]
@@ -143,7 +143,7 @@ impl Failure {
     pub(super) fn frame(&self) -> Frame {
         let mut head = format!("{}\ncontent-type: text/plain; charset=utf-8", self.status());
         if matches!(self, Self::NotReadyForItem | Self::VersionGone) {
-            // Tells the coordinator that the item has not run.
+            // This header signals to the job's coordinator that the item has not run.
             head.push_str("\nx-openfaas-internal: faas-middleware");
         }
         // A header cannot contain control characters, but a file name can.
@@ -174,7 +174,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Returns the start of `text` as the content of a JSON string in ASCII.
+/// Truncates `text` and escapes it for an ASCII-only JSON string.
 fn escaped(text: &str) -> String {
     let mut json = String::new();
     for letter in text.chars().take(LONGEST_ARGUMENT) {
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn every_sentence_is_translated_with_the_same_placeholders() {
+    fn every_message_is_translated_with_the_same_placeholders() {
         let place = || Some(("handler.py".to_owned(), "3".to_owned()));
         let failures = [
             Failure::NoCode(io::ErrorKind::NotFound.into()),
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn the_id_header_is_ascii_json_of_limited_length() {
+    fn i18n_header_is_ascii_json_of_limited_length() {
         let head =
             |status: &str| String::from_utf8(Failure::InvalidStatus(status.to_owned()).frame().head).unwrap();
         let json = r#"{"id":"watchdog.invalid-status","args":{"status":"\u0022\u00fc\ud83c\udf53\u000d"}}"#;

@@ -1,17 +1,18 @@
-//! The messages between the watchdog and an interpreter, over the socket that is the interpreter's standard input.
+//! The protocol between the watchdog and an interpreter, over a socket that is the interpreter's standard input.
 //!
-//! Each begins with four numbers of 32 bits in this machine's byte order: its kind, the call that it belongs to, and the lengths of
-//! head and body, which follow. Interpreters read them in functions/src/runtime: `channel.rs`, and `channel.py` for Python.
+//! Each frame starts with four native-endian 32-bit numbers: its kind, its call id, and the lengths of the head and
+//! body that follow. The interpreters' side is in functions/src/runtime (`channel.rs`, and `channel.py` for Python).
 //!
 //! ```text
 //!   LOAD   ►          load the code                      ◄ ANSWER, empty
-//!   CALL   ► head: method, address, headers; body        ◄ ANSWER, head: status, headers; body
-//!   STOP   ► body: the limit, such as `10s`              ◄ ANSWER, which says in which line the call was
-//!   ASK    ► whether another call can come               ◄ FREE, as soon as it can
+//!   CALL   ► head: method, target, headers; body         ◄ ANSWER, head: status, headers; body
+//!   STOP   ► body: the limit, such as `10s`              ◄ ANSWER, with the line that the call was running
+//!   ASK    ► can it accept another call?                 ◄ FREE, as soon as it can
 //!                                                        ◄ JOB, body: `+` or `-`, when a call starts or ends a job
 //! ```
 //!
-//! Output that is not a message is the interpreter's last: Python writes its traceback there when it crashes.
+//! Data that is not a frame is treated as the interpreter's final output, because Python writes its traceback to the
+//! socket when it crashes.
 
 use std::io;
 
@@ -29,32 +30,32 @@ const ANSWER: u32 = 1;
 pub(super) const JOB: u32 = 2;
 const CRASH: u32 = u32::MAX;
 
-/// Bytes of the numbers before each head.
+/// The size of the four numbers at the start of a frame, in bytes.
 const NUMBERS: usize = 16;
 
-/// The most bytes that the body of a call or of its answer may have: both sides hold it in memory.
+/// The maximum size of a request or response body, which both sides hold in memory.
 pub(super) const MOST: usize = 16 << 20;
 
-/// The most bytes of an answer's head, and of what is said at a crash.
+/// The maximum size of a response head or a crash report.
 pub(super) const MOST_HEAD: usize = 1 << 20;
 
-/// One message.
+/// A message to or from an interpreter.
 #[derive(Debug, Default)]
 pub(super) struct Frame {
     pub(super) kind: u32,
     pub(super) call: u32,
-    /// Lines.
+    /// The method and target (or the status), followed by the headers, one per line.
     pub(super) head: Vec<u8>,
     pub(super) body: Bytes,
 }
 
 impl Frame {
-    /// Whether it is the answer to a call.
+    /// Whether this frame is the response to a call.
     pub(super) fn is_answer(&self) -> bool {
         self.kind == ANSWER
     }
 
-    /// Whether it is what Python says when it crashes, in its body.
+    /// Whether the body is a Python crash report.
     pub(super) fn is_crash(&self) -> bool {
         self.kind == CRASH
     }
@@ -69,10 +70,10 @@ impl Frame {
         }
     }
 
-    /// Reads the next message. An answer that is too long becomes one that says so.
+    /// Reads the next frame. An oversized response is replaced with an error response.
     ///
     /// # Errors
-    /// At the end.
+    /// If the stream is closed.
     pub(super) async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Self> {
         let mut bytes = [0; NUMBERS];
         from.read_exact(&mut bytes).await?;
@@ -81,7 +82,7 @@ impl Frame {
         let (kind, call, head_length, body_length) = (next(), next(), next() as usize, next() as usize);
         if kind > JOB {
             let mut text = bytes.to_vec();
-            // The socket ends with an error if the interpreter has not read all that was sent to it.
+            // Ignore the reset that occurs if the interpreter exits with unread input.
             _ = from.take(MOST_HEAD as u64).read_to_end(&mut text).await;
             return Ok(Self {
                 kind: CRASH,
@@ -112,10 +113,10 @@ impl Frame {
         })
     }
 
-    /// Writes the message.
+    /// Writes the frame.
     ///
     /// # Errors
-    /// When the interpreter has ended.
+    /// If the interpreter has exited.
     pub(super) async fn write(&self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         let length = |length: usize| u32::try_from(length).map_err(io::Error::other);
         let numbers = [
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn a_message_is_read_as_it_was_written() {
+    async fn frame_round_trips() {
         let back = there_and_back(answer(3)).await;
         assert!(back.is_answer());
         assert_eq!(
@@ -166,7 +167,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn an_answer_that_is_too_long_says_so_and_the_next_one_is_read() {
+    async fn oversized_response_is_skipped_and_becomes_an_error() {
         let back = there_and_back(answer(MOST + 1)).await;
         assert!(back.head.starts_with(b"500\n"));
         assert_eq!(

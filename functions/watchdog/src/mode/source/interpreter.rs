@@ -1,4 +1,4 @@
-//! One process that runs a version of the code, and the calls that it has.
+//! Manages one interpreter process and its in-flight calls.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -24,41 +24,40 @@ use crate::config::{Fprocess, LogFormat};
 use crate::log::log;
 use crate::mode::http::Forked;
 
-/// How long a process may take to exit once it has closed its side.
+/// How long a process may take to exit after closing its socket.
 const LAST_MOMENTS: Duration = Duration::from_secs(1);
 
-/// A line of the function's code: its file, and its number.
+/// A file name and line number in the function's code.
 pub(super) type Place = (String, String);
 
-/// A call without a response.
+/// A call that is waiting for its response.
 struct Waiting {
     answer: oneshot::Sender<Frame>,
-    /// The number of its running jobs.
+    /// The number of jobs that the call is running.
     jobs: watch::Sender<u32>,
 }
 
-/// A running interpreter. Dropped, it is killed with everything it has started.
+/// A running interpreter. Dropping it kills the process and its children.
 pub(super) struct Interpreter {
-    /// Set once it reads messages: Python takes a second for that on a small Pi.
+    /// Set once the interpreter starts reading frames, which takes Python a second on a small Pi.
     started: SetOnce<()>,
-    /// Whether it can take a call: it has none, or has said so.
+    /// Whether the interpreter can accept a call, because it is idle or has sent `FREE`.
     is_free: Cell<bool>,
-    /// Whether it has been asked for that, and has not answered.
+    /// Whether an `ASK` frame is awaiting its reply.
     asked: Cell<bool>,
-    /// Another number after each message that has come from it since its start; 0 before the first.
+    /// A wrapping count of the frames received after startup. It is 0 only before the first frame.
     heard: Cell<u32>,
     ended: Cell<Option<Ended>>,
-    /// The location of the crash.
     crashed_in: RefCell<Option<Place>>,
-    /// The folder of the code.
+    /// The folder that contains the code.
     folder: String,
-    /// Those who wait for answers, by the number of the call.
+    /// The in-flight calls, by id.
     calls: RefCell<HashMap<u32, Waiting>>,
     last_call: Cell<u32>,
     outbox: mpsc::UnboundedSender<Frame>,
     /// Gets a permit whenever an interpreter becomes free.
     turns: Rc<Semaphore>,
-    /// None once it has ended: its number may be another's then.
+    /// `None` after the process exits, because its pid may then be reused.
     group: RefCell<Option<Group>>,
 }
 
@@ -96,27 +95,27 @@ impl Interpreter {
         });
         spawn_local(send(messages, write));
         spawn_local(listen(Rc::downgrade(&interpreter), read, when_ended));
-        // The answer says that it has started.
+        // The reply to this frame shows that the interpreter has started.
         interpreter.tell(Frame {
             kind: ASK,
             ..Frame::default()
         });
-        // The first call may wait in the socket.
+        // The first call can be sent straight away, because the socket buffers it.
         interpreter.set_free();
         Ok(interpreter)
     }
 
-    /// Whether it has started, and has not ended.
+    /// Whether the interpreter has started and not yet exited.
     pub(super) fn is_up(&self) -> bool {
         self.started.initialized() && self.ended().is_none()
     }
 
-    /// Returns once it has started.
+    /// Waits until the interpreter has started.
     pub(super) async fn started(&self) {
         self.started.wait().await;
     }
 
-    /// Makes it take a call, if it can.
+    /// Reserves the interpreter for a call. Returns false if it is busy.
     pub(super) fn take(&self) -> bool {
         self.is_free.replace(false)
     }
@@ -127,7 +126,7 @@ impl Interpreter {
         }
     }
 
-    /// Asks whether it can take another call. It does not answer while it hangs.
+    /// Sends `ASK` to find out when the interpreter can accept another call. A hung interpreter does not reply.
     pub(super) fn ask(&self) {
         if !self.is_free.get() && !self.asked.replace(true) {
             self.tell(Frame {
@@ -141,13 +140,13 @@ impl Interpreter {
         self.calls.borrow().len()
     }
 
-    /// Changes with each message that comes from it: it hangs while there are none. `None` before the first, while it starts and
-    /// loads the code.
+    /// Returns a counter of received frames, which stops changing if the interpreter hangs. Returns `None` while it is
+    /// starting and loading the code.
     pub(super) fn heard(&self) -> Option<u32> {
         Some(self.heard.get()).filter(|heard| *heard != 0)
     }
 
-    /// The process's exit status, once it has exited.
+    /// Returns the exit status, if the process has exited.
     pub(super) fn ended(&self) -> Option<Ended> {
         self.ended.get()
     }
@@ -157,21 +156,22 @@ impl Interpreter {
         self.crashed_in.borrow().clone()
     }
 
-    /// Ends a process that does not listen. Python says where it was.
+    /// Aborts an unresponsive process, which makes Python print a traceback.
     pub(super) fn abort(&self) {
         if let Some(group) = &*self.group.borrow() {
             group.signal_leader(Signal::ABORT);
         }
     }
 
-    /// Sends the first message of a call. The answer is lost when the process ends.
+    /// Starts a call, and returns its id and receivers for its response and job count. The response channel closes if
+    /// the process exits.
     pub(super) fn begin(
         &self,
         kind: u32,
         head: Vec<u8>,
         body: Bytes,
     ) -> (u32, oneshot::Receiver<Frame>, watch::Receiver<u32>) {
-        // 0 is no call.
+        // Skip 0, which marks frames that belong to no call.
         let call = self.last_call.get().checked_add(1).unwrap_or(1);
         self.last_call.set(call);
         let (sender, answer) = oneshot::channel();
@@ -190,7 +190,7 @@ impl Interpreter {
         (call, answer, running_jobs)
     }
 
-    /// Sends a message. An end of the process is noticed by `listen`.
+    /// Queues a frame. Errors are ignored, because `read_frames` detects when the process exits.
     pub(super) fn tell(&self, frame: Frame) {
         _ = self.outbox.send(frame);
     }
@@ -219,7 +219,7 @@ impl Interpreter {
             let waiting = self.calls.borrow_mut().remove(&frame.call);
             // The caller may have stopped waiting.
             _ = waiting.map(|waiting| waiting.answer.send(frame));
-            // The state of the other calls is unknown.
+            // Do not mark the interpreter as free yet, because another call may be blocking it.
             if self.calls_under_way() > 0 {
                 return;
             }
@@ -230,7 +230,8 @@ impl Interpreter {
     }
 }
 
-/// The first line of the code in `folder` that a trace of Python's names: `File "FOLDER/handler.py", line 3 in handle`.
+/// Returns the first location inside `folder` in a Python traceback, such as `File "FOLDER/handler.py", line 3 in
+/// handle`.
 fn place(trace: &str, folder: &str) -> Option<Place> {
     let (_, found) = trace.split_once(&format!("\"{folder}/"))?;
     let (file, rest) = found.split_once("\", line ")?;
@@ -238,7 +239,7 @@ fn place(trace: &str, folder: &str) -> Option<Place> {
     Some((file.to_owned(), line.to_owned()))
 }
 
-/// Sends each message completely, even if its caller stops waiting.
+/// Writes each queued frame in full, even if its caller stops waiting.
 async fn send(mut messages: mpsc::UnboundedReceiver<Frame>, write: OwnedWriteHalf) {
     let mut to = BufWriter::new(write);
     while let Some(frame) = messages.recv().await {
@@ -248,7 +249,7 @@ async fn send(mut messages: mpsc::UnboundedReceiver<Frame>, write: OwnedWriteHal
     }
 }
 
-/// Passes on what the interpreter says, until it ends.
+/// Handles the interpreter's frames until it exits.
 async fn listen(
     interpreter: Weak<Interpreter>,
     read: OwnedReadHalf,
@@ -267,7 +268,7 @@ async fn listen(
     let ended = tokio::select! {
         () = &mut hears => timeout(LAST_MOMENTS, when_ended).await.ok(),
         ended = &mut when_ended => {
-            // Leftover child processes may hold its side open.
+            // Leftover child processes may hold the socket open.
             kill_rest();
             _ = timeout(LAST_MOMENTS, hears).await;
             Some(ended)
@@ -277,7 +278,7 @@ async fn listen(
     if let Some(interpreter) = interpreter.upgrade() {
         let ended = ended.and_then(Result::ok);
         interpreter.ended.set(Some(ended.unwrap_or(Ended::Exited(0))));
-        // Those who wait for answers learn it.
+        // Dropping the senders fails all pending calls.
         drop(interpreter.calls.take());
     }
 }
@@ -287,7 +288,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_place_of_a_crash_is_in_the_functions_own_code() {
+    fn crash_location_is_the_first_frame_in_user_code() {
         let trace = "Thread 0x1 (most recent call first):\n  File \"serve.py\", line 98 in receive\n\n\
              Thread 0x2 (most recent call first):\n  File \"/usr/lib/python3/json.py\", line 5 in dumps\n  \
              File \"/home/app/function/7/lib/dice.py\", line 31 in roll\n  File \"/home/app/function/7/handler.py\", line 2 in handle\n";

@@ -20,10 +20,10 @@ use crate::request::Head;
 /// The maximum number of jobs with interpreters. They share the replica's memory.
 const MAX_JOBS: usize = 4;
 
-/// How long an item waits for one of those places, before its coordinator is told to try again.
+/// How long an item waits for one of the [`MAX_JOBS`] slots before its coordinator has to retry.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// The interval for ending unused interpreters. A replica is not told when a job ends.
+/// How often unused interpreters are stopped. Polling is needed because replicas are not notified when a job ends.
 const IDLE: Duration = Duration::from_secs(10);
 
 /// The number of job ids that are remembered, which exceeds the number of jobs that can run at once.
@@ -35,7 +35,7 @@ pub(super) const JOB: Name = Name::new("x-bramble-job");
 /// Marks an item of `bramble.map`, and names the caller's version of the code.
 pub(super) const TASK: Name = Name::new("x-bramble-task");
 
-/// Every gateway adds this to a client's request, including those that do not know about [`TASK`].
+/// A header that every gateway adds to client requests, even older gateways that do not strip [`TASK`].
 const START_TIME: Name = Name::new("x-start-time");
 
 /// The node's address on this container's network.
@@ -52,8 +52,8 @@ fn router(routes: &str) -> Option<IpAddr> {
     Some(Ipv4Addr::from(address.to_ne_bytes()).into())
 }
 
-/// Returns whether a request is an item, and removes the mark from one that only claims to be. An item contains code, so
-/// it must come from a job's coordinator by way of this node.
+/// Returns whether a request is a genuine job item, and removes [`TASK`] if it is not. Items contain code, so they must
+/// come from a job's coordinator through this node.
 pub(crate) fn verify_item(head: &mut Head, peer: Option<IpAddr>) -> bool {
     if !head.headers.contains(TASK) {
         return false;
@@ -113,8 +113,8 @@ impl Workers {
         if !launcher.folder.join(version).is_dir() {
             return Err(Failure::VersionGone);
         }
-        // A new job usually follows one that has ended, and needs its memory. A job that returns is taking turns with
-        // others, which keep their interpreters.
+        // A new job usually follows a finished one, so idle interpreters are stopped to free memory. A job seen before
+        // is alternating with others, so their interpreters are kept.
         let is_new = !seen.iter().any(|other| other == job);
         if is_new {
             seen.push_front(job.to_owned());
@@ -144,7 +144,7 @@ impl Workers {
         }
     }
 
-    /// Ends each interpreter as soon as it has no items.
+    /// Stops each interpreter as soon as it has no items.
     pub(super) fn retire(&self) {
         self.all.borrow_mut().clear();
     }
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn neither_a_client_nor_a_neighbour_can_send_an_item() {
+    fn job_items_from_clients_or_other_hosts_are_not_trusted() {
         for (peer, other_header, expected) in [
             ("127.0.0.1", "accept", true),
             ("127.0.0.1", "x-start-time", false),

@@ -1,12 +1,14 @@
-//! `mode=source`: interpreters that stay up run code that is below `function_path`, and a new version of it at the next request.
+//! `mode=source` runs the code in `function_path` in long-running interpreters, and picks up a new version on the next
+//! request.
 //!
-//! That folder has a file `current` with the name of the version that counts, and a folder of that name with the code. A new version
-//! gets a new interpreter; the old one ends with its last call. One in another language is for the replicas that take over soon.
+//! The file `current` in that folder names the subfolder with the active version. A new version gets a new interpreter,
+//! and the old one exits after its last call. A version in another language is ignored, because new replicas will soon
+//! take over.
 //!
 //! ```text
-//!   request ──► Source ──► Pool ──► Interpreter (a process, messages over its standard input) ──► answer
-//!               which      which interpreter,
-//!               version    how long
+//!   request ──► Source ──► Pool ──► Interpreter (a process, messages over its standard input) ──► response
+//!               picks the  picks the interpreter,
+//!               version    enforces the timeout
 //! ```
 
 mod failure;
@@ -49,14 +51,14 @@ use crate::log_sink::{self, Stream};
 use crate::request::{Head, Request};
 use crate::scratch::{self, Scratch};
 
-/// The file with the handler, in each language.
+/// The handler's file name in each language.
 const HANDLERS: [&str; 3] = ["handler.py", "handler.js", "handler.sh"];
 
-/// The header by which a caller asks for an answer of this version of the code, or a later one: who has just saved it.
-/// The item of a job gets exactly this version.
+/// The header that requests at least this version of the code, typically just after saving it. A job's item gets
+/// exactly this version.
 const VERSION: Name = Name::new("x-function-version");
 
-/// The header with which the editor asks for a call's lines to be marked in the log.
+/// The header that the editor sends to have a call's log lines tagged.
 const RUN: Name = Name::new("x-function-run");
 
 /// How long a caller waits for the version in [`VERSION`].
@@ -71,7 +73,7 @@ pub(crate) struct Source {
     scratch: Scratch,
     /// Whether the temporary files must be deleted at the next opportunity.
     needs_cleaning: Cell<bool>,
-    /// Shared with each running call, of any version.
+    /// Cloned by each running call of any version, so the reference count shows whether any are in flight.
     running: Rc<()>,
 }
 
@@ -99,7 +101,7 @@ impl Source {
         })
     }
 
-    /// Returns when the code is loaded, or took longer than [`START_PATIENCE`]. If loading failed, the first call reports why.
+    /// Waits for the code to load, for at most [`START_TIMEOUT`]. If loading fails, the first call reports the error.
     pub(crate) async fn started(&self) {
         _ = self.look();
         let pool = self.current.borrow().clone();
@@ -110,8 +112,8 @@ impl Source {
         }
     }
 
-    /// Switches to the newest version of the code for a console run, unless the one that it asks for has not arrived.
-    /// The result protects the run's temporary files and its version from deletion.
+    /// Switches to the newest version for a console run, or returns `None` if the requested version has not arrived.
+    /// The returned guard protects the run's temporary files and its version from deletion.
     pub(crate) fn begin_run(&self, run: &Head) -> Option<impl Sized + use<>> {
         let wanted = run.text(TASK).and_then(|version| version.parse::<u64>().ok());
         let pool = self
@@ -158,7 +160,7 @@ impl Source {
         let Request {
             mut head, body, peer, ..
         } = request;
-        // A limit too far away to be represented is no limit.
+        // `Duration::MAX` acts as no limit.
         let limit = time_limit(&head, self.exec_timeout).unwrap_or(Duration::MAX);
         let (presence, _until_dropped) = oneshot::channel();
         let client = Client::new(&mut head, presence, deadline);
@@ -186,12 +188,12 @@ impl Source {
             }
             answer
         };
-        // A task of its own: a loop that never ends is stopped also when the caller has left.
+        // Use a separate task, so that an infinite loop is stopped even if the caller disconnects.
         let frame = spawn_local(exchange).await;
         response(frame.expect("the task does not panic and is never aborted")?)
     }
 
-    /// Returns the interpreters for a request. Waits briefly for the version that it names, which may never come.
+    /// Selects the interpreter pool for a request. Waits briefly for the requested version, which may never arrive.
     async fn choose(
         &self,
         head: &Head,
@@ -230,7 +232,8 @@ impl Source {
         is_translated(&self.launcher.folder.join(from), &self.launcher.folder.join(to))
     }
 
-    /// Reads the current version. The file's modification time is unreliable, because a Pi without a network has no clock.
+    /// Switches to the version named in `current` and returns its pool. The file is read every time, because
+    /// modification times are unreliable on an offline Pi, which has no clock.
     fn look(&self) -> io::Result<Rc<Pool>> {
         let version = fs::read_to_string(self.launcher.folder.join("current"))?;
         let (version, mut current) = (version.trim(), self.current.borrow_mut());
@@ -246,7 +249,7 @@ impl Source {
         Ok(current.clone())
     }
 
-    /// Deletes the temporary files. Running calls keep theirs for now, unless they have left no room for others.
+    /// Deletes the temporary files. This is postponed while calls are running, unless the folders are full.
     fn clean(&self, current: &Pool, is_new: bool) {
         let is_full = self.scratch.is_full();
         if is_full {
@@ -264,7 +267,7 @@ impl Source {
     }
 }
 
-/// Whether the code in the folder `new` is in another language than that in `old`.
+/// Whether the folders `old` and `new` contain code in different languages.
 fn is_translated(old: &Path, new: &Path) -> bool {
     let handlers = |folder: &Path| HANDLERS.map(|name| folder.join(name).exists());
     let (old, new) = (handlers(old), handlers(new));
@@ -272,7 +275,7 @@ fn is_translated(old: &Path, new: &Path) -> bool {
     old.contains(&true) && new.contains(&true) && !in_both
 }
 
-/// The head of a call's message: method, address and headers, a line each.
+/// Encodes a request's method, target and headers as a frame head, one per line.
 fn described(head: Head) -> Vec<u8> {
     let mut text = format!("{}\n{}", head.method, head.path_and_query()).into_bytes();
     for (name, value) in &HeaderMap::from(head.headers) {
@@ -284,7 +287,7 @@ fn described(head: Head) -> Vec<u8> {
     text
 }
 
-/// The answer in a message: status and headers, a line each, and the body.
+/// Converts a frame to a response. Its head contains the status and headers, one per line.
 fn response(frame: Frame) -> Result<Response<Content>, Failure> {
     let mut lines = frame.head.split(|byte| *byte == b'\n');
     let text = |line: &[u8]| String::from_utf8_lossy(line).into_owned();
@@ -324,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_has_a_status_and_headers() {
+    fn response_status_and_headers_are_parsed() {
         let answer =
             answer("201\nContent-Type: a/b\nx-a: 1\nX-A: 2\ncontent-length: 7\nconnection: close").unwrap();
         let answer = hyper::Response::from(answer);
@@ -339,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_response_is_reported_with_its_line() {
+    fn invalid_status_or_header_is_quoted_in_the_error() {
         for (head, line) in [
             ("fine", "`fine`"),
             ("100", "`100` as its status"),
@@ -353,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn code_in_another_language_is_not_for_this_interpreter() {
+    fn language_change_between_versions_is_detected() {
         let folder = tempfile::tempdir().unwrap();
         let version = |name: &str, file: &str| {
             let version = folder.path().join(name);
@@ -369,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_is_described_in_lines() {
+    fn request_head_is_encoded_as_lines() {
         let request = hyper::Request::post("/a%20b?c=d")
             .header("X-A", "1")
             .body(())

@@ -1,7 +1,7 @@
 //! The interpreters that run one version of the code.
 //!
-//! One interpreter takes several calls at a time. If it hangs, another one takes the next. A call that takes too long is
-//! answered with the line that was running, and its interpreter ends.
+//! One interpreter handles several calls concurrently. If it hangs, another is started for new calls. A call that times
+//! out reports the line that was running, and its interpreter is retired.
 
 use std::cell::RefCell;
 use std::fs::File;
@@ -25,10 +25,10 @@ use crate::config::{Fprocess, LogFormat};
 use crate::duration::GoDuration;
 use crate::mode::http::START_PATIENCE;
 
-/// How long all interpreters may be silent while a call waits for one, before another is started.
+/// How long all interpreters may be unresponsive while a call is waiting, before another one is started.
 const SILENCE: Duration = Duration::from_millis(100);
 
-/// The most interpreters at a time, apart from those that are ending.
+/// The maximum number of interpreters, excluding retired ones.
 const MOST_INTERPRETERS: usize = 4;
 
 /// How long an interpreter may take to report the location of a call that has timed out.
@@ -47,11 +47,12 @@ pub(super) struct Pool {
     launcher: Rc<Launcher>,
     pub(super) version: String,
     interpreters: RefCell<Vec<Rc<Interpreter>>>,
-    /// A permit for each free interpreter, and for some that have ended. A call that finds none free waits again.
+    /// One permit per free interpreter. A permit can outlive its interpreter, so a call that finds none free waits
+    /// again.
     turns: Rc<Semaphore>,
-    /// Shared with each call that waits for one.
+    /// Cloned by each call that is waiting for an interpreter, so the reference count shows whether there are any.
     line: Rc<()>,
-    /// A shared lock on the handler, which tells the node that this version is in use.
+    /// A shared lock on the handler file, which signals to the node that this version is in use.
     _lock: Option<File>,
 }
 
@@ -69,12 +70,12 @@ impl Pool {
         })
     }
 
-    /// Ends each interpreter as soon as it has no calls.
+    /// Stops each interpreter as soon as it has no calls.
     pub(super) fn retire(&self) {
         self.interpreters.borrow_mut().clear();
     }
 
-    /// Has an interpreter answer a call.
+    /// Sends a call to an interpreter and waits for the response.
     pub(super) async fn exchange(
         &self,
         kind: u32,
@@ -134,7 +135,8 @@ impl Pool {
         answer.map_err(|_| Failure::Ended(ended(), interpreter.crashed_in()))
     }
 
-    /// Answers a call that takes too long with the line where it is. Its interpreter gets no more calls, and ends with its last one.
+    /// Stops a call that has timed out, and reports the line that it was running. The interpreter gets no new calls and
+    /// exits after its last one.
     async fn stop(
         &self,
         interpreter: &Rc<Interpreter>,
@@ -155,14 +157,14 @@ impl Pool {
             return Ok(answer);
         }
         if interpreter.calls_under_way() == 1 {
-            // It is not responding, and no other call needs it.
+            // The interpreter is not responding, and no other call needs it.
             interpreter.abort();
             _ = timeout(LAST_WORDS, answer).await;
         }
         Err(Failure::TooSlow(limit, interpreter.crashed_in()))
     }
 
-    /// An interpreter of the current version that can take a call.
+    /// Waits for a free interpreter and reserves it.
     async fn interpreter(&self) -> Result<Rc<Interpreter>, Failure> {
         loop {
             match self.turns.try_acquire() {
@@ -179,7 +181,7 @@ impl Pool {
 
     /// Waits until an interpreter may be free. Starts another if there is none or all of them hang.
     async fn wait(&self) -> io::Result<()> {
-        // Keeps its place in the line while time passes.
+        // Reuse one `acquire` future across timeouts, so that the call keeps its place in the queue.
         let _waits = self.line.clone();
         let mut turn = pin!(self.turns.acquire());
         loop {
@@ -193,7 +195,7 @@ impl Pool {
             }
             let all_hang = heard.iter().all(Option::is_some) && heard == self.ask();
             if all_hang && (1..MOST_INTERPRETERS).contains(&heard.len()) {
-                // Without room for another one, the call waits for these.
+                // If another interpreter cannot be started, keep waiting for the existing ones.
                 _ = self.start();
             }
         }
@@ -213,7 +215,7 @@ impl Pool {
         Ok(())
     }
 
-    /// Asks each running interpreter whether it can take a call, and returns how much has been received from it.
+    /// Probes each running interpreter, and returns the number of frames received from each.
     fn ask(&self) -> Vec<Option<u32>> {
         let mut interpreters = self.interpreters.borrow_mut();
         interpreters.retain(|interpreter| interpreter.ended().is_none());
@@ -224,7 +226,7 @@ impl Pool {
             .collect()
     }
 
-    /// One interpreter is enough once none of them hangs.
+    /// Shrinks the pool to one interpreter once all of them are idle.
     fn release(&self) {
         let mut interpreters = self.interpreters.borrow_mut();
         if interpreters.len() > 1 && interpreters.iter().all(|one| one.calls_under_way() == 0) {

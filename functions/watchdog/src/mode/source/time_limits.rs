@@ -1,7 +1,7 @@
-//! Decides when a call is stopped, and tells the node how long its jobs and inner calls may take.
+//! Decides when a call times out, and passes the limits for its jobs and nested calls to the node.
 //!
-//! A call's own clock pauses while it waits for jobs, for at most one job limit in total. An inner call also ends with
-//! its caller's time. `cluster::helpers::deadline` is the node's side of these headers.
+//! A call's timer pauses while it waits for jobs, for at most one job limit in total. A nested call also stops when its
+//! caller runs out of time. `cluster::helpers::deadline` is the node's side of these headers.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -30,12 +30,12 @@ const DEADLINE: Name = Name::new("x-bramble-deadline");
 /// Present on every call that came through a node.
 const CALL_ID: Name = Name::new("x-call-id");
 
-/// Inner calls and jobs get this much longer, so that their caller times out first and reports its own line.
+/// Nested calls and jobs get this much extra time, so that their caller times out first and reports its own line.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// The client that waits for a call.
 pub(super) struct Client {
-    /// Closed when it disconnects.
+    /// Closed when the client disconnects.
     presence: oneshot::Sender<()>,
     connection: Rc<Deadline>,
     arrived: Instant,
@@ -70,7 +70,7 @@ impl Client {
         self.left() == Some(Duration::ZERO)
     }
 
-    /// Adds [`DEADLINE`] to the head of a call that has `own` left on its clock.
+    /// Adds [`DEADLINE`] to the head of a call whose own timer expires after `remaining`.
     pub(super) fn stamp(&self, head: &mut Vec<u8>, own: Duration) {
         let Some(now) = self.has_node.then(uptime_ms).flatten() else {
             return;
@@ -86,7 +86,7 @@ impl Client {
         }
     }
 
-    /// Waits until the call must be stopped, and returns the limit that it has exceeded. `late` is its own clock.
+    /// Waits until the call must be stopped, and returns the limit that it exceeded. `timer` is the call's own timeout.
     pub(super) async fn outwait(
         self,
         late: Pin<&mut Sleep>,
@@ -101,7 +101,8 @@ impl Client {
         }
     }
 
-    /// Waits for `late`, which is postponed while the call has `jobs`. Returns early if the client leaves during one.
+    /// Waits for `timer`, pausing it while the call has running `jobs`. Returns early if the client disconnects during
+    /// a job.
     async fn run_clock(
         mut self,
         mut late: Pin<&mut Sleep>,
